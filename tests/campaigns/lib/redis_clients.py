@@ -1,19 +1,20 @@
 """Unmodified Redis libraries, with their clients spread over the nodes.
 
 The setups are one real Redis, which shows that the expectations are right, and three nodes,
-addressed directly or through Sentinel's discovery. Node's libraries are in redis_clients.js,
-and those that also lose their node in redis_workers.py.
+addressed directly or through Sentinel's discovery. Node's libraries are in redis_clients.js.
+Those in redis_workers.py also run while nodes are killed and cut off.
 """
 
 import argparse
 import os
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 from unittest import TestCase
 
 from django.core.cache.backends.redis import RedisCache
@@ -21,8 +22,9 @@ from harness import say, wait_for, workspace
 from redis.client import Redis
 from redis.exceptions import LockNotOwnedError, RedisError
 from redis_discovery import discover
+from redis_libraries import Fault, Trial, contend, report_redisson
 from redis_verdicts import Hold, overlaps
-from redis_workers import contend, leave_failed_node
+from redis_workers import LIBRARIES, Launcher
 from stores import HOST, Store
 
 SETUPS = ["redis", "direct", "sentinel"]
@@ -148,19 +150,37 @@ def is_serving(port: int) -> bool:
         return False
 
 
-@contextmanager
-def servers(setup: str, directory: Path) -> Iterator[tuple[list[int], int]]:
-    """Yields the ports, and the process ID of the first server."""
-    if setup != "redis":
-        with Store("caspaxos", directory, serves_redis=True) as store:
-            yield store.redis_ports, store.processes[0].pid
-        return
-    command = ["redis-server", "--bind", HOST, "--port", "6379", "--save", ""]
-    with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL) as server:
-        try:
-            yield [6379], server.pid
-        finally:
-            server.kill()
+class RealRedis:
+    """One Redis with the methods of a Store. Its log keeps every write if it is killed."""
+
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.redis_ports = [6379]
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+
+    def __enter__(self) -> Self:
+        command = ["redis-server", "--bind", HOST, "--port", str(self.redis_ports[0]), "--save", ""]
+        command += ["--appendonly", "yes", "--appendfsync", "no"]
+        self.processes[0] = subprocess.Popen(command, cwd=self.directory, stdout=subprocess.DEVNULL)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.processes[0].kill()
+        self.processes[0].wait()
+
+    @contextmanager
+    def killed(self, _node: int) -> Iterator[None]:
+        self.__exit__()
+        yield
+        self.__enter__()
+
+
+def faults(store: Store | RealRedis) -> list[Fault]:
+    """Every node fails in turn, so each client is hit wherever Sentinel has sent it."""
+    kinds = {"killed": store.killed}
+    if isinstance(store, Store):
+        kinds["cut off"] = store.partitioned
+    return [Fault(name, node, inject) for name, inject in kinds.items() for node in store.processes]
 
 
 def check_python(setup: str, ports: list[int]) -> None:
@@ -188,27 +208,65 @@ def check_python(setup: str, ports: list[int]) -> None:
     together(run, checks)
 
 
-def main() -> None:
+def worker_commands(options: argparse.Namespace) -> dict[str, list[str]]:
+    installed = options.installed
+    # These options shorten the start of a dozen JVMs.
+    java = [options.java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m"]
+    gems = installed.glob("ruby/usr/share/rubygems-integration/all/gems/*/lib")
+    return {
+        ".js": [options.node],
+        ".php": ["php", "-d", "display_errors=stderr"],
+        ".py": [sys.executable],
+        ".rb": ["ruby", *(f"-I{gem}" for gem in gems)],
+        "go": [str(installed / "go-worker")],
+        "java": [*java, "-cp", f"{installed}/java/classes:{installed}/java/jars/*", "Worker"],
+    }
+
+
+def read_options() -> argparse.Namespace:
+    names = [library.name for library in LIBRARIES]
     parser = argparse.ArgumentParser()
     parser.add_argument("--node", required=True)
-    parser.add_argument("--modules", required=True)
+    parser.add_argument("--java", required=True)
+    parser.add_argument("--installed", type=Path, required=True)
     parser.add_argument("--setups", nargs="+", choices=SETUPS, default=SETUPS)
-    options = parser.parse_args()
-    node = [options.node, Path(__file__).with_suffix(".js")]
-    os.environ["NODE_PATH"] = options.modules
+    parser.add_argument("--libraries", nargs="+", choices=[*names, "redisson"])
+    parser.add_argument("--patience", type=float, default=120)
+    return parser.parse_args()
+
+
+def check_setup(setup: str, options: argparse.Namespace, directory: Path) -> list[str]:
+    """Returns the failures under faults. Any other failure ends the campaign."""
+    chosen = options.libraries
+    libraries = [library for library in LIBRARIES if not chosen or library.name in chosen]
+    store = RealRedis(directory) if setup == "redis" else Store("caspaxos", directory, serves_redis=True)
+    with store:
+        ports = store.redis_ports
+        launcher = Launcher(worker_commands(options), setup, ports, directory)
+        wait_for("the servers", lambda: all(map(is_serving, ports)))
+        if not chosen:
+            check_python(setup, ports)
+            contend(launcher, libraries)
+            script = Path(__file__).with_suffix(".js")
+            arguments = [setup, str(store.processes[0].pid), *map(str, ports)]
+            subprocess.run([options.node, script, *arguments], check=True, timeout=300)
+            wait_for("the servers", lambda: all(map(is_serving, ports)))
+        if not chosen or "redisson" in chosen:
+            report_redisson(launcher)
+        return Trial(launcher, options.patience).run(libraries, faults(store)) if libraries else []
+
+
+def main() -> None:
+    options = read_options()
+    os.environ["NODE_PATH"] = str(options.installed / "node_modules")
     with workspace() as directory:
+        failures = []
         for setup in options.setups:
-            with servers(setup, directory) as (ports, first):
-                wait_for("the servers", lambda ports=ports: all(map(is_serving, ports)))
-                check_python(setup, ports)
-                contend(options.node, setup, ports)
-                arguments = [setup, str(first), *map(str, ports)]
-                subprocess.run([*node, *arguments], check=True, timeout=300)
-        if "direct" in options.setups:
+            failures += check_setup(setup, options, directory)
+        if "direct" in options.setups and not options.libraries:
             share_one_connection(options.node, directory)
-        if "sentinel" in options.setups:
-            with Store("caspaxos", directory, serves_redis=True) as store:
-                leave_failed_node(options.node, store)
+        if failures:
+            sys.exit("\n".join(failures))
 
 
 if __name__ == "__main__":

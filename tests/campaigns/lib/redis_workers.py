@@ -1,108 +1,119 @@
-"""Clients in PHP, Ruby and JavaScript, each a process that runs one action per line of input.
+"""Libraries in six languages, each in a process that runs one action per line of input.
 
-`add` increments a counter with WATCH, `lock` takes a lock, and `eval` releases it. A worker
-responds with `yes`, `no` or `error`. All use database 1.
+A worker's arguments are its library, the setup and the ports. It uses the first port, or asks
+the Sentinels in the given order. A line has an action, a key and a token:
+
+- `lock` tries to take a lock, and `unlock` releases it.
+- `hit` asks a rate limiter to admit a request.
+- `add` increments a counter with WATCH.
+
+The worker responds with `yes`, `no`, or `error` and a message.
 """
 
 import os
 import subprocess
-import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
+from typing import NamedTuple
 
-from harness import figure, say, wait_for
-from redis.client import Redis
-from redis_verdicts import Hold, overlaps
-from stores import HOST, Store
-
-PROGRAMS = {"phpredis.php": "php", "predis.php": "php", "ruby-redis.rb": "ruby", "node-redis.js": ""}
+SOURCES = Path(__file__).with_suffix("")
 RELEASE = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end return redis.call('del', KEYS[1])"
-ROUNDS = 20
+# No lock or window ends during the campaign, so no verdict depends on the machine's speed.
+TTL = 3600
+# A rate limiter admits this many requests for each key.
+LIMIT = 3
+
+
+class Library(NamedTuple):
+    name: str
+    # This is a file in SOURCES, or the language of a compiled worker.
+    program: str
+    actions: str
+    # The limiter sends EXPIRE only after the reply to INCR. On any server, a request that fails
+    # in between leaves the key without a TTL until the next request.
+    sets_ttl_later: bool = False
+    # The limiter admits a request, and may reset its counter, if the connection fails.
+    fails_open: bool = False
+
+
+LIBRARIES = [
+    Library("phpredis", "phpredis.php", "lock add"),
+    Library("predis", "predis.php", "lock add"),
+    Library("laravel", "laravel.php", "lock hit"),
+    Library("ruby-redis", "ruby-redis.rb", "lock add"),
+    Library("redis-client", "redis-client.rb", "lock"),
+    Library("rails", "rails.rb", "lock hit", sets_ttl_later=True),
+    Library("rack-attack", "rack-attack.rb", "hit", fails_open=True),
+    Library("node-redis", "node-redis.js", "lock add"),
+    Library("express-rate-limit", "express-rate-limit.js", "hit"),
+    Library("django-redis", "python.py", "lock hit"),
+    Library("flask-limiter", "python.py", "hit"),
+    Library("redlock-py", "python.py", "lock"),
+    Library("pottery", "python.py", "lock"),
+    Library("go-redis", "go", "lock"),
+    Library("redsync", "go", "lock"),
+    Library("redislock", "go", "lock"),
+    Library("rueidis", "go", "lock"),
+    Library("jedis", "java", "lock"),
+    Library("lettuce", "java", "lock"),
+    Library("shedlock", "java", "lock"),
+    Library("spring-integration", "java", "lock"),
+    Library("bucket4j", "java", "hit"),
+]
+REDISSON = Library("redisson", "java", "lock")
 
 
 class Worker:
     def __init__(self, name: str, process: subprocess.Popen[str]) -> None:
         self.name = name
         self.process = process
+        self.last_error = ""
 
-    def ask(self, action: str) -> str:
+    def ask(self, action: str, key: str) -> str:
+        """Returns `yes`, `no` or `error`."""
         assert self.process.stdin and self.process.stdout
-        self.process.stdin.write(f"{action} {self.name}\n")
+        self.process.stdin.write(f"{action} {key} {self.name}\n")
         self.process.stdin.flush()
-        reply = self.process.stdout.readline().strip()
-        assert reply, f"{self.name} exited"
+        line = self.process.stdout.readline().strip()
+        reply, _, message = line.partition(" ")
+        assert reply in ("yes", "no", "error"), f"{self.name} {f'printed {line}' if line else 'exited'}"
+        self.last_error = message or self.last_error
         return reply
 
-    def succeeds(self, action: str) -> bool:
-        reply = self.ask(action)
-        assert reply in ("yes", "no"), f"{self.name}: {action}: {reply}"
+    def succeeds(self, action: str, key: str) -> bool:
+        reply = self.ask(action, key)
+        assert reply != "error", f"{self.name}: {action}: {self.last_error}"
         return reply == "yes"
 
 
-@contextmanager
-def workers(node: str, setup: str, ports: list[int], spread: bool) -> Iterator[list[Worker]]:
-    """One worker per library. Unless they are spread, all ask the first node first."""
-    with ExitStack() as stack:
-        started = []
-        for number, (file, interpreter) in enumerate(PROGRAMS.items()):
-            first = number % len(ports) if spread else 0
-            path = Path(__file__).with_suffix("") / file
+class Launcher(NamedTuple):
+    """Starts the workers of one setup."""
+
+    # These are the commands that run a compiled worker, or the files with a certain suffix.
+    commands: dict[str, list[str]]
+    setup: str
+    ports: list[int]
+    logs: Path
+
+    @contextmanager
+    def worker(self, library: Library, number: int) -> Iterator[Worker]:
+        """The number selects the node that the worker uses, or that it asks first."""
+        name, first = f"{library.name}-{number}", number % len(self.ports)
+        source = SOURCES / library.program
+        command = self.commands.get(library.program) or [*self.commands[source.suffix], source]
+        ports = map(str, self.ports[first:] + self.ports[:first])
+        with (self.logs / f"{self.setup}-{name}.log").open("a") as log:
             process = subprocess.Popen(
-                [interpreter or node, path, setup, *map(str, ports[first:] + ports[:first])],
+                [*command, library.name, self.setup, *ports],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
+                stderr=log,
                 text=True,
-                env={**os.environ, "RELEASE": RELEASE},
+                env={**os.environ, "RELEASE": RELEASE, "TTL": str(TTL), "LIMIT": str(LIMIT)},
             )
-            stack.enter_context(process)
-            stack.callback(process.kill)
-            started.append(Worker(path.stem, process))
-        yield started
-
-
-def contend(node: str, setup: str, ports: list[int]) -> None:
-    """All libraries increment one counter, and take turns with one lock."""
-    holds = []
-
-    def work(worker: Worker) -> None:
-        for _ in range(ROUNDS):
-            wait_for("an increment", lambda: worker.succeeds("add"), 0.002)
-            wait_for("the lock", lambda: worker.succeeds("lock"), 0.002)
-            start = time.monotonic()
-            time.sleep(0.002)
-            holds.append(Hold("lock", start, time.monotonic()))
-            assert worker.succeeds("eval"), f"{worker.name} lost its lock"
-
-    with workers(node, setup, ports, spread=True) as all_workers, ThreadPoolExecutor(4) as pool:
-        list(pool.map(work, all_workers))
-    assert overlaps(holds) == 0
-    assert Redis(HOST, ports[0], db=1).get("count") == b"%d" % (ROUNDS * len(PROGRAMS))
-    say(f"{setup}: ok: {', '.join(worker.name for worker in all_workers)}: WATCH and locks")
-
-
-def leave_failed_node(node: str, store: Store) -> None:
-    """The node that all libraries use is killed, and then cut off. Each must find another."""
-    for name, fault in (("killed", store.killed), ("cut off", store.partitioned)):
-        counter = Redis(HOST, store.redis_ports[1], db=1)
-        before = int(counter.get("count") or 0)
-        replies: list[str] = []
-
-        def add(worker: Worker, replies: list[str] = replies) -> float:
-            def is_done() -> bool:
-                replies.append(reply := worker.ask("add"))
-                return reply == "yes"
-
-            began = time.monotonic()
-            wait_for(f"{worker.name} to find a node", is_done, 0.01)
-            return time.monotonic() - began
-
-        with workers(node, "sentinel", store.redis_ports, spread=False) as all_workers:
-            for worker in all_workers:
-                add(worker)
-            with fault(0), ThreadPoolExecutor(4) as pool:
-                for worker, seconds in zip(all_workers, pool.map(add, all_workers), strict=True):
-                    figure(f"{worker.name}: gap once its node is {name}, ms", 1000 * seconds)
-        added = int(counter.get("count")) - before
-        assert replies.count("yes") <= added <= len(replies) - replies.count("no"), (added, replies)
+        try:
+            yield Worker(name, process)
+        finally:
+            process.kill()
+            process.wait()

@@ -25,11 +25,11 @@ function connect(string $setup, array $ports): Redis
 }
 
 serve([
-    "add" => function ($client) {
-        $client->watch("count");
-        $count = (int) $client->get("count");
-        return (bool) $client->multi()->set("count", $count + 1)->exec();
+    "add" => function ($client, $key) {
+        $client->watch($key);
+        $count = (int) $client->get($key);
+        return (bool) $client->multi()->set($key, $count + 1)->exec();
     },
-    "lock" => fn ($client, $token) => $client->set("lock", $token, ["NX", "PX" => 60000]),
-    "eval" => fn ($client, $token) => (bool) $client->eval(getenv("RELEASE"), ["lock", $token], 1),
+    "lock" => fn ($client, $key, $token) => $client->set($key, $token, ["NX", "EX" => TTL]),
+    "unlock" => fn ($client, $key, $token) => (bool) $client->eval(getenv("RELEASE"), [$key, $token], 1),
 ]);

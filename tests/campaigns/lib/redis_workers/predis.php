@@ -19,13 +19,13 @@ function connect(string $setup, array $ports): Predis\Client
 }
 
 serve([
-    "add" => function ($client) {
-        $client->watch("count");
-        $count = (int) $client->get("count");
+    "add" => function ($client, $key) {
+        $client->watch($key);
+        $count = (int) $client->get($key);
         $client->multi();
-        $client->set("count", $count + 1);
+        $client->set($key, $count + 1);
         return (bool) $client->exec();
     },
-    "lock" => fn ($client, $token) => (bool) $client->set("lock", $token, "NX", "PX", 60000),
-    "eval" => fn ($client, $token) => (bool) $client->eval(getenv("RELEASE"), 1, "lock", $token),
+    "lock" => fn ($client, $key, $token) => (bool) $client->set($key, $token, "NX", "EX", TTL),
+    "unlock" => fn ($client, $key, $token) => (bool) $client->eval(getenv("RELEASE"), 1, $key, $token),
 ]);
