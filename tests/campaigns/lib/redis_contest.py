@@ -8,10 +8,12 @@ because a fault or a slow machine can cause them.
 import itertools
 import math
 import random
+import re
 import time
 from collections import Counter, defaultdict
 from threading import Event, Thread
 
+from harness import wait_for
 from redis_verdicts import Hold, overlaps
 from redis_workers import LIMIT, TTL, Library, Worker
 
@@ -34,7 +36,6 @@ class Contest:
         self._shared_lock = self._new_key("lock")
         # For each action, this has the last key that each worker created.
         self._newest: dict[str, dict[Worker, str]] = {"lock": {}, "hit": {}}
-        self._unfinished_hit: dict[Worker, str] = {}
         self._holds: list[tuple[Worker, Hold]] = []
         self._replies: list[tuple[str, str, str]] = []
         self._go = go
@@ -66,6 +67,13 @@ class Contest:
     def has_stopped(self) -> bool:
         return not any(thread.is_alive() for thread in self._threads)
 
+    def request_again(self, ttls: dict[str, int]) -> int:
+        """Sends one more request for each of the limiter's keys that has no TTL, and counts them."""
+        keys = [key for key, ttl in self._own_keys("hit", ttls) if ttl == -1]
+        for key in keys:
+            wait_for("a request", lambda key=key: self._ask(self.workers[0], "hit", key) != "error")
+        return len(keys)
+
     def judge(self, ttls: dict[str, int], count: int) -> None:
         """Takes the PTTL of each stored key and the counter's value, and adds to the failures."""
         if doubles := overlaps([hold for _, hold in self._holds]):
@@ -78,11 +86,10 @@ class Contest:
         if not adds["yes"] <= count <= adds["yes"] + adds["error"]:
             self.failures.append(f"the counter is {count} after {dict(adds)}")
         for action in {"lock", "hit"}.intersection(self.actions):
-            # Libraries add their own prefixes and suffixes.
-            own = {key: ttl for key, ttl in ttls.items() if f"_{self.library.name}-{action}-" in key}
-            if not any(ttl > 0 for ttl in own.values()):
+            own = self._own_keys(action, ttls)
+            if not any(ttl > 0 for _, ttl in own):
                 self.failures.append(f"`{action}` left no key with a TTL")
-            if permanent := [key for key, ttl in own.items() if ttl == -1]:
+            if permanent := [key for key, ttl in own if ttl == -1]:
                 self.failures.append(f"{len(permanent)} keys have no TTL, such as {permanent[0]}")
 
     def summary(self) -> str:
@@ -91,6 +98,11 @@ class Contest:
         parts = [f"{totals[a, 'yes']} {nouns[a]} granted and {totals[a, 'no']} refused" for a in self.actions]
         errors = sum(reply == "error" for _, _, reply in self._replies)
         return ", ".join([*parts, f"{errors} errors"])
+
+    def _own_keys(self, action: str, ttls: dict[str, int]) -> list[tuple[str, int]]:
+        """Returns the keys and their TTLs, without the prefixes and suffixes that libraries add."""
+        pattern = re.compile(rf"_{self.library.name}-{action}-\d+")
+        return [(match[0], ttl) for key, ttl in ttls.items() if (match := pattern.search(key))]
 
     def _tally(self, action: str) -> defaultdict[str, Counter[str]]:
         replies: defaultdict[str, Counter[str]] = defaultdict(Counter)
@@ -162,12 +174,10 @@ class Contest:
 
     def _open_a_window(self, worker: Worker) -> bool:
         """A key whose first request fails is not used again, as that could repair its TTL."""
-        key = self._unfinished_hit.pop(worker, None) or self._new_key("hit")
+        key = self._new_key("hit")
         reply = self._ask(worker, "hit", key)
         if reply == "yes":
             self._newest["hit"][worker] = key
-        elif reply == "error" and self.library.sets_ttl_later:
-            self._unfinished_hit[worker] = key
         return reply == "yes"
 
     def _fill_the_windows(self, worker: Worker) -> bool:

@@ -5,11 +5,13 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack
+from functools import partial
 from threading import Event
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from harness import figure, say, wait_for
 from redis.client import Redis
+from redis.exceptions import RedisError
 from redis_contest import Contest
 from redis_verdicts import Hold, longest_gap, overlaps
 from redis_workers import REDISSON, Launcher, Library
@@ -20,6 +22,7 @@ RIVALS = 2
 # This is long enough for a node without a quorum to close its idle connections.
 FAULT_SECONDS = 5
 DATABASES = (0, 1)
+T = TypeVar("T")
 
 
 class Fault(NamedTuple):
@@ -53,10 +56,30 @@ def contend(launcher: Launcher, libraries: list[Library]) -> None:
 def report_redisson(launcher: Launcher) -> None:
     """Redisson must take its lock on Redis. On gryadka, its user must get an error."""
     with launcher.worker(REDISSON, 0) as worker:
-        reply = worker.ask("lock", "redisson")
+
+        def respond() -> str:
+            reply = worker.ask("lock", "redisson")
+            # A timeout shows only that the machine is busy.
+            return "" if reply == "error" and "TimeoutException" in worker.last_error else reply
+
+        reply = wait_for("Redisson's response", respond)
     expected = "yes" if launcher.setup == "redis" else "error"
     assert reply == expected, f"Redisson responded with {reply} {worker.last_error}"
-    say(f"{launcher.setup}: Redisson's first error: {worker.last_error or 'none'}")
+    outcome = "took its lock" if reply == "yes" else f"failed first with {worker.last_error}"
+    say(f"{launcher.setup}: ok: Redisson {outcome}")
+
+
+def patiently(read: Callable[[], T]) -> T:
+    """Repeats a read that fails, as it may on a busy machine."""
+
+    def attempt() -> list[T]:
+        try:
+            return [read()]
+        except RedisError as error:
+            say(f"a read is repeated after: {error}")
+            return []
+
+    return wait_for("a read", attempt, 1)[0]
 
 
 def read_ttls(port: int) -> dict[str, int]:
@@ -137,11 +160,20 @@ class Trial:
 
     def _judge(self) -> list[str]:
         setup, port = self.launcher.setup, self.launcher.ports[0]
-        ttls, counters, failures = read_ttls(port), Redis(HOST, port, db=1), []
+        read, counters, failures = partial(read_ttls, port), Redis(HOST, port, db=1), []
+        ttls = patiently(read)
+        repaired = 0
+        for contest in self.contests:
+            if contest.library.sets_ttl_later and not contest.failures:
+                repaired += (keys := contest.request_again(ttls))
+                figure(f"{setup}: {contest.library.name}: keys without a TTL until their next request", keys)
+        if repaired:
+            ttls = patiently(read)
         for contest in self.contests:
             name = contest.library.name
-            contest.judge(ttls, int(counters.get(contest.counter_key) or 0))
-            say(f"{setup}: {'FAILED' if contest.failures else 'ok'}: {name}: {contest.summary()}")
+            contest.judge(ttls, int(patiently(partial(counters.get, contest.counter_key)) or 0))
+            verdict = f"FAILED ({'; '.join(contest.failures)})" if contest.failures else "ok"
+            say(f"{setup}: {verdict}: {name}: {contest.summary()}")
             failures += [f"{setup}: {name}: {failure}" for failure in contest.failures]
         if setup == "sentinel":
             for (name, fault), seconds in sorted(self.gaps.items()):

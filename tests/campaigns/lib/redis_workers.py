@@ -30,8 +30,8 @@ class Library(NamedTuple):
     # This is a file in SOURCES, or the language of a compiled worker.
     program: str
     actions: str
-    # The limiter sends EXPIRE only after the reply to INCR. On any server, a request that fails
-    # in between leaves the key without a TTL until the next request.
+    # The limiter sends INCR and EXPIRE in separate packets. If a server fails in between, the key
+    # has no TTL until the next request.
     sets_ttl_later: bool = False
     # The limiter admits a request, and may reset its counter, if the connection fails.
     fails_open: bool = False
@@ -45,6 +45,7 @@ LIBRARIES = [
     Library("redis-client", "redis-client.rb", "lock"),
     Library("rails", "rails.rb", "lock hit", sets_ttl_later=True),
     Library("rack-attack", "rack-attack.rb", "hit", fails_open=True),
+    Library("rack-attack-redis-rb", "rack-attack.rb", "hit", sets_ttl_later=True, fails_open=True),
     Library("node-redis", "node-redis.js", "lock add"),
     Library("express-rate-limit", "express-rate-limit.js", "hit"),
     Library("django-redis", "python.py", "lock hit"),

@@ -1,5 +1,6 @@
-# rack-attack, with redis-rb as its store, as a worker of redis_workers.py.
+# rack-attack, as a worker of redis_workers.py. Its store is Rails's cache, as by default, or redis-rb.
 require "active_support"
+require "active_support/cache"
 require "rack"
 require "rack/attack"
 require "redis"
@@ -8,7 +9,8 @@ require_relative "serve"
 # Windows begin at multiples of the period since 1970. This one does not end during a campaign.
 PERIOD = 2**32
 
-Rack::Attack.cache.store = Redis.new(place)
+Rack::Attack.cache.store =
+  ARGV[0] == "rack-attack" ? ActiveSupport::Cache.lookup_store(:redis_cache_store, **place) : Redis.new(place)
 Rack::Attack.throttle("requests", limit: LIMIT, period: PERIOD) { |request| request.params["key"] }
 app = Rack::MockRequest.new(Rack::Attack.new(->(_) { [200, {}, []] }))
 serve(hit: ->(key, _) { { 200 => true, 429 => false }.fetch(app.get("/?key=#{key}").status) })

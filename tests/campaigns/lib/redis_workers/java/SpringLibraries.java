@@ -22,7 +22,9 @@ final class SpringLibraries {
   }
 
   static Map<String, Worker.Action> shedLock(Worker.Servers servers) {
-    var provider = new RedisLockProvider(connections(servers));
+    // The default release is a plain DEL. Lettuce resends it if the connection breaks before the
+    // reply, and it can then delete the next holder's lock.
+    var provider = new RedisLockProvider.Builder(connections(servers)).safeUpdate(true).build();
     var held = new HashMap<String, SimpleLock>();
     return Map.of(
         "lock", (key, token) -> {
