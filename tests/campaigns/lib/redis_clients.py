@@ -239,7 +239,11 @@ def check_setup(setup: str, options: argparse.Namespace, directory: Path) -> lis
     """Returns the failures under faults. Any other failure ends the campaign."""
     chosen = options.libraries
     libraries = [library for library in LIBRARIES if not chosen or library.name in chosen]
-    store = RealRedis(directory) if setup == "redis" else Store("caspaxos", directory, serves_redis=True)
+    store = (
+        RealRedis(directory)
+        if setup == "redis"
+        else Store("caspaxos", directory, serves_redis=True)
+    )
     with store:
         ports = store.redis_ports
         launcher = Launcher(worker_commands(options), setup, ports, directory)

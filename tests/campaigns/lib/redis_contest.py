@@ -58,7 +58,9 @@ class Contest:
             "lock": ("a lock that changed hands", any(len(some) > 1 for some in holders.values())),
             "hit": ("a limit that was reached", any(n["yes"] == LIMIT and n["no"] for n in hits)),
         }
-        return [what for action, (what, seen) in evidence.items() if action in self.actions and not seen]
+        return [
+            what for action, (what, seen) in evidence.items() if action in self.actions and not seen
+        ]
 
     def stop(self) -> None:
         """Lets each worker stop after its next complete round."""
@@ -79,7 +81,9 @@ class Contest:
         if doubles := overlaps([hold for _, hold in self._holds]):
             self.failures.append(f"a lock had two holders {doubles} times")
         if not self.library.fails_open and (
-            exceeded := [key for key, replies in self._tally("hit").items() if replies["yes"] > LIMIT]
+            exceeded := [
+                key for key, replies in self._tally("hit").items() if replies["yes"] > LIMIT
+            ]
         ):
             self.failures.append(f"too many requests were admitted for {exceeded}")
         adds = self._tally("add")[self.counter_key]
@@ -95,7 +99,10 @@ class Contest:
     def summary(self) -> str:
         totals = Counter((action, reply) for action, _, reply in self._replies)
         nouns = {"lock": "locks", "hit": "requests", "add": "increments"}
-        parts = [f"{totals[a, 'yes']} {nouns[a]} granted and {totals[a, 'no']} refused" for a in self.actions]
+        parts = [
+            f"{totals[a, 'yes']} {nouns[a]} granted and {totals[a, 'no']} refused"
+            for a in self.actions
+        ]
         errors = sum(reply == "error" for _, _, reply in self._replies)
         return ", ".join([*parts, f"{errors} errors"])
 

@@ -109,11 +109,15 @@ class Trial:
         began, go = time.monotonic(), Event()
         with ExitStack() as stack:
             for library in libraries:
-                workers = [stack.enter_context(self.launcher.worker(library, n)) for n in range(RIVALS)]
+                workers = [
+                    stack.enter_context(self.launcher.worker(library, n)) for n in range(RIVALS)
+                ]
                 self.contests.append(Contest(library, workers, go))
             self._wait_until_served("at the start", began)
             go.set()
-            self._wait("before any fault", lambda c: [f"no sign of {m}" for m in c.missing_evidence()])
+            self._wait(
+                "before any fault", lambda c: [f"no sign of {m}" for m in c.missing_evidence()]
+            )
             for fault in faults:
                 self._endure(fault)
             for contest in self.contests:
@@ -126,7 +130,9 @@ class Trial:
         with fault.inject(fault.node):
             # Without Sentinel, a worker has to wait for its node.
             able = [n for n in range(RIVALS) if setup == "sentinel" or n % len(ports) != fault.node]
-            self._wait_until_served(f"while node {fault.node + 1} is {fault.name}", time.monotonic(), able)
+            self._wait_until_served(
+                f"while node {fault.node + 1} is {fault.name}", time.monotonic(), able
+            )
             for contest in self.contests:
                 for number in able:
                     ends = [end for _, end in contest.rounds[contest.workers[number]]]
@@ -137,7 +143,9 @@ class Trial:
         self._wait_until_served(f"after node {fault.node + 1} was {fault.name}", time.monotonic())
         say(f"{setup}: node {fault.node + 1} was {fault.name} ({time.monotonic() - began:.0f} s)")
 
-    def _wait_until_served(self, when: str, since: float, numbers: Sequence[int] = range(RIVALS)) -> None:
+    def _wait_until_served(
+        self, when: str, since: float, numbers: Sequence[int] = range(RIVALS)
+    ) -> None:
         def unserved(contest: Contest) -> list[str]:
             workers = [contest.workers[number] for number in numbers]
             return [
@@ -152,7 +160,9 @@ class Trial:
         """Waits until no contest lacks anything, apart from those that have failed already."""
         deadline = time.monotonic() + self.patience
         waiting = self.contests
-        while waiting := [contest for contest in waiting if not contest.failures and lacks(contest)]:
+        while waiting := [
+            contest for contest in waiting if not contest.failures and lacks(contest)
+        ]:
             if time.monotonic() > deadline:
                 for contest in waiting:
                     contest.failures += [f"{when}: {what}" for what in lacks(contest)]
@@ -166,7 +176,10 @@ class Trial:
         for contest in self.contests:
             if contest.library.sets_ttl_later and not contest.failures:
                 repaired += (keys := contest.request_again(ttls))
-                figure(f"{setup}: {contest.library.name}: keys without a TTL until their next request", keys)
+                figure(
+                    f"{setup}: {contest.library.name}: keys without a TTL until their next request",
+                    keys,
+                )
         if repaired:
             ttls = patiently(read)
         for contest in self.contests:
@@ -177,5 +190,8 @@ class Trial:
             failures += [f"{setup}: {name}: {failure}" for failure in contest.failures]
         if setup == "sentinel":
             for (name, fault), seconds in sorted(self.gaps.items()):
-                figure(f"{name}: longest gap between rounds when a node is {fault}, s", round(seconds, 1))
+                figure(
+                    f"{name}: longest gap between rounds when a node is {fault}, s",
+                    round(seconds, 1),
+                )
         return failures

@@ -3,9 +3,9 @@
 A worker's arguments are its library, the setup and the ports. It uses the first port, or asks
 the Sentinels in the given order. A line has an action, a key and a token:
 
-- `lock` tries to take a lock, and `unlock` releases it.
+- `lock` tries to take a lock, and `unlock` releases the lock that was taken last.
 - `hit` asks a rate limiter to admit a request.
-- `add` increments a counter with WATCH.
+- `add` increments a counter with WATCH. The workers that have it use database 1.
 
 The worker responds with `yes`, `no`, or `error` and a message.
 """
@@ -18,7 +18,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 SOURCES = Path(__file__).with_suffix("")
-RELEASE = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end return redis.call('del', KEYS[1])"
+RELEASE = (
+    "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end return redis.call('del', KEYS[1])"
+)
 # No lock or window ends during the campaign, so no verdict depends on the machine's speed.
 TTL = 3600
 # A rate limiter admits this many requests for each key.
@@ -70,15 +72,18 @@ class Worker:
         self.name = name
         self.process = process
         self.last_error = ""
+        self._attempts = 0
 
     def ask(self, action: str, key: str) -> str:
         """Returns `yes`, `no` or `error`."""
         assert self.process.stdin and self.process.stdout
-        self.process.stdin.write(f"{action} {key} {self.name}\n")
+        # Each attempt has its own token, so that a late release cannot end a later hold.
+        self._attempts += action == "lock"
+        self.process.stdin.write(f"{action} {key} {self.name}-{self._attempts}\n")
         self.process.stdin.flush()
         line = self.process.stdout.readline().strip()
         reply, _, message = line.partition(" ")
-        assert reply in ("yes", "no", "error"), f"{self.name} {f'printed {line}' if line else 'exited'}"
+        assert reply in ("yes", "no", "error"), f"{self.name} {line or 'exited'}"
         self.last_error = message or self.last_error
         return reply
 
