@@ -109,8 +109,8 @@ pub(crate) trait Registers {
     /// The feature level as this node knows it. Called for every request.
     fn feature_level(&self) -> FeatureLevel;
 
-    /// The time in milliseconds since 1970 that a majority's clocks have reached.
-    fn unix_ms(&self) -> i64;
+    /// The time in milliseconds since 1970 that a majority's clocks have reached, if known.
+    fn unix_ms(&self) -> Option<i64>;
 
     /// Reads from a quorum without a permit, and so learns the feature level and the restore mark.
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>>;

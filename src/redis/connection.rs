@@ -70,20 +70,16 @@ pub(crate) async fn serve(
         slot,
         server,
     };
-    let ran = client.run().await;
-    let Client { socket, pipeline, server, .. } = client;
-    pipeline.on_client_gone();
-    let closed = match ran {
-        Ok(()) => socket.close().await,
+    let closed = match client.run().await {
+        Ok(()) => client.socket.close().await,
         Err(error) => {
-            drop(socket);
+            client.pipeline.on_client_gone();
             Err(error)
         }
     };
     if let Err(error) = closed {
         log::debug!("a Redis connection ended: {error}");
     }
-    Box::pin(requests::retry(pipeline.into_retries(), &server.api)).await;
 }
 
 struct Client {

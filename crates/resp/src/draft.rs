@@ -91,9 +91,9 @@ pub enum Write {
 pub enum Effect {
     /// None of the others.
     Harmless,
-    /// A key without a TTL gets one.
+    /// A key without a TTL gets one, even a deadline that has passed. Its value is not replaced.
     AddsTtl,
-    /// A key with a TTL may expire sooner than it would have.
+    /// The key may expire sooner than it would have.
     Shortens,
     Deletes,
     /// The key is deleted and then set again, as by a release and a new acquisition.
@@ -117,6 +117,10 @@ pub(crate) struct Draft {
     /// `None` once the draft is changed.
     version: Option<Version>,
     deletions: u64,
+    /// How often `SET` has stored another value.
+    replacements: u64,
+    /// Whether the latest deletion was due to an absolute deadline.
+    has_expired: bool,
 }
 
 impl Draft {
@@ -129,6 +133,8 @@ impl Draft {
             kept_ms,
             version: Some(state.version()),
             deletions: 0,
+            replacements: 0,
+            has_expired: false,
         }
     }
 
@@ -154,6 +160,17 @@ impl Draft {
         self.set_expiry(expiry);
     }
 
+    pub fn replace(&mut self, value: Bytes, expiry: Expiry) {
+        self.replacements += u64::from(self.value.as_ref() != Some(&value));
+        self.set(value, expiry);
+    }
+
+    /// Deletes the key because its deadline has passed.
+    pub fn expire(&mut self) {
+        self.delete();
+        self.has_expired = true;
+    }
+
     pub fn set_expiry(&mut self, expiry: Expiry) {
         if expiry != Expiry::Keep {
             self.expiry = expiry;
@@ -165,17 +182,22 @@ impl Draft {
     pub fn delete(&mut self) -> Option<Bytes> {
         let value = self.value.take()?;
         self.deletions += 1;
+        self.has_expired = false;
         self.set_expiry(Expiry::Never);
         Some(value)
     }
 
     /// What a change from this draft to `next` does to the key.
     pub fn effect_of(&self, next: &Draft) -> Effect {
+        let is_kept = next.replacements == self.replacements;
+        let has_only_expired = next.has_expired && next.deletions == self.deletions + 1;
         match (self.ttl_ms(), next.ttl_ms()) {
             _ if self.value.is_none() => Effect::Harmless,
+            (None, _) if is_kept && has_only_expired => Effect::AddsTtl,
             _ if next.value.is_none() => Effect::Deletes,
             _ if next.deletions > self.deletions => Effect::Recreates,
-            (None, Some(_)) => Effect::AddsTtl,
+            (None, Some(_)) if is_kept => Effect::AddsTtl,
+            (None, Some(_)) => Effect::Shortens,
             (Some(before), Some(after)) if after < before => Effect::Shortens,
             _ => Effect::Harmless,
         }

@@ -8,7 +8,6 @@
 //! The [`rules`] decide whether its write takes effect. Replies leave in the order of the commands.
 
 mod order;
-mod retries;
 mod rules;
 mod window;
 
@@ -22,7 +21,6 @@ use std::vec;
 use kv::{Key, Refusal};
 
 pub use self::order::Turn;
-pub use self::retries::Retries;
 use self::rules::Rules;
 use self::window::{Weight, Window};
 use crate::{Reply, Request, WITHDRAWN};
@@ -124,8 +122,6 @@ struct Started<Tag> {
     turn: Option<Arc<Turn>>,
     /// The whole of a concurrent read, in case its reply is dropped.
     read: Option<Request>,
-    /// The `EXPIRE` of a write, in case it fails after its client has gone.
-    expire: Option<Request>,
     ended: Option<Ended>,
 }
 
@@ -140,7 +136,6 @@ pub struct Pipeline<Tag> {
     loading: usize,
     window: Window,
     rules: Rules,
-    retries: Retries,
 }
 
 impl<Tag> Pipeline<Tag> {
@@ -153,7 +148,6 @@ impl<Tag> Pipeline<Tag> {
             loading: 0,
             window: Window::new(node.clone()),
             rules: Rules::new(node.clone()),
-            retries: Retries::new(node.clone()),
             node,
         }
     }
@@ -230,7 +224,6 @@ impl<Tag> Pipeline<Tag> {
             key: None,
             turn: None,
             read: None,
-            expire: None,
             ended: None,
         });
         let group = self.started.back_mut().expect("it was just added");
@@ -245,7 +238,6 @@ impl<Tag> Pipeline<Tag> {
                 group.ended = Some(Ok(WITHDRAWN).into());
                 return None;
             }
-            group.expire = request.repeatable_expire();
             group.turn = self.rules.govern(&mut request, number, began);
         } else if group.key.is_some() {
             group.read = Some(request.clone());
@@ -262,14 +254,9 @@ impl<Tag> Pipeline<Tag> {
     }
 
     /// Takes the result of a request. One that is no longer awaited is ignored.
-    pub fn on_ended(&mut self, number: u64, mut ended: Ended) {
+    pub fn on_ended(&mut self, number: u64, ended: Ended) {
         let group = number.checked_sub(self.first).and_then(|at| self.started.get_mut(at as usize));
         let Some(group) = group.filter(|group| group.ended.is_none()) else { return };
-        if let Some(Err(refusal)) = &mut ended.result
-            && let Some(expire) = group.expire.take().filter(|_| self.rules.has_client_gone())
-        {
-            self.retries.take_over(expire, refusal);
-        }
         let refusal = ended.result.as_ref().and_then(|result| result.as_ref().err());
         if group.may_write {
             self.rules.on_write_ended(number, group.turn.as_deref(), refusal);
@@ -336,11 +323,6 @@ impl<Tag> Pipeline<Tag> {
     /// Whether that has been reported.
     pub fn has_client_gone(&self) -> bool {
         self.rules.has_client_gone()
-    }
-
-    /// What is left to do after the connection has ended.
-    pub fn into_retries(self) -> Retries {
-        self.retries
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kv::Key;
 
-use crate::command::{Access, Command};
+use crate::command::{Access, Command, SetReply};
 use crate::draft::{Effect, Version};
 use crate::limits::{
     MAX_GROUP_SCRIPTS, MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS, WORD_OVERHEAD_BYTES,
@@ -153,26 +153,13 @@ impl Request {
         self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.may_set_ttl()))
     }
 
-    /// Its first command like `EXPIRE`, unless that may be meant for a value which an earlier
-    /// command of the request stores, or depends on `WATCH`.
-    pub(crate) fn repeatable_expire(&self) -> Option<Request> {
-        let keeps_value = |step: &&Step| match step {
-            Step::Command(command) => !matches!(command, Command::Set { .. }),
-            Step::Eval(_) | Step::Load(_) => false,
-        };
-        let sets_ttl = |step: &&Step| matches!(step, Step::Command(it) if it.may_set_ttl());
-        let unwatched = self.members().take_while(|member| member.watched.is_none());
-        let steps = unwatched.flat_map(|member| &member.steps);
-        let step = steps.take_while(keeps_value).find(sets_ttl)?;
-        Some(Request::new("expire", self.key.clone(), step.clone(), &[]))
-    }
-
     /// Whether it transfers the value that its key holds, however large that is. A counter is
-    /// small, and `SET` is weighed by its own value.
+    /// small, and a plain `SET` is weighed by its own value.
     pub(crate) fn moves_stored_value(&self) -> bool {
-        let first = self.steps.first();
-        self.key.is_some()
-            && !matches!(first, Some(Step::Command(Command::Set { .. } | Command::Add(_))))
+        let Some(Step::Command(first)) = self.steps.first() else { return self.key.is_some() };
+        let is_plain_set =
+            matches!(first, Command::Set { if_exists: None, returns: SetReply::Status, .. });
+        self.key.is_some() && !is_plain_set && !matches!(first, Command::Add(_))
     }
 
     #[doc(hidden)]

@@ -311,7 +311,11 @@ fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Comma
         return Err(Rejection::argument(text));
     }
     let if_expiring = (!options.is_empty()).then(|| has("xx"));
-    Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, if_expiring })
+    Ok(Command::Expire {
+        expiry: expiry(name, ttl, unit)?,
+        is_absolute: unit.now.is_some(),
+        if_expiring,
+    })
 }
 
 /// How a command gives the time of an expiry.

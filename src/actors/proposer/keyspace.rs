@@ -223,7 +223,7 @@ impl Registers for ProposerKeyspace {
         self.acceptors.feature_level()
     }
 
-    fn unix_ms(&self) -> i64 {
+    fn unix_ms(&self) -> Option<i64> {
         self.published.time.unix_ms()
     }
 

@@ -20,11 +20,13 @@ pub(super) struct MajorityTime {
 }
 
 impl MajorityTime {
-    /// In milliseconds since 1970. While too few clocks are known, it is this node's time.
-    pub fn unix_ms(&self) -> i64 {
+    /// In milliseconds since 1970. It is `None` while too few clocks are known.
+    pub fn unix_ms(&self) -> Option<i64> {
         match self.origin_us.load(Relaxed) {
-            0 => clocks::own(),
-            origin_us => (Duration::from_micros(origin_us) + self.clock.now()).as_millis() as i64,
+            0 => None,
+            origin_us => {
+                Some((Duration::from_micros(origin_us) + self.clock.now()).as_millis() as i64)
+            }
         }
     }
 

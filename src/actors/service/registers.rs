@@ -34,8 +34,15 @@ impl Service {
     }
 
     /// The time in milliseconds since 1970 by which absolute deadlines are judged.
+    ///
+    /// Just after its start, the node knows only its own clock, which may be wrong. A stored deadline
+    /// can wait for the others, so no deadline then counts as passed.
     pub(crate) fn register_time_ms(&self) -> i64 {
-        self.registers().map_or(0, Registers::unix_ms)
+        let Ok(registers) = self.registers() else { return 0 };
+        registers.unix_ms().unwrap_or_else(|| match registers.feature_level() >= DEADLINE_LEVEL {
+            true => 0,
+            false => crate::rpc::clocks::own(),
+        })
     }
 
     /// Converts absolute deadlines as of now.

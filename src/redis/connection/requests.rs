@@ -7,7 +7,7 @@ use std::io;
 use std::time::Instant;
 
 use futures::FutureExt;
-use resp::pipeline::{Output, Response, Retries, Start};
+use resp::pipeline::{Output, Response, Start};
 use resp::{Protocol, Reply, Request};
 use tokio::sync::oneshot;
 
@@ -17,7 +17,6 @@ use crate::config::RedisOrder;
 use crate::http::connection::presence;
 use crate::kv::Refusal;
 use crate::redis::accounting::Subject;
-use crate::redis::server::Api;
 
 const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than a second, because \
     they commit one after another; set \"redis_order\": \"key\" or GRYADKA_REDIS_ORDER=key \
@@ -48,21 +47,6 @@ impl InFlight {
     fn skip_to(&mut self, awaited: Option<u64>) {
         let is_obsolete = |(number, _): &(u64, _)| awaited.is_none_or(|first| *number < first);
         self.0.drain(..self.0.partition_point(is_obsolete));
-    }
-}
-
-/// Runs what a connection has left to do after its end.
-pub(super) async fn retry(mut retries: Retries, api: &Api) {
-    while let Some(request) = retries.current() {
-        let pause = retries.on_ended(&api.queues.run(request).await);
-        if !pause.is_zero() {
-            tokio::time::sleep(pause).await;
-        }
-    }
-    if retries.has_given_up() && api.warnings.is_due("no TTL") {
-        log::warn!(
-            "a Redis client has gone while its EXPIRE was failing, so a key may be left without a TTL"
-        );
     }
 }
 

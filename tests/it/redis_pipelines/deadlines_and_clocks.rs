@@ -39,12 +39,10 @@ fn in_an_hour() -> u64 {
     UNIX_EPOCH.elapsed().unwrap().as_secs() + 3600
 }
 
-/// Writes through the first node, once that has read enough clocks to know that its own is ahead.
+/// Writes through the first node, whose clock is past the deadline.
 fn set_token(cluster: &Cluster) {
     let set = format!("SET token secret EXAT {}", in_an_hour());
-    wait_until("the key is kept", || {
-        Client::to(cluster, 0).ask(&[&*set, "EXISTS token"])[1] == ":1"
-    });
+    assert_eq!(Client::to(cluster, 0).ask(&[&*set, "EXISTS token"]), ["+OK", ":1"]);
     for node in 0..3 {
         wait_until("each node counts an hour", || {
             let ttl: i64 = Client::to(cluster, node).ask(&["TTL token"])[0][1..].parse().unwrap();

@@ -22,20 +22,6 @@ fn repeat(cluster: &Cluster, command: &str, is_expected: impl Fn(&str) -> bool) 
 }
 
 #[test]
-fn an_expire_outlasts_its_client_and_an_outage() {
-    let mut cluster = start("connection");
-    repeat(&cluster, "SET counter 1", |reply| reply == "+OK");
-    let mut client = Client::to(&cluster, 0);
-    signal_peers(&mut cluster, "STOP");
-    client.send(&["EXPIRE counter 6000"]);
-    client.0.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
-    let reply = client.read().unwrap();
-    signal_peers(&mut cluster, "CONT");
-    assert!(reply.starts_with("-UNKNOWN") && reply.ends_with("give the key a TTL"), "{reply}");
-    repeat(&cluster, "TTL counter", |reply| reply.starts_with(':') && reply != ":-1");
-}
-
-#[test]
 fn a_release_behind_a_write_with_an_unknown_outcome_is_dropped() {
     for order in ["connection", "key"] {
         let mut cluster = start(order);

@@ -115,14 +115,17 @@ fn a_first_ttl_runs_when_everything_else_is_withdrawn() {
         for (lines, expected) in [
             ("PEXPIRE k 5", ":1"),
             ("GETEX k PX 5", "$1 1"),
-            ("SET k 2 XX PX 5", "+OK"),
+            ("SET k 1 XX PX 5", "+OK"),
+            ("PEXPIREAT k 1", ":1"),
             (script, ":1"),
             ("INCR k; PEXPIRE k 5; DEL k", ":2 :1 withdrawn"),
         ] {
             assert_eq!(connection.run(lines, &key(None)), expected, "{lines}");
             assert!(connection.run(lines, &key(Some(1000))).starts_with("withdrawn"), "{lines}");
         }
-        assert_eq!(connection.run("DEL k", &key(None)), "withdrawn");
+        for line in ["DEL k", "PEXPIRE k 0", "SET k stale PX 5"] {
+            assert_eq!(connection.run(line, &key(None)), "withdrawn", "{line}");
+        }
     }
 }
 
@@ -170,28 +173,6 @@ fn releases_run_again_once_the_client_has_learned_of_an_unknown_outcome() {
     }
 }
 
-#[test]
-fn an_expire_that_fails_is_retried_only_if_its_client_has_gone() {
-    let failed = || Err(Refusal::Failed(String::new()));
-    let mut connection = Connection::new(false);
-    assert_eq!(connection.fail("EXPIRE heard 5", failed(), Duration::ZERO), "!");
-    connection.pipeline.on_client_gone();
-    assert_eq!(connection.fail("SET new 1; EXPIRE new 5", failed(), Duration::ZERO), "! !");
-    assert_eq!(connection.fail("INCR k; EXPIRE k 5", failed(), Duration::ZERO), "? ?");
-    assert_eq!(connection.fail("EXPIRE last 5", unknown(), Duration::ZERO), "?");
-
-    let mut retries = connection.pipeline.into_retries();
-    assert!(!retries.on_ended(&failed()).is_zero());
-    let retry = retries.current().unwrap();
-    assert_eq!(retry.key().unwrap().as_str(), "redis/k");
-    assert_eq!(evaluate(&retry, &key(None)), Some(Reply::Integer(1)));
-    assert_eq!(evaluate(&retry, &key(Some(1))), Some(WITHDRAWN));
-    retries.on_ended(&Ok(WITHDRAWN));
-    assert!(retries.current().is_some() && !retries.has_given_up());
-    connection.clock.advance(TIMEOUT * 10);
-    assert!(retries.current().is_none() && retries.has_given_up());
-}
-
 /// How many commands start in each round trip, if all keys hold values of this size.
 fn round_trips(connection: &mut Connection, command: &str, value_bytes: usize) -> Vec<usize> {
     let pipeline = &mut connection.pipeline;
@@ -218,7 +199,7 @@ fn round_trips(connection: &mut Connection, command: &str, value_bytes: usize) -
 
 #[test]
 fn commands_are_weighed_by_the_values_that_they_move() {
-    for command in ["EXPIRE k 5", "PERSIST k", "DEL k"] {
+    for command in ["EXPIRE k 5", "PERSIST k", "DEL k", "SET k 1 NX"] {
         for (value_bytes, most) in [(10, 1024), (100_000, 40), (1 << 20, 3)] {
             let mut connection = Connection::new(true);
             let counts = round_trips(&mut connection, command, value_bytes);

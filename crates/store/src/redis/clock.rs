@@ -1,6 +1,6 @@
 //! Reads a Redis server's wall clock from time to time.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use redis::{Connection, RedisResult};
 
@@ -14,6 +14,7 @@ pub type OnReading =
 pub struct ServerClock {
     pub on_reading: Option<OnReading>,
     requested: Option<Instant>,
+    is_rejected: bool,
 }
 
 impl ServerClock {
@@ -24,20 +25,24 @@ impl ServerClock {
             return Ok(());
         }
         let requested = *self.requested.insert(Instant::now());
-        match redis::cmd("TIME").query::<(u32, u32)>(connection) {
-            Ok((seconds, micros)) => {
-                on_reading(i64::from(seconds) * 1000 + i64::from(micros) / 1000, requested);
+        if !self.is_rejected {
+            match redis::cmd("TIME").query::<(u32, u32)>(connection) {
+                Ok((seconds, micros)) => {
+                    on_reading(i64::from(seconds) * 1000 + i64::from(micros) / 1000, requested);
+                    return Ok(());
+                }
+                Err(error) if matches!(error.code(), Some("NOPERM" | "ERR")) => {
+                    log::warn!(
+                        "a Redis acceptor rejects TIME, so this node's clock stands in for its \
+                         clock: {error}"
+                    );
+                    self.is_rejected = true;
+                }
+                Err(error) if error.code().is_some() => return Ok(()),
+                Err(error) => return Err(error),
             }
-            Err(error) if matches!(error.code(), Some("NOPERM" | "ERR")) => {
-                log::warn!(
-                    "a Redis acceptor rejects TIME, so a restart may extend keys beyond their \
-                     absolute deadlines: {error}"
-                );
-                self.on_reading = None;
-            }
-            Err(error) if error.code().is_some() => {}
-            Err(error) => return Err(error),
         }
+        on_reading(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64, requested);
         Ok(())
     }
 }

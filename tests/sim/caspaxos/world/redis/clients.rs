@@ -2,8 +2,7 @@
 //!
 //! Each job has keys of its own, whose replies must fit the [`Model`] of one Redis. Besides:
 //!
-//! - A key whose `PEXPIRE` was sent ends up with a TTL, unless its client got an error or its node
-//!   crashed or gave up.
+//! - A key whose `PEXPIRE` was sent ends up with a TTL, unless its commit failed.
 //! - A lock is not released before the write that it protects has ended, nor if that write's
 //!   outcome was still unknown to the client, nor after the client has gone.
 //! - A key lives until its deadline, although one clock is wrong, and not much longer, although all
@@ -90,7 +89,6 @@ impl Clients {
         &mut self,
         sent: &Sent,
         result: &Result<Reply, Refusal>,
-        is_heard: bool,
         ended_at: u64,
         now: u64,
     ) -> Result<(), String> {
@@ -104,7 +102,7 @@ impl Clients {
         state.unanswered.pop_front();
         state.ended_at = ended_at;
         if sent.operation == Operation::Expire && state.model.is_settled() {
-            state.must_expire = result.is_ok() || !is_heard;
+            state.must_expire = result.is_ok();
         }
         let reply = match result {
             Ok(reply) if *reply != WITHDRAWN => reply,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use caspaxos::AcceptorId;
 use futures::FutureExt;
 use kv::{Key, Refusal};
-use resp::pipeline::{Clock, Node, Output, Pause, Pipeline, Response, Retries, Start, Turn};
+use resp::pipeline::{Clock, Node, Output, Pause, Pipeline, Response, Start, Turn};
 use resp::{Action, Batch, Committed, Effect, Failed, Queues, Reply, Request, Session, Verdict};
 
 use super::super::{Flaw, World};
@@ -49,8 +49,7 @@ impl Clock for SimClock {
 /// A request in the queue of its key.
 pub struct Waiter {
     connection: usize,
-    /// `None` for a retry.
-    number: Option<u64>,
+    number: u64,
     turn: Option<Arc<Turn>>,
     deadline: u64,
 }
@@ -69,8 +68,6 @@ struct SimNode {
 
 enum Phase {
     Serving(Box<Pipeline<Sent>>),
-    /// With the time of the next try, or `None` during one.
-    Retrying(Retries, Option<u64>),
     Ended,
 }
 
@@ -199,32 +196,13 @@ impl World {
     }
 
     fn serve_connection(&mut self, index: usize) -> Result<(), String> {
-        let connection = &mut self.redis.connections.all[index];
-        connection.phase = match std::mem::replace(&mut connection.phase, Phase::Ended) {
-            Phase::Serving(mut pipeline) => {
-                self.drive(index, &mut pipeline)?;
-                let is_done = pipeline.has_client_gone() && !pipeline.has_started();
-                let next = match is_done {
-                    true => Phase::Retrying(pipeline.into_retries(), Some(self.now)),
-                    false => Phase::Serving(pipeline),
-                };
-                self.redis.connections.all[index].phase = next;
-                return Ok(());
+        let phase = &mut self.redis.connections.all[index].phase;
+        if let Phase::Serving(mut pipeline) = std::mem::replace(phase, Phase::Ended) {
+            self.drive(index, &mut pipeline)?;
+            if !pipeline.has_client_gone() || pipeline.has_started() {
+                self.redis.connections.all[index].phase = Phase::Serving(pipeline);
             }
-            Phase::Retrying(retries, Some(at)) if at <= self.now => {
-                match retries.current() {
-                    Some(request) => {
-                        connection.phase = Phase::Retrying(retries, None);
-                        self.enqueue(index, None, request, None);
-                    }
-                    // Only a long outage makes the node give up.
-                    None if retries.has_given_up() => self.redis.clients.on_connection_lost(index),
-                    None => {}
-                }
-                return Ok(());
-            }
-            phase => phase,
-        };
+        }
         Ok(())
     }
 
@@ -273,7 +251,7 @@ impl World {
                 _ => Verdict::Withdraw,
             });
         }
-        self.enqueue(index, Some(number), request, turn);
+        self.enqueue(index, number, request, turn);
     }
 
     fn send_replies(&mut self, index: usize, pipeline: &mut Pipeline<Sent>) -> Result<(), String> {
@@ -285,8 +263,7 @@ impl World {
                     let Response::Result(result) = response else { panic!("it has a result") };
                     self.statistics.pipelined_replies += 1;
                     self.note(|_| format!("connection {index}: {} gives {result:?}", sent.line));
-                    let is_heard = !pipeline.has_client_gone();
-                    self.redis.clients.on_result(&sent, &result, is_heard, ended_at, self.now)?;
+                    self.redis.clients.on_result(&sent, &result, ended_at, self.now)?;
                 }
             }
             let results = &mut self.redis.connections.all[index].results;
@@ -303,7 +280,7 @@ impl World {
     fn enqueue(
         &mut self,
         connection: usize,
-        number: Option<u64>,
+        number: u64,
         request: Request,
         turn: Option<Arc<Turn>>,
     ) {
@@ -365,13 +342,7 @@ impl World {
         for (waiter, result) in waiters.into_iter().zip(results) {
             waiter.turn.iter().for_each(|turn| turn.end(result.as_ref().err()));
             let connection = &mut self.redis.connections.all[waiter.connection];
-            match (waiter.number, &mut connection.phase) {
-                (Some(number), _) => drop(connection.results.insert(number, (result, self.step))),
-                (None, Phase::Retrying(retries, at)) => {
-                    *at = Some(self.now + retries.on_ended(&result).as_micros() as u64);
-                }
-                (None, _) => panic!("a retry belongs to a connection that has ended"),
-            }
+            connection.results.insert(waiter.number, (result, self.step));
         }
         Ok(())
     }
