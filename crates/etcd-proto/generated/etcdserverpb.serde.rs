@@ -4995,6 +4995,445 @@ impl<'de> serde::Deserialize<'de> for DeleteRangeResponse {
         deserializer.deserialize_struct("etcdserverpb.DeleteRangeResponse", FIELDS, GeneratedVisitor)
     }
 }
+impl serde::Serialize for DowngradeInfo {
+    #[allow(deprecated)]
+    fn serialize<S>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error>
+    where
+        S: serde::Serializer,
+    {
+        use serde::ser::SerializeStruct;
+        let mut len = 0;
+        if self.enabled {
+            len += 1;
+        }
+        if !self.target_version.is_empty() {
+            len += 1;
+        }
+        let mut struct_ser = serializer.serialize_struct("etcdserverpb.DowngradeInfo", len)?;
+        if self.enabled {
+            struct_ser.serialize_field("enabled", &self.enabled)?;
+        }
+        if !self.target_version.is_empty() {
+            struct_ser.serialize_field("targetVersion", &self.target_version)?;
+        }
+        struct_ser.end()
+    }
+}
+impl<'de> serde::Deserialize<'de> for DowngradeInfo {
+    #[allow(deprecated)]
+    fn deserialize<D>(deserializer: D) -> std::result::Result<Self, D::Error>
+    where
+        D: serde::Deserializer<'de>,
+    {
+        const FIELDS: &[&str] = &[
+            "enabled",
+            "targetVersion",
+        ];
+
+        #[allow(clippy::enum_variant_names)]
+        enum GeneratedField {
+            Enabled,
+            TargetVersion,
+            __SkipField__,
+        }
+        impl<'de> serde::Deserialize<'de> for GeneratedField {
+            fn deserialize<D>(deserializer: D) -> std::result::Result<GeneratedField, D::Error>
+            where
+                D: serde::Deserializer<'de>,
+            {
+                struct GeneratedVisitor;
+
+                impl serde::de::Visitor<'_> for GeneratedVisitor {
+                    type Value = GeneratedField;
+
+                    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                        write!(formatter, "expected one of: {:?}", &FIELDS)
+                    }
+
+                    #[allow(unused_variables)]
+                    fn visit_str<E>(self, value: &str) -> std::result::Result<GeneratedField, E>
+                    where
+                        E: serde::de::Error,
+                    {
+                        match value {
+                            "enabled" => Ok(GeneratedField::Enabled),
+                            "targetVersion" => Ok(GeneratedField::TargetVersion),
+                            _ => Ok(GeneratedField::__SkipField__),
+                        }
+                    }
+                }
+                deserializer.deserialize_identifier(GeneratedVisitor)
+            }
+        }
+        struct GeneratedVisitor;
+        impl<'de> serde::de::Visitor<'de> for GeneratedVisitor {
+            type Value = DowngradeInfo;
+
+            fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                formatter.write_str("struct etcdserverpb.DowngradeInfo")
+            }
+
+            fn visit_map<V>(self, mut map_: V) -> std::result::Result<DowngradeInfo, V::Error>
+                where
+                    V: serde::de::MapAccess<'de>,
+            {
+                let mut enabled__ = None;
+                let mut target_version__ = None;
+                while let Some(k) = map_.next_key()? {
+                    match k {
+                        GeneratedField::Enabled => {
+                            if enabled__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("enabled"));
+                            }
+                            enabled__ = Some(map_.next_value()?);
+                        }
+                        GeneratedField::TargetVersion => {
+                            if target_version__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("targetVersion"));
+                            }
+                            target_version__ = Some(map_.next_value()?);
+                        }
+                        GeneratedField::__SkipField__ => {
+                            let _ = map_.next_value::<serde::de::IgnoredAny>()?;
+                        }
+                    }
+                }
+                Ok(DowngradeInfo {
+                    enabled: enabled__.unwrap_or_default(),
+                    target_version: target_version__.unwrap_or_default(),
+                })
+            }
+        }
+        deserializer.deserialize_struct("etcdserverpb.DowngradeInfo", FIELDS, GeneratedVisitor)
+    }
+}
+impl serde::Serialize for ExtendedStatusResponse {
+    #[allow(deprecated)]
+    fn serialize<S>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error>
+    where
+        S: serde::Serializer,
+    {
+        use serde::ser::SerializeStruct;
+        let mut len = 0;
+        if self.header.is_some() {
+            len += 1;
+        }
+        if !self.version.is_empty() {
+            len += 1;
+        }
+        if self.db_size != 0 {
+            len += 1;
+        }
+        if self.leader != 0 {
+            len += 1;
+        }
+        if self.raft_index != 0 {
+            len += 1;
+        }
+        if self.raft_term != 0 {
+            len += 1;
+        }
+        if self.raft_applied_index != 0 {
+            len += 1;
+        }
+        if !self.errors.is_empty() {
+            len += 1;
+        }
+        if self.db_size_in_use != 0 {
+            len += 1;
+        }
+        if self.is_learner {
+            len += 1;
+        }
+        if !self.storage_version.is_empty() {
+            len += 1;
+        }
+        if self.db_size_quota != 0 {
+            len += 1;
+        }
+        if self.downgrade_info.is_some() {
+            len += 1;
+        }
+        let mut struct_ser = serializer.serialize_struct("etcdserverpb.ExtendedStatusResponse", len)?;
+        if let Some(v) = self.header.as_ref() {
+            struct_ser.serialize_field("header", v)?;
+        }
+        if !self.version.is_empty() {
+            struct_ser.serialize_field("version", &self.version)?;
+        }
+        if self.db_size != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("dbSize", ToString::to_string(&self.db_size).as_str())?;
+        }
+        if self.leader != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("leader", ToString::to_string(&self.leader).as_str())?;
+        }
+        if self.raft_index != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("raftIndex", ToString::to_string(&self.raft_index).as_str())?;
+        }
+        if self.raft_term != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("raftTerm", ToString::to_string(&self.raft_term).as_str())?;
+        }
+        if self.raft_applied_index != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("raftAppliedIndex", ToString::to_string(&self.raft_applied_index).as_str())?;
+        }
+        if !self.errors.is_empty() {
+            struct_ser.serialize_field("errors", &self.errors)?;
+        }
+        if self.db_size_in_use != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("dbSizeInUse", ToString::to_string(&self.db_size_in_use).as_str())?;
+        }
+        if self.is_learner {
+            struct_ser.serialize_field("isLearner", &self.is_learner)?;
+        }
+        if !self.storage_version.is_empty() {
+            struct_ser.serialize_field("storageVersion", &self.storage_version)?;
+        }
+        if self.db_size_quota != 0 {
+            #[allow(clippy::needless_borrow)]
+            #[allow(clippy::needless_borrows_for_generic_args)]
+            struct_ser.serialize_field("dbSizeQuota", ToString::to_string(&self.db_size_quota).as_str())?;
+        }
+        if let Some(v) = self.downgrade_info.as_ref() {
+            struct_ser.serialize_field("downgradeInfo", v)?;
+        }
+        struct_ser.end()
+    }
+}
+impl<'de> serde::Deserialize<'de> for ExtendedStatusResponse {
+    #[allow(deprecated)]
+    fn deserialize<D>(deserializer: D) -> std::result::Result<Self, D::Error>
+    where
+        D: serde::Deserializer<'de>,
+    {
+        const FIELDS: &[&str] = &[
+            "header",
+            "version",
+            "dbSize",
+            "leader",
+            "raftIndex",
+            "raftTerm",
+            "raftAppliedIndex",
+            "errors",
+            "dbSizeInUse",
+            "isLearner",
+            "storageVersion",
+            "dbSizeQuota",
+            "downgradeInfo",
+        ];
+
+        #[allow(clippy::enum_variant_names)]
+        enum GeneratedField {
+            Header,
+            Version,
+            DbSize,
+            Leader,
+            RaftIndex,
+            RaftTerm,
+            RaftAppliedIndex,
+            Errors,
+            DbSizeInUse,
+            IsLearner,
+            StorageVersion,
+            DbSizeQuota,
+            DowngradeInfo,
+            __SkipField__,
+        }
+        impl<'de> serde::Deserialize<'de> for GeneratedField {
+            fn deserialize<D>(deserializer: D) -> std::result::Result<GeneratedField, D::Error>
+            where
+                D: serde::Deserializer<'de>,
+            {
+                struct GeneratedVisitor;
+
+                impl serde::de::Visitor<'_> for GeneratedVisitor {
+                    type Value = GeneratedField;
+
+                    fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                        write!(formatter, "expected one of: {:?}", &FIELDS)
+                    }
+
+                    #[allow(unused_variables)]
+                    fn visit_str<E>(self, value: &str) -> std::result::Result<GeneratedField, E>
+                    where
+                        E: serde::de::Error,
+                    {
+                        match value {
+                            "header" => Ok(GeneratedField::Header),
+                            "version" => Ok(GeneratedField::Version),
+                            "dbSize" => Ok(GeneratedField::DbSize),
+                            "leader" => Ok(GeneratedField::Leader),
+                            "raftIndex" => Ok(GeneratedField::RaftIndex),
+                            "raftTerm" => Ok(GeneratedField::RaftTerm),
+                            "raftAppliedIndex" => Ok(GeneratedField::RaftAppliedIndex),
+                            "errors" => Ok(GeneratedField::Errors),
+                            "dbSizeInUse" => Ok(GeneratedField::DbSizeInUse),
+                            "isLearner" => Ok(GeneratedField::IsLearner),
+                            "storageVersion" => Ok(GeneratedField::StorageVersion),
+                            "dbSizeQuota" => Ok(GeneratedField::DbSizeQuota),
+                            "downgradeInfo" => Ok(GeneratedField::DowngradeInfo),
+                            _ => Ok(GeneratedField::__SkipField__),
+                        }
+                    }
+                }
+                deserializer.deserialize_identifier(GeneratedVisitor)
+            }
+        }
+        struct GeneratedVisitor;
+        impl<'de> serde::de::Visitor<'de> for GeneratedVisitor {
+            type Value = ExtendedStatusResponse;
+
+            fn expecting(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                formatter.write_str("struct etcdserverpb.ExtendedStatusResponse")
+            }
+
+            fn visit_map<V>(self, mut map_: V) -> std::result::Result<ExtendedStatusResponse, V::Error>
+                where
+                    V: serde::de::MapAccess<'de>,
+            {
+                let mut header__ = None;
+                let mut version__ = None;
+                let mut db_size__ = None;
+                let mut leader__ = None;
+                let mut raft_index__ = None;
+                let mut raft_term__ = None;
+                let mut raft_applied_index__ = None;
+                let mut errors__ = None;
+                let mut db_size_in_use__ = None;
+                let mut is_learner__ = None;
+                let mut storage_version__ = None;
+                let mut db_size_quota__ = None;
+                let mut downgrade_info__ = None;
+                while let Some(k) = map_.next_key()? {
+                    match k {
+                        GeneratedField::Header => {
+                            if header__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("header"));
+                            }
+                            header__ = map_.next_value()?;
+                        }
+                        GeneratedField::Version => {
+                            if version__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("version"));
+                            }
+                            version__ = Some(map_.next_value()?);
+                        }
+                        GeneratedField::DbSize => {
+                            if db_size__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("dbSize"));
+                            }
+                            db_size__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
+                        GeneratedField::Leader => {
+                            if leader__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("leader"));
+                            }
+                            leader__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
+                        GeneratedField::RaftIndex => {
+                            if raft_index__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("raftIndex"));
+                            }
+                            raft_index__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
+                        GeneratedField::RaftTerm => {
+                            if raft_term__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("raftTerm"));
+                            }
+                            raft_term__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
+                        GeneratedField::RaftAppliedIndex => {
+                            if raft_applied_index__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("raftAppliedIndex"));
+                            }
+                            raft_applied_index__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
+                        GeneratedField::Errors => {
+                            if errors__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("errors"));
+                            }
+                            errors__ = Some(map_.next_value()?);
+                        }
+                        GeneratedField::DbSizeInUse => {
+                            if db_size_in_use__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("dbSizeInUse"));
+                            }
+                            db_size_in_use__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
+                        GeneratedField::IsLearner => {
+                            if is_learner__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("isLearner"));
+                            }
+                            is_learner__ = Some(map_.next_value()?);
+                        }
+                        GeneratedField::StorageVersion => {
+                            if storage_version__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("storageVersion"));
+                            }
+                            storage_version__ = Some(map_.next_value()?);
+                        }
+                        GeneratedField::DbSizeQuota => {
+                            if db_size_quota__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("dbSizeQuota"));
+                            }
+                            db_size_quota__ = 
+                                Some(map_.next_value::<::pbjson::private::NumberDeserialize<_>>()?.0)
+                            ;
+                        }
+                        GeneratedField::DowngradeInfo => {
+                            if downgrade_info__.is_some() {
+                                return Err(serde::de::Error::duplicate_field("downgradeInfo"));
+                            }
+                            downgrade_info__ = map_.next_value()?;
+                        }
+                        GeneratedField::__SkipField__ => {
+                            let _ = map_.next_value::<serde::de::IgnoredAny>()?;
+                        }
+                    }
+                }
+                Ok(ExtendedStatusResponse {
+                    header: header__,
+                    version: version__.unwrap_or_default(),
+                    db_size: db_size__.unwrap_or_default(),
+                    leader: leader__.unwrap_or_default(),
+                    raft_index: raft_index__.unwrap_or_default(),
+                    raft_term: raft_term__.unwrap_or_default(),
+                    raft_applied_index: raft_applied_index__.unwrap_or_default(),
+                    errors: errors__.unwrap_or_default(),
+                    db_size_in_use: db_size_in_use__.unwrap_or_default(),
+                    is_learner: is_learner__.unwrap_or_default(),
+                    storage_version: storage_version__.unwrap_or_default(),
+                    db_size_quota: db_size_quota__.unwrap_or_default(),
+                    downgrade_info: downgrade_info__,
+                })
+            }
+        }
+        deserializer.deserialize_struct("etcdserverpb.ExtendedStatusResponse", FIELDS, GeneratedVisitor)
+    }
+}
 impl serde::Serialize for HashKvRequest {
     #[allow(deprecated)]
     fn serialize<S>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error>

@@ -18,7 +18,11 @@ fn generate(directory: &Path) -> Result<(), Box<dyn Error>> {
     }
     // Like etcd's gateway, accept the fields of newer clients.
     json.out_dir(directory).preserve_proto_field_names().ignore_unknown_fields().build(&["."])?;
-    prost_build::Config::new().out_dir(directory).bytes(["."]).compile_fds(files)?;
+    let mut messages = prost_build::Config::new();
+    for name in [".etcdserverpb.ExtendedStatusResponse", ".etcdserverpb.DowngradeInfo"] {
+        messages.type_attribute(name, "#[doc(hidden)]");
+    }
+    messages.out_dir(directory).bytes(["."]).compile_fds(files)?;
     Ok(())
 }
 

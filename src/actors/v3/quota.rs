@@ -22,6 +22,11 @@ impl V3 {
         self.0.etcd.quota_bytes
     }
 
+    /// The quota. Without one, the disk is the limit, given how much of it is free.
+    pub(crate) fn size_limit(&self, free_bytes: Option<u64>) -> Option<u64> {
+        self.quota_bytes().or_else(|| Some(free_bytes?.saturating_add(self.sizes().0)))
+    }
+
     /// The bytes that the data takes with its garbage, and without. A quota limits the second.
     pub(crate) fn sizes(&self) -> (u64, u64) {
         let (allocated_bytes, used_bytes) = self.replica().state_sizes();

@@ -5,8 +5,9 @@ use std::time::Duration;
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Code, DefragmentRequest,
-    DefragmentResponse, Error, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
-    MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
+    DefragmentResponse, DowngradeInfo, Error, ExtendedStatusResponse, HashKvRequest,
+    HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse,
+    StatusRequest,
 };
 use mvcc::Command;
 use tokio::time::Instant;
@@ -20,7 +21,7 @@ use crate::kv::SILENT;
 use crate::raft::AUTH_LEVEL;
 use crate::rpc::distances::{farthest, unexplained};
 
-pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Error> {
+pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusResponse, Error> {
     let replica = call.v3().replica();
     let (metrics, leader) =
         (replica.metrics(), replica.leader().filter(|_| replica.hears_leader()));
@@ -29,7 +30,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Erro
     let alarms = active_alarms(&call).into_iter().map(describe);
     let (allocated_bytes, used_bytes) = call.v3().sizes();
     let applied = replica.state().summary().applied.index().unwrap_or_default();
-    Ok(StatusResponse {
+    Ok(ExtendedStatusResponse {
         header: Some(call.header()),
         version: etcd_proto::SERVER_VERSION.into(),
         db_size: allocated_bytes as i64,
@@ -40,6 +41,10 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Erro
         raft_applied_index: applied,
         errors: alarms.chain(leader.is_none().then(|| Error::NoLeader.to_string())).collect(),
         is_learner: replica.state().members().is_learner(metrics.id),
+        // Snapshots have the format of this version.
+        storage_version: etcd_proto::CLUSTER_VERSION.into(),
+        db_size_quota: call.v3().size_limit(call.state().metrics.free_bytes()).unwrap_or(0) as i64,
+        downgrade_info: Some(DowngradeInfo::default()),
     })
 }
 

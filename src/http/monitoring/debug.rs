@@ -164,9 +164,7 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
 fn describe_v3(v3: &V3, state: &ClientState) -> Value {
     let status = v3.status();
     let (allocated_bytes, size_bytes) = v3.sizes();
-    // Without a quota, the disk is the limit.
-    let limit = || state.metrics.free_bytes().map(|free| free.saturating_add(allocated_bytes));
-    let quota_bytes = v3.quota_bytes().or_else(limit);
+    let quota_bytes = v3.size_limit(state.metrics.free_bytes());
     let is_active = |kind| v3.alarms().iter().any(|it| it.alarm() == kind);
     json!({
         "sizeBytes": size_bytes,

@@ -106,7 +106,7 @@ impl Metrics {
     }
 
     /// The free space of the store's file system.
-    pub(super) fn free_bytes(&self) -> Option<u64> {
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
         let disk = rustix::fs::statvfs(self.directory.as_ref()?).ok()?;
         (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
     }

@@ -46,7 +46,10 @@ async fn advertised_urls_limits_probes_and_metrics_follow_etcds_settings() {
     };
     tokio::time::timeout(std::time::Duration::from_secs(60), notified).await.unwrap();
 
-    let size = client.call(StatusRequest {}).await.unwrap().db_size;
+    let status = client.call_at("/etcdserverpb.Maintenance/Status", StatusRequest {}).await;
+    let status: etcd_proto::ExtendedStatusResponse = status.unwrap();
+    assert_eq!((status.db_size_quota, &*status.storage_version), (1_000_000, "3.5.0"));
+    let size = status.db_size;
     let metrics = get(&format!("{probes}/metrics"));
     for line in [
         "etcd_server_quota_backend_bytes 1000000",
