@@ -170,6 +170,29 @@ pub enum Error {
     Other(String),
 }
 
+/// Whether a directory may be given back to etcd as it was before the conversion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Undo {
+    Allowed,
+    /// This server has nothing in it.
+    Needless,
+    /// The member may have acknowledged writes that etcd's files lack.
+    MayHaveServed,
+}
+
+/// `has_served` is what [`Inspection::OpenStore`] has found, or false without a store.
+pub fn undo(facts: &Facts, has_served: bool) -> Undo {
+    let has_identity = !matches!((&facts.identity, &facts.converted), (Ok(None), Ok(None)));
+    let is_bound = facts.is_guarded || facts.is_half_guarded;
+    if has_served || facts.has_joined || has_identity || is_bound && !facts.has_store {
+        Undo::MayHaveServed
+    } else if facts.has_own_directory || facts.has_unfinished_conversion {
+        Undo::Allowed
+    } else {
+        Undo::Needless
+    }
+}
+
 /// Decides whose data a directory holds.
 pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
     let has_served = facts.has_joined.then_some(true).or(responses.has_served);

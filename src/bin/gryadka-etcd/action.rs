@@ -7,6 +7,7 @@ use std::path::PathBuf;
 pub enum Action {
     Serve,
     Check,
+    UndoConversion,
     Save(PathBuf),
     Restore { file: PathBuf, drops_later_writes: bool },
 }
@@ -14,6 +15,10 @@ pub enum Action {
 impl Action {
     /// Removes its words from the arguments.
     pub fn take(words: &mut Vec<OsString>) -> Result<Action, String> {
+        if words.first().is_some_and(|word| word == "undo-conversion") {
+            words.remove(0);
+            return Ok(Action::UndoConversion);
+        }
         if words.first().is_none_or(|word| word != "snapshot") {
             return Ok(if take_flag(words, "check") { Action::Check } else { Action::Serve });
         }

@@ -13,12 +13,15 @@ USAGE:
     gryadka-etcd --check [--FLAG=VALUE]...
     gryadka-etcd snapshot save FILE [--FLAG=VALUE]...
     gryadka-etcd snapshot restore FILE [--drop-later-writes] [--FLAG=VALUE]...
+    gryadka-etcd undo-conversion [--FLAG=VALUE]...
 
 --check lists what would stop a switch from etcd or behave differently. It
 changes nothing, and etcd may be running. snapshot save writes all that a
 stopped member holds. snapshot restore turns a stopped member's directory into
 one that etcd starts from. It refuses if the member has writes that FILE lacks,
-unless all members get --drop-later-writes. Give each the member's usual flags.
+unless all members get --drop-later-writes. undo-conversion gives etcd its
+files back if the new cluster has never served. Give each command the member's
+usual flags.
 
 Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
 --config-file, where TLS settings belong in client-transport-security and

@@ -7,6 +7,7 @@
 //! | `snap/db/` | the guard: a directory, which etcd and its tools cannot open as their database |
 //! | `snap/before-gryadka-N/`, `wal/before-gryadka-N/` | etcd's files |
 //! | `gryadka-before-restore-N/` | this server's data, after `snapshot restore` |
+//! | `gryadka-undone-N/` | the same, after `undo-conversion` |
 //!
 //! etcd's files stay inside their directories, because each of these may be a mount point.
 
@@ -132,6 +133,39 @@ impl Layout {
             rename(&unfinished, &finished)?;
             log::info!("etcd's files are now in {} and {}", finished.display(), of_wal.display());
         }
+        Ok(())
+    }
+
+    /// Reverses [`Layout::guard`], even if that was interrupted. The database returns last.
+    pub fn unguard(&self) -> Result<(), String> {
+        let (snap, wal, database) = (self.snap(), self.wal(), self.database());
+        if database.is_file() {
+            return Ok(());
+        }
+        let (stem, unfinished) = (snap.join(SET_ASIDE), snap.join(SETTING_ASIDE));
+        let (of_snap, finished) = match last_numbered(&stem) {
+            Some((_, last)) if !unfinished.exists() => (last.clone(), last),
+            Some(_) | None => (unfinished, free_name(&stem)),
+        };
+        let of_wal = wal.join(finished.file_name().expect("it has a name"));
+        if !of_snap.join("db").is_file() {
+            return Err(format!("{} has no database of etcd to bring back", snap.display()));
+        }
+        let mut moves = Vec::new();
+        for (from, to) in [(&of_wal, &wal), (&of_snap, &snap)] {
+            let names = files(from)?.into_iter().filter(|name| name != "db");
+            moves.extend(names.map(|name| (from.join(&name), to.join(&name))));
+        }
+        let strays = files(&database)?.into_iter().filter(|name| name != README);
+        let targets = moves.iter().map(|(_, to)| to.clone()).filter(|to| to.exists());
+        if let Some(path) = strays.map(|name| database.join(name)).chain(targets).next() {
+            return Err(format!("{} is newer than the conversion; move it away", path.display()));
+        }
+        moves.iter().try_for_each(|(from, to)| rename(from, to))?;
+        remove(&database)?;
+        rename(&of_snap.join("db"), &database)?;
+        // An empty directory that stays does no harm.
+        let _ = [of_snap, of_wal].map(fs::remove_dir);
         Ok(())
     }
 }

@@ -10,6 +10,7 @@
 //! | `bootstrapping` | the calls by which a majority [agrees on a new cluster](etcd_bootstrap) |
 //! | `start` | all that precedes the replica |
 //! | `action`, `check`, `snapshots` | `--check`, `snapshot save` and `snapshot restore` |
+//! | `undo` | `undo-conversion` |
 //! | `help` | `--help` and `--version` |
 
 mod action;
@@ -32,6 +33,7 @@ mod start;
 mod survey;
 #[cfg(test)]
 mod tests;
+mod undo;
 mod values;
 mod yaml;
 
@@ -75,6 +77,7 @@ fn main() {
                 std::process::exit(1)
             }
         },
+        Action::UndoConversion => undo::undo_conversion(&plan().member),
         Action::Save(file) => snapshots::save(&plan().member, &file),
         Action::Restore { file, drops_later_writes } => {
             snapshots::restore(&plan().member, &file, drops_later_writes)

@@ -243,7 +243,7 @@ fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> R
 }
 
 /// Runs a command with the directory locked. Whatever root creates goes to the directory's owner.
-fn as_owner(
+pub fn as_owner(
     layout: &Layout,
     run: impl FnOnce() -> Result<String, String>,
 ) -> Result<String, String> {

@@ -51,3 +51,29 @@ fn a_restore_is_killed_at_each_step() {
     let _etcd = site.serve(ETCD, 1, "");
     assert_eq!(site.ctl(1, "get a"), "a\n1\n");
 }
+
+#[test]
+fn a_conversion_that_never_served_is_undone_from_each_step() {
+    let site = site_with_a_key(ETCD);
+    let files = |name| ["snap", "wal"].map(|it| site.files(&format!("{name}/member/{it}")));
+    let mut has_guarded = false;
+    for count in 1.. {
+        assert!(site.shell("rm -rf 1; cp -a stopped 1"));
+        wait_for_end(&mut site.start_doomed(1, "", count));
+        let is_guarded = site.path("1/member/snap/db").is_dir();
+        // The first attempt is killed too, if it has that many steps.
+        wait_for_end(&mut site.start_doomed(1, "undo-conversion", 1 + count % 7));
+        if !wait_for_end(&mut site.start_doomed(1, "undo-conversion", u16::MAX.into())).success() {
+            break;
+        }
+        assert_eq!(files("1"), files("stopped"), "killed at sync {count}");
+        has_guarded |= is_guarded;
+        assert!(site.shell("rm -rf last; cp -a 1 last"));
+    }
+    assert!(has_guarded && site.path("1/member/snap/db").is_dir());
+    assert!(site.offline(1, "undo-conversion", "", 1).contains("snapshot save"));
+    assert!(site.shell("rm -rf 1; mv last 1"));
+    assert!(site.offline(1, "undo-conversion", "", 0).contains("no conversion to undo"));
+    let _etcd = site.serve(ETCD, 1, "");
+    assert_eq!(site.ctl(1, "get a"), "a\n1\n");
+}

@@ -120,3 +120,20 @@ fn a_crash_after_any_action_leads_to_the_same_member_and_loses_nothing() {
         }
     }
 }
+
+#[test]
+fn a_conversion_is_undone_only_if_it_certainly_never_served() {
+    let converted =
+        || with_store(Facts { has_own_directory: true, is_guarded: true, ..empty() }, true);
+    assert_eq!(undo(&converted(), false), Undo::Allowed);
+    assert_eq!(undo(&converted(), true), Undo::MayHaveServed);
+    assert_eq!(undo(&Facts { has_etcd_files: true, ..empty() }, false), Undo::Needless);
+    for facts in [
+        Facts { has_joined: true, ..converted() },
+        Facts { identity: Ok(Some(identity(1))), ..converted() },
+        Facts { identity: Err(Error::IdentityMissing), ..converted() },
+        with_store(converted(), false),
+    ] {
+        assert_eq!(undo(&facts, false), Undo::MayHaveServed);
+    }
+}
