@@ -53,6 +53,7 @@ mod releases;
 mod remote;
 mod replica_api;
 mod replica_tree;
+mod scrub;
 mod security;
 mod self_repair;
 mod slow_listing;

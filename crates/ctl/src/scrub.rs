@@ -7,9 +7,13 @@ use serde_json::{Value, json};
 
 use super::ControlError;
 use super::output::say;
-use client::{Endpoint, Operator};
+use super::status::{endpoint, summary};
+use client::{Endpoint, Operator, OperatorError};
 
 const PATH: &str = "/v2/admin/scrub";
+/// How a node's rejection says that it has nothing to scrub.
+const NO_STORE: &str = "no store of its own";
+const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
 /// How long a comparison may take after the scrub, besides twice as long as that.
@@ -19,9 +23,12 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     let nodes = Vec::from_iter(endpoints.iter().map(|it| Operator::new(it.url())));
     let body = json!({});
-    let scrubs = nodes.iter().map(async |node| {
-        node.post(PATH, &body, TIMEOUT).await.map_err(|error| error.to_string())?;
-        wait(node, None, Duration::ZERO).await
+    let scrubs = nodes.iter().map(async |node| match node.post(PATH, &body, TIMEOUT).await {
+        Ok(_) => wait(node, None, Duration::ZERO).await,
+        Err(OperatorError::Refused { message, .. }) if message.contains(NO_STORE) => {
+            check_acceptors(node).await
+        }
+        Err(error) => Err(error.to_string()),
     });
     let began = Instant::now();
     let (names, mut results) =
@@ -32,7 +39,11 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
         let started = join_all(started).await;
         let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
         let patience = 2 * began.elapsed() + PATIENCE;
-        let compared = nodes.iter().zip(started).map(async |(node, started)| {
+        let scrubbed = nodes.iter().zip(started).zip(results);
+        let compared = scrubbed.map(async |((node, started), result)| {
+            if result.as_deref() == Ok(ACCEPTORS_SERVE) {
+                return result;
+            }
             started.map_err(|error| error.to_string())?;
             wait(node, index, patience).await
         });
@@ -47,6 +58,15 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     match failed[..] {
         [] => Ok(()),
         _ => Err(ControlError::NotNow(format!("not verified: {}", failed.join(", ")))),
+    }
+}
+
+/// A node without a store, such as one whose acceptors are in Redis, can only tell whether they serve.
+async fn check_acceptors(node: &Operator) -> Result<String, String> {
+    let told = [endpoint::describe(node).await.map_err(|error| error.to_string())?];
+    match summary::problems(&told).first() {
+        Some((member, _, problem)) => Err(format!("{member} {problem}")),
+        None => Ok(ACCEPTORS_SERVE.into()),
     }
 }
 

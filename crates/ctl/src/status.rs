@@ -1,8 +1,8 @@
 //! How the nodes of a cluster are.
 
-mod endpoint;
+pub(crate) mod endpoint;
 mod links;
-mod summary;
+pub(crate) mod summary;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -102,7 +102,9 @@ async fn show(
             Format::Json => vec![serde_json::to_string_pretty(&statuses).expect("plain values")],
             Format::Table => {
                 let summary = if has_summary { summary::lines(&statuses) } else { Vec::new() };
-                [aligned(&table(&statuses)), troubles(&statuses), summary].concat()
+                let mut notes = [troubles(&statuses), summary].concat();
+                summary::join_lines_of_dead_node(&statuses, &mut notes);
+                [aligned(&table(&statuses)), notes].concat()
             }
         };
         if let Some(pause) = watch {

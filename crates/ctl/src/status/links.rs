@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::summary::about;
+use super::summary::{SILENCE, about};
 use kv::SILENT;
 
 /// A line for each problem in `told`, which has the form of `/debug`.
@@ -12,7 +12,7 @@ pub fn troubles(told: &Value) -> Vec<String> {
     let name = |who: &str| told["memberNames"][who.trim_start_matches("replica ")].as_str();
     let silent = members(&told["silentSeconds"]).filter_map(|(who, seconds)| {
         let seconds = seconds.as_f64().filter(|seconds| *seconds >= SILENT.as_secs_f64())?;
-        Some(about(who, name(who), &format!(" has not answered it for {seconds:.1} s")))
+        Some(about(who, name(who), &format!("{SILENCE}{seconds:.1} s")))
     });
     let shards = told["shards"].as_array().into_iter().flatten().chain([told]);
     let acceptors = shards.flat_map(|shard| blockers("acceptor", &shard["acceptors"]));

@@ -4,6 +4,9 @@ use serde_json::Value;
 
 use config::Deployment;
 
+/// How a node's line goes on about a member that does not respond to it.
+pub const SILENCE: &str = " has not answered it for ";
+
 const CORRUPT: (&str, &str) = (
     "CORRUPT",
     "members hold different data, so v3 writes are rejected; replace those in `etcdctl alarm list`, and disarm it",
@@ -34,6 +37,38 @@ pub fn lines(statuses: &[Value]) -> Vec<String> {
     // Scripts read the last lines.
     let first = space(statuses).into_iter().chain(alarms(statuses)).chain(unused);
     first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
+}
+
+/// If one node does not respond and one member does not serve, that is nearly always one event.
+/// The node's line then also names the member, and the other lines about that member go.
+pub fn join_lines_of_dead_node(statuses: &[Value], lines: &mut Vec<String>) {
+    let is_dead = |status: &&Value| status["ready"] == false && status["protocol"].is_null();
+    let dead = Vec::from_iter(statuses.iter().filter(is_dead));
+    let ([dead], [(member, name, problem)]) = (&dead[..], &problems(statuses)[..]) else { return };
+    let node = dead["node"].as_str().unwrap_or_default();
+    let own = format!("{node}: {}", dead["reason"].as_str().unwrap_or_default());
+    let of_member = about(member, *name, &format!(": {problem}"));
+    if !lines.contains(&own) || !lines.contains(&of_member) {
+        return;
+    }
+    let silence = about(member, *name, SILENCE);
+    let silence = silence.split_inclusive(SILENCE).next().unwrap_or_default();
+    let repeats = |line: &str| line.split_once(": ").is_some_and(|it| it.1.starts_with(silence));
+    lines.retain(|line| *line != of_member && !repeats(line));
+    if *name != Some(node) {
+        lines.iter_mut().filter(|line| **line == own).for_each(|it| it.extend(["; ", &of_member]));
+    }
+}
+
+/// The members that do not serve, such as `replica 2`, each with its name and the reason.
+pub fn problems(statuses: &[Value]) -> Vec<(String, Option<&str>, &str)> {
+    let Some(view) = cluster_view(statuses) else { return Vec::new() };
+    let members = view["members"].as_object().into_iter().flatten();
+    let problems = members.filter_map(|(id, member)| {
+        let name = statuses.iter().find_map(|status| status["memberNames"][id].as_str());
+        Some((format!("{} {id}", view["kind"].as_str()?), name, member["problem"].as_str()?))
+    });
+    problems.collect()
 }
 
 /// A line about a member such as `replica 2`. Its name replaces one of etcd's IDs, which are
@@ -86,8 +121,7 @@ fn space(statuses: &[Value]) -> Option<String> {
 
 /// Whether [`lines`] names a member that does not serve.
 pub fn has_problems(statuses: &[Value]) -> bool {
-    let members = cluster_view(statuses).and_then(|view| view["members"].as_object());
-    members.is_some_and(|members| members.values().any(|member| member["problem"].is_string()))
+    !problems(statuses).is_empty()
 }
 
 /// The v3 keyspace on the most current replica, and the watchers of all.
@@ -106,11 +140,9 @@ fn v3(statuses: &[Value]) -> Option<String> {
 fn redundancy(statuses: &[Value]) -> Option<Vec<String>> {
     let view = cluster_view(statuses)?;
     let (kind, members) = (view["kind"].as_str()?, view["members"].as_object()?);
-    let problems = members.iter().filter_map(|(id, member)| {
-        let name = statuses.iter().find_map(|status| status["memberNames"][id].as_str());
-        Some(about(&format!("{kind} {id}"), name, &format!(": {}", member["problem"].as_str()?)))
-    });
-    let mut lines: Vec<String> = problems.collect();
+    let line =
+        |(member, name, problem): (String, _, _)| about(&member, name, &format!(": {problem}"));
+    let mut lines = Vec::from_iter(problems(statuses).into_iter().map(line));
     let verdict = match view["faultTolerance"].as_i64()? {
         ..0 => "no quorum".to_owned(),
         0 => "the next failure stops the cluster".to_owned(),
@@ -152,6 +184,35 @@ mod tests {
                 "2 of 2 acceptors serving: the next failure stops the cluster",
             ]
         );
+    }
+
+    #[test]
+    fn one_dead_node_gets_one_line() {
+        let view = json!({
+            "kind": "replica", "faultTolerance": 0,
+            "members": { "1": {}, "3": { "problem": "silent" } },
+        });
+        for (node, expected) in
+            [("r3", "r3: refused"), ("h:1", "h:1: refused; replica 3: silent (r3)")]
+        {
+            let statuses = [
+                json!({ "protocol": "raft", "redundancy": view, "memberNames": { "3": "r3" } }),
+                json!({ "node": node, "ready": false, "reason": "refused" }),
+            ];
+            let other = "r1: replica 30 has not answered it for 2.1 s";
+            let own = format!("{node}: refused");
+            let all = [
+                "r1: replica 3 has not answered it for 2.1 s (r3)",
+                other,
+                &own,
+                "replica 3: silent (r3)",
+            ];
+            let mut lines = all.map(str::to_owned).to_vec();
+            join_lines_of_dead_node(&statuses[..1], &mut lines);
+            assert_eq!(lines, all);
+            join_lines_of_dead_node(&statuses, &mut lines);
+            assert_eq!(lines, [other, expected]);
+        }
     }
 
     #[test]
