@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use gryadka::client::v3::Client;
 
 use crate::support::{
-    Cluster, Protocol, REFUSING_ADDRESS, program, start, wait_for_end, wait_until,
+    Cluster, Protocol, REFUSING_ADDRESS, program, require, start, wait_for_end, wait_until,
 };
 
 /// The first endpoint is down, so every command fails over.
@@ -74,4 +74,47 @@ fn keys_are_written_listed_watched_and_compacted() {
     let table = run(b"ls n -w table --limit 205");
     let keys = table.lines().skip(1).map(|line| line.split_whitespace().next().unwrap());
     assert!(keys.eq((100..305).map(|n| format!("n{n}"))), "{table}");
+}
+
+#[test]
+fn locks_and_elections_exclude_those_of_etcdctl() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let etcdctl = |line: &str| {
+        let mut etcdctl = Command::new(require("etcdctl"));
+        etcdctl
+            .args(["--dial-timeout=100s", "--endpoints", &cluster.host(0)])
+            .args(line.split(' '));
+        start(etcdctl, &cluster.dir.path().join(line))
+    };
+    let ours =
+        |line: &str| start(command(&cluster, line.as_bytes()), &cluster.dir.path().join(line));
+    let contenders = || output(&cluster, b"ls job/").lines().count();
+
+    let observer = ours("elect job --observe");
+    wait_until("nobody leads", || observer.log().contains("none"));
+    let first = etcdctl("elect job first");
+    wait_until("etcdctl leads", || observer.log().contains("\tfirst"));
+    let refused = command(&cluster, b"lock job --ttl 1h --wait 0s -- true").output().unwrap();
+    assert_eq!((refused.status.code(), contenders()), (Some(4), 1), "{refused:?}");
+
+    let mut second = ours("elect job second --ttl 1h");
+    wait_until("it queues", || contenders() == 2);
+    let mut third = etcdctl("lock job --ttl 3600 echo third");
+    wait_until("etcdctl queues", || contenders() == 3);
+    assert!(second.log().is_empty());
+    first.signal("TERM");
+    wait_until("it leads", || observer.log().contains("\tsecond") && second.log().ends_with('\n'));
+    assert!(observer.log().contains(&format!("{}\tsecond", second.log().trim())));
+    assert!(!third.log().contains("third"));
+    second.signal("TERM");
+    assert!(wait_for_end(&mut second).success() && wait_for_end(&mut third).success());
+
+    let shown =
+        output(&cluster, b"lock job --ttl 1h -- printenv ETCD_LOCK_REV GRYADKA_FENCING_TOKEN");
+    assert!(matches!(Vec::from_iter(shown.lines())[..], [one, other] if one == other), "{shown}");
+
+    let mut holder = ours("lock job --ttl 1h -- sh -c touch$IFS\"held\";sleep$IFS\"1000\"");
+    wait_until("the command runs", || cluster.dir.path().join("held").exists());
+    output(&cluster, b"del --prefix --yes job/");
+    assert_eq!(wait_for_end(&mut holder).code(), Some(75), "{}", holder.log());
 }

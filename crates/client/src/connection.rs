@@ -10,6 +10,7 @@ mod pages;
 mod position;
 mod renewal;
 mod request;
+mod tenure;
 mod ttl;
 mod watch;
 
@@ -20,10 +21,11 @@ use awc::http::Method;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-pub use self::lease::{Lease, LockLost};
+pub use self::lease::{Lease, LockLost, Moment};
 pub use self::lock::{Leader, Lock};
 pub use self::pages::Pages;
 use self::request::{Parameters, Request, encoded, path, put};
+pub use self::tenure::Tenure;
 pub use self::watch::{Change, ChangeKind, Watcher};
 use super::answer::{KeyNode, Written};
 use super::cluster::ClusterPin;

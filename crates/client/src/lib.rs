@@ -50,6 +50,7 @@ pub use security::{
 };
 #[doc(hidden)]
 pub use {
+    connection::{Moment, Tenure},
     destination::Destination,
     progress::Progress,
     security::{http_client_to, keep_peer_schemes, unix_client},

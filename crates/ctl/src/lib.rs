@@ -98,5 +98,5 @@ pub use upgrade::{finish_upgrade, show_upgrade};
 pub use v3_data::{selection::Selection, when::When};
 pub use v3_keys::V3Keys;
 #[doc(hidden)]
-pub use v3_keys::{HistoryQuery, Revert};
+pub use v3_keys::{HistoryQuery, Revert, V3Contender};
 pub use watch::{show_changes, show_leaders};

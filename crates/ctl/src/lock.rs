@@ -1,5 +1,6 @@
 //! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal.
 
+mod contender;
 mod guard;
 mod launcher;
 mod processes;
@@ -11,6 +12,7 @@ use std::pin::pin;
 use std::time::Duration;
 use std::{io, process};
 
+pub(crate) use contender::Contender;
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
@@ -23,8 +25,7 @@ use witness::Witness;
 
 use super::KeyError;
 use super::output::{say, warn};
-use super::watch::tolerate_outage;
-use client::{Lease, Lock, LockLost};
+use client::{Lease, Lock, LockLost, Tenure};
 
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a sender such as systemd may take to signal the processes one by one.
@@ -66,6 +67,16 @@ pub fn hold_lock(
     wait: Option<Duration>,
     command: &[OsString],
 ) -> Result<i32, KeyError> {
+    contend(lock, key, wait, command)
+}
+
+/// [`hold_lock`] for any kind of lock.
+pub(crate) fn contend(
+    lock: impl Future<Output = Result<impl Contender, KeyError>>,
+    key: &str,
+    wait: Option<Duration>,
+    command: &[OsString],
+) -> Result<i32, KeyError> {
     let mut signals = Signals::block().map_err(|error| failure(key, error))?;
     // Dropping it would wait for a name that is still being resolved.
     let system = std::mem::ManuallyDrop::new(actix::System::new());
@@ -99,7 +110,7 @@ fn failure(key: &str, error: io::Error) -> KeyError {
 }
 
 async fn hold(
-    lock: &mut Lock,
+    lock: &mut impl Contender,
     key: &str,
     wait: Option<Duration>,
     command: &[OsString],
@@ -114,7 +125,7 @@ async fn hold(
     if command.is_empty() {
         say(&lease.token.to_string());
         return tokio::select! {
-            _ = lock.lost() => Ok(EXIT_LOST),
+            _ = lock.tenure().lost() => Ok(EXIT_LOST),
             signal = signals.next() => Ok(match signal.map_err(failed)? {
                 Signal::SIGINT if is_in_foreground() => Exit::Signal(Signal::SIGINT),
                 _ => Exit::Code(0),
@@ -122,32 +133,28 @@ async fn hold(
         };
     }
     let plan = launcher::plan(&signals.blocked_here, command);
-    let guard = Guard::spawn(&plan, key, lease).map_err(failed)?;
+    let guard = Guard::spawn(&plan, key, lease, lock.variables()).map_err(failed)?;
     // In this order, whatever the witness sees has also reached the guard or the command.
     let mut witness = Witness::spawn();
-    let exit = supervise(lock, guard, signals, &mut witness).await;
+    let exit = supervise(lock.tenure(), guard, signals, &mut witness).await;
     witness.stop().await;
     exit.map_err(failed)
 }
 
-async fn acquire(lock: &mut Lock, key: &str, wait: Option<Duration>) -> Result<Lease, KeyError> {
+async fn acquire(
+    lock: &mut impl Contender,
+    key: &str,
+    wait: Option<Duration>,
+) -> Result<Lease, KeyError> {
     if let Some(lease) = lock.try_acquire().await? {
         return Ok(lease);
     }
-    let waiting = async {
-        loop {
-            match lock.acquire().await {
-                Ok(lease) => return Ok(lease),
-                Err(error) => tolerate_outage(error)?,
-            }
-        }
-    };
     let held = |_| KeyError::Unexpected(format!("{key:?} is held by another client"));
-    timeout(wait.unwrap_or(Duration::MAX), waiting).await.map_err(held)?
+    timeout(wait.unwrap_or(Duration::MAX), lock.acquire()).await.map_err(held)?
 }
 
 async fn supervise(
-    lock: &mut Lock,
+    tenure: &mut Tenure,
     mut guard: Guard,
     signals: &mut Signals,
     witness: &mut Witness,
@@ -170,7 +177,7 @@ async fn supervise(
             Some((signal, has_reached_group)) = arrivals.next() => {
                 guard.forward(signal as i32, has_reached_group);
             }
-            renewed = lock.renewed() => match renewed {
+            renewed = tenure.renewed() => match renewed {
                 Ok(lease) => guard.extend(lease),
                 // The guard has reached the same deadline.
                 Err(LockLost::NotRenewed) => return guard.wait().await,
@@ -184,8 +191,11 @@ async fn supervise(
 }
 
 /// Fails if the lock was not held to the end. Returns the signal that interrupted the release.
-async fn release(lock: Lock, signals: &mut Signals) -> Result<Option<Signal>, LockLost> {
-    let lease = lock.lease();
+async fn release(
+    mut lock: impl Contender,
+    signals: &mut Signals,
+) -> Result<Option<Signal>, LockLost> {
+    let lease = lock.tenure().lease();
     if let Err(lost) = &lease
         && *lost != LockLost::NotAcquired
     {
@@ -193,7 +203,7 @@ async fn release(lock: Lock, signals: &mut Signals) -> Result<Option<Signal>, Lo
     }
     let (released, signal) = tokio::select! {
         released = timeout(RELEASE_TIMEOUT, lock.release()) => {
-            (released.ok().and_then(Result::ok), None)
+            (released.ok().flatten(), None)
         }
         Ok(signal) = signals.next() => (None, Some(signal)),
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use gryadka::client::Watcher;
-use gryadka::ctl::{KeyError, KeyFormat, boxed, hold_lock};
+use gryadka::ctl::{KeyError, KeyFormat, V3Contender, boxed, hold_lock};
 use gryadka::kv::v2::MAX_TTL_SECONDS;
 use gryadka::process::fail;
 use structopt::StructOpt;
@@ -52,6 +52,8 @@ pub struct Watch {
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl lock locks/report -- make report
+    gryadkactl v3 lock report -- make report
+        takes the same lock as `etcdctl lock report`
     gryadkactl lock locks/report --wait 0s -- make report
         gives up if the lock is held
 
@@ -78,7 +80,8 @@ pub struct Lock {
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl elect leaders/scheduler host-a:9000 -- ./scheduler
-    gryadkactl elect leaders/scheduler --observe")]
+    gryadkactl elect leaders/scheduler --observe
+    gryadkactl v3 elect scheduler host-a:9000 -- ./scheduler")]
 pub struct Elect {
     #[structopt(flatten)]
     contender: Contender,
@@ -86,7 +89,7 @@ pub struct Elect {
     #[structopt(name = "VALUE", required_unless = "observe")]
     value: Option<String>,
     /// Print each leader's token and value, or `none`, instead of campaigning
-    #[structopt(long, conflicts_with_all = &["VALUE", "COMMAND", "ttl", "wait"])]
+    #[structopt(long, alias = "listen", conflicts_with_all = &["VALUE", "COMMAND", "ttl", "wait"])]
     observe: bool,
     /// The command to run while leading (default: print the token and lead until interrupted)
     #[structopt(name = "COMMAND", last = true)]
@@ -97,7 +100,7 @@ pub struct Elect {
 struct Contender {
     #[structopt(flatten)]
     target: Target,
-    /// The key that records the holder
+    /// The name of the lock
     #[structopt(name = "NAME")]
     key: String,
     /// How long others wait for a holder that has died (default: 10s)
@@ -111,7 +114,8 @@ struct Contender {
 /// Makes the COMMAND of `lock` and `elect` acceptable to clap, which needs UTF-8. [`command`] has
 /// the original.
 pub fn with_lossy_command(mut words: Vec<OsString>) -> Vec<OsString> {
-    if words.get(1).is_some_and(|name| name == "lock" || name == "elect") {
+    let position = if words.get(1).is_some_and(|name| name == "v3") { 2 } else { 1 };
+    if words.get(position).is_some_and(|name| name == "lock" || name == "elect") {
         for word in words.iter_mut().skip_while(|word| *word != "--") {
             *word = word.to_string_lossy().into_owned().into();
         }
@@ -161,25 +165,52 @@ async fn watch_key(target: &Target, key: &str) -> Result<Watcher, KeyError> {
     Ok(connection.watch(key).await?)
 }
 
+/// Where a lock is kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Keyspace {
+    V2,
+    V3,
+}
+
 /// Holds a lock, then exits.
-pub fn lock(Lock { contender, .. }: Lock) -> ! {
+pub fn lock(Lock { contender, .. }: Lock, keyspace: Keyspace) -> ! {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    contend(contender, &format!("pid {} on {}", std::process::id(), host.trim()))
+    contend(contender, format!("pid {} on {}", std::process::id(), host.trim()), keyspace)
 }
 
 /// Campaigns or observes, then exits.
-pub fn elect(Elect { contender, value, observe, .. }: Elect) -> ! {
+pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace) -> ! {
     if !observe {
-        contend(contender, &value.expect("required without --observe"));
+        contend(contender, value.expect("required without --observe"), keyspace);
     }
-    let shown =
-        async { boxed::show_leaders(watch_key(&contender.target, &contender.key).await?).await };
+    let Contender { target, key, .. } = contender;
+    let shown = async {
+        if keyspace == Keyspace::V2 {
+            return boxed::show_leaders(watch_key(&target, &key).await?).await;
+        }
+        let keys = boxed::v3_keys(&target.endpoints(), target.timeout(), KeyFormat::Simple).await?;
+        boxed::v3_observe(keys, key).await
+    };
     super::run(shown, KeyError::exit_status, "interrupted")
 }
 
-fn contend(Contender { target, key, ttl, wait }: Contender, value: &str) -> ! {
-    let lock = async { Ok(target.connect().await?.lock(&key, value, ttl.unwrap_or(DEFAULT_TTL))) };
-    match hold_lock(lock.boxed_local(), &key, wait, &command()) {
+fn contend(
+    Contender { target, key, ttl, wait }: Contender,
+    value: String,
+    keyspace: Keyspace,
+) -> ! {
+    let ttl = ttl.unwrap_or(DEFAULT_TTL);
+    let held = match keyspace {
+        Keyspace::V2 => {
+            let lock = async { Ok(target.connect().await?.lock(&key, &value, ttl)) };
+            hold_lock(lock.boxed_local(), &key, wait, &command())
+        }
+        Keyspace::V3 => {
+            let contender = V3Contender { name: key, value, ttl, wait };
+            contender.hold(&target.endpoints(), target.timeout(), &command())
+        }
+    };
+    match held {
         Ok(0) => super::end(),
         Ok(code) => std::process::exit(code),
         Err(error) => fail(error.exit_status(), error),

@@ -300,8 +300,8 @@ fn main() {
         }
         Command::Incr { options, key } => keys::perform(&options, KeyCommand::Increment(key)),
         Command::Watch(arguments) => coordination::watch(arguments),
-        Command::Lock(arguments) => coordination::lock(arguments),
-        Command::Elect(arguments) => coordination::elect(arguments),
+        Command::Lock(arguments) => coordination::lock(arguments, coordination::Keyspace::V2),
+        Command::Elect(arguments) => coordination::elect(arguments, coordination::Keyspace::V2),
         Command::V3(command) => v3::run(command),
         Command::Debug { variable, options } => keys::debug(&options, &variable),
         Command::Acceptors(command) => acceptors::run(command),

@@ -12,10 +12,10 @@ use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, ArgMatches};
 
-use super::coordination::parse_ttl;
+use super::coordination::{self, Keyspace, parse_ttl};
 use super::keys::{Target, run_with_hint, value_up_to};
 
-/// Read, write, watch and revert etcd v3 keys (Raft only)
+/// Read, write, watch, lock and revert etcd v3 keys (Raft only)
 ///
 /// v3 keys are separate from the keys of the other commands. A write whose response is lost is
 /// not retried, and exits with code 5. Wherever a command takes a revision, it also takes a time,
@@ -92,6 +92,8 @@ pub enum Command {
         #[structopt(long, value_name = "N")]
         count: Option<usize>,
     },
+    Lock(coordination::Lock),
+    Elect(coordination::Elect),
     /// Discard the history before a revision
     Compact {
         #[structopt(flatten)]
@@ -225,6 +227,8 @@ pub fn run(command: Command) -> ! {
                 boxed::v3_watch(keys, key, prefix, start, count).await
             })
         }
+        Command::Lock(arguments) => coordination::lock(arguments, Keyspace::V3),
+        Command::Elect(arguments) => coordination::elect(arguments, Keyspace::V3),
         Command::Put { options, key, value, ttl } => {
             let value = value_up_to(MAX_REQUEST_BYTES, "VALUE", &value);
             if value.len() > MAX_REQUEST_BYTES {

@@ -20,20 +20,22 @@ const RAW_CLOCK: ClockId = ClockId::MonotonicRaw;
 const RAW_CLOCK: ClockId = ClockId::Monotonic;
 
 /// A reading of both clocks.
+#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Moment {
+pub struct Moment {
     instant: Instant,
     raw: Duration,
 }
 
 impl Moment {
-    pub(super) fn now() -> Moment {
+    /// The present.
+    pub fn now() -> Moment {
         let raw = clock_gettime(RAW_CLOCK).try_into().expect("the clock is not negative");
         Moment { instant: Instant::now(), raw }
     }
 
     /// The time since then, by the faster clock.
-    pub(super) fn elapsed(&self) -> Duration {
+    pub fn elapsed(&self) -> Duration {
         let now = Moment::now();
         (now.instant - self.instant).max(now.raw.saturating_sub(self.raw))
     }
@@ -50,12 +52,15 @@ pub struct Lease {
     pub stop_at: Instant,
     /// When work must have ended: at 90% of the TTL. The rest allows for clock drift.
     pub valid_until: Instant,
-    pub(super) renew_at: Instant,
+    #[doc(hidden)]
+    pub renew_at: Instant,
     pub(super) sent: Moment,
 }
 
 impl Lease {
-    pub(super) fn new(token: u64, sent: Moment, ttl: Duration) -> Lease {
+    /// The lease of a request that was `sent` at that moment.
+    #[doc(hidden)]
+    pub fn new(token: u64, sent: Moment, ttl: Duration) -> Lease {
         Lease {
             token,
             renew_at: sent.instant + (ttl / 5).min(MAX_RENEWAL_INTERVAL),

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use awc::http::Method;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::directory::normalized;
 use super::lease::{Lease, LockLost, Moment};
 use super::outage::Outage;
 use super::renewal::Renewer;
+use super::tenure::Tenure;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
 
@@ -59,7 +59,7 @@ pub struct Lock {
     ttl: Duration,
     /// Whether a write of the claim has or may have taken effect.
     may_hold: bool,
-    state: Option<watch::Receiver<Result<Lease, LockLost>>>,
+    tenure: Tenure,
 }
 
 impl Connection {
@@ -75,7 +75,7 @@ impl Connection {
             claim: serde_json::to_string(&claim).expect("two strings"),
             ttl: Duration::from_secs(ttl::seconds(ttl).min(u32::MAX.into())),
             may_hold: false,
-            state: None,
+            tenure: Tenure::default(),
         }
     }
 
@@ -163,39 +163,34 @@ impl Lock {
         if lease.sent.elapsed() >= limit {
             return None;
         }
-        self.state = Some(renewer.spawn(lease));
+        self.tenure = Tenure::start(lease, async move |_| renewer.renew().await);
         Some(lease)
     }
 
     /// The current lease, unless work under the lock must stop.
     pub fn lease(&self) -> Result<Lease, LockLost> {
-        let lease = self.state.as_ref().ok_or(LockLost::NotAcquired)?.borrow().clone()?;
-        if lease.time_to_stop().is_zero() { Err(LockLost::NotRenewed) } else { Ok(lease) }
+        self.tenure.lease()
     }
 
     /// Waits for the next renewal, or until the lock is lost. It is safe to cancel.
     pub async fn renewed(&mut self) -> Result<Lease, LockLost> {
-        let lease = self.lease()?;
-        let state = self.state.as_mut().ok_or(LockLost::NotAcquired)?;
-        match lease.before_stop(state.changed()).await {
-            Some(Ok(())) => self.lease(),
-            Some(Err(_)) | None => Err(LockLost::NotRenewed),
-        }
+        self.tenure.renewed().await
     }
 
     /// Waits until work under the lock must stop. It is safe to cancel.
     pub async fn lost(&mut self) -> LockLost {
-        loop {
-            if let Err(lost) = self.renewed().await {
-                return lost;
-            }
-        }
+        self.tenure.lost().await
+    }
+
+    #[doc(hidden)]
+    pub fn tenure(&mut self) -> &mut Tenure {
+        &mut self.tenure
     }
 
     /// Removes the key if this contender holds it. Returns false if it certainly did not.
     /// After an error the key is left to expire.
     pub async fn release(mut self) -> Result<bool, ClientError> {
-        self.state = None;
+        self.tenure = Tenure::default();
         if !self.may_hold {
             return Ok(false);
         }

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::Connection;
@@ -62,28 +61,6 @@ impl Renewer {
             idle: Vec::new(),
             has_rejected: vec![false; connection.urls.len()],
         }
-    }
-
-    /// Renews until the lock is lost or the receiver is dropped.
-    pub(super) fn spawn(mut self, mut lease: Lease) -> watch::Receiver<Result<Lease, LockLost>> {
-        let (state, receiver) = watch::channel(Ok(lease));
-        tokio::task::spawn_local(async move {
-            loop {
-                let renewed = tokio::select! {
-                    biased;
-                    () = state.closed() => return,
-                    renewed = lease.before_stop(self.renew()) => renewed,
-                };
-                // A lock that may have been reported lost stays lost.
-                let in_time = renewed.filter(|_| !lease.time_to_stop().is_zero());
-                let renewed = in_time.unwrap_or(Err(LockLost::NotRenewed));
-                match (state.send(renewed.clone()), renewed) {
-                    (Ok(()), Ok(next)) => lease = next,
-                    (Err(_), _) | (_, Err(_)) => return,
-                }
-            }
-        });
-        receiver
     }
 
     /// Waits for the next confirmed renewal, without a time limit.

@@ -70,7 +70,12 @@ pub struct Guard {
 
 impl Guard {
     /// `plan` is for the launcher.
-    pub fn spawn(plan: &[OsString], key: &str, lease: Lease) -> io::Result<Guard> {
+    pub fn spawn(
+        plan: &[OsString],
+        key: &str,
+        lease: Lease,
+        variables: Vec<(&str, String)>,
+    ) -> io::Result<Guard> {
         adopt_orphans()?;
         let (reader, writer) = io::pipe()?;
         let child = Command::from(this_program(NAME))
@@ -78,6 +83,7 @@ impl Guard {
             .args(plan)
             .env("GRYADKA_LOCK_KEY", key)
             .env("GRYADKA_FENCING_TOKEN", lease.token.to_string())
+            .envs(variables)
             .spawn()?;
         // The guard has inherited the caller's setting, and waits for its first message.
         drop(catch_exits()?);

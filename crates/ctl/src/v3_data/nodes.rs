@@ -14,6 +14,7 @@ use client::{ClusterPin, Endpoint, Operator};
 
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
+#[derive(Clone)]
 pub struct Nodes {
     /// The first one is in use.
     urls: Vec<String>,

@@ -58,6 +58,11 @@ impl V3Keys {
         revert.run(&mut self.nodes).await
     }
 
+    /// Prints each leader of an election.
+    pub async fn observe(mut self, name: String) -> Result<(), KeyError> {
+        super::lock::observe(&mut self.nodes, &name).await
+    }
+
     /// Prints a key's value.
     pub async fn get(mut self, key: Bytes, revision: i64) -> Result<(), KeyError> {
         let range = RangeRequest { key, revision, ..Default::default() };

@@ -1,0 +1,62 @@
+//! The time for which a lock is held, whatever protocol renews it.
+
+use tokio::sync::watch;
+
+use super::lease::{Lease, LockLost};
+
+/// Renews a lease in a task on the current thread, until the lock is lost or this is dropped.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct Tenure(Option<watch::Receiver<Result<Lease, LockLost>>>);
+
+impl Tenure {
+    /// `renew` waits for the renewal that follows a lease, without a time limit.
+    pub fn start(
+        mut lease: Lease,
+        mut renew: impl AsyncFnMut(Lease) -> Result<Lease, LockLost> + 'static,
+    ) -> Tenure {
+        let (state, receiver) = watch::channel(Ok(lease));
+        tokio::task::spawn_local(async move {
+            loop {
+                let renewed = tokio::select! {
+                    biased;
+                    () = state.closed() => return,
+                    renewed = lease.before_stop(renew(lease)) => renewed,
+                };
+                // A lock that may have been reported lost stays lost.
+                let in_time = renewed.filter(|_| !lease.time_to_stop().is_zero());
+                let renewed = in_time.unwrap_or(Err(LockLost::NotRenewed));
+                match (state.send(renewed.clone()), renewed) {
+                    (Ok(()), Ok(next)) => lease = next,
+                    (Err(_), _) | (_, Err(_)) => return,
+                }
+            }
+        });
+        Tenure(Some(receiver))
+    }
+
+    /// The current lease, unless work under the lock must stop.
+    pub fn lease(&self) -> Result<Lease, LockLost> {
+        let lease = self.0.as_ref().ok_or(LockLost::NotAcquired)?.borrow().clone()?;
+        if lease.time_to_stop().is_zero() { Err(LockLost::NotRenewed) } else { Ok(lease) }
+    }
+
+    /// Waits for the next renewal, or until the lock is lost. It is safe to cancel.
+    pub async fn renewed(&mut self) -> Result<Lease, LockLost> {
+        let lease = self.lease()?;
+        let state = self.0.as_mut().ok_or(LockLost::NotAcquired)?;
+        match lease.before_stop(state.changed()).await {
+            Some(Ok(())) => self.lease(),
+            Some(Err(_)) | None => Err(LockLost::NotRenewed),
+        }
+    }
+
+    /// Waits until work under the lock must stop. It is safe to cancel.
+    pub async fn lost(&mut self) -> LockLost {
+        loop {
+            if let Err(lost) = self.renewed().await {
+                return lost;
+            }
+        }
+    }
+}

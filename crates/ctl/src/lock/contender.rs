@@ -1,0 +1,46 @@
+//! What `gryadkactl` needs of a lock, in either keyspace.
+
+use crate::KeyError;
+use crate::watch::tolerate_outage;
+use client::{Lease, Lock, Tenure};
+
+pub(crate) trait Contender {
+    /// Returns `None` if another contender holds the lock.
+    async fn try_acquire(&mut self) -> Result<Option<Lease>, KeyError>;
+
+    /// Waits until the lock is acquired, through any outage.
+    async fn acquire(&mut self) -> Result<Lease, KeyError>;
+
+    fn tenure(&mut self) -> &mut Tenure;
+
+    /// The variables that the command gets besides gryadka's own.
+    fn variables(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
+
+    /// Returns whether it held the lock, or `None` if the release was not confirmed.
+    async fn release(self) -> Option<bool>;
+}
+
+impl Contender for Lock {
+    async fn try_acquire(&mut self) -> Result<Option<Lease>, KeyError> {
+        Ok(Lock::try_acquire(self).await?)
+    }
+
+    async fn acquire(&mut self) -> Result<Lease, KeyError> {
+        loop {
+            match Lock::acquire(self).await {
+                Ok(lease) => return Ok(lease),
+                Err(error) => tolerate_outage(error)?,
+            }
+        }
+    }
+
+    fn tenure(&mut self) -> &mut Tenure {
+        Lock::tenure(self)
+    }
+
+    async fn release(self) -> Option<bool> {
+        Lock::release(self).await.ok()
+    }
+}
