@@ -184,7 +184,14 @@ pub enum Undo {
 pub fn undo(facts: &Facts, has_served: bool) -> Undo {
     let has_identity = !matches!((&facts.identity, &facts.converted), (Ok(None), Ok(None)));
     let is_bound = facts.is_guarded || facts.is_half_guarded;
-    if has_served || facts.has_joined || has_identity || is_bound && !facts.has_store {
+    // The other founders may be serving under a charter that this member knows to be chosen.
+    let may_be_founded = !matches!(facts.record, Ok(None | Some(Record { charter: None, .. })));
+    if has_served
+        || may_be_founded
+        || facts.has_joined
+        || has_identity
+        || is_bound && !facts.has_store
+    {
         Undo::MayHaveServed
     } else if facts.has_own_directory || facts.has_unfinished_conversion {
         Undo::Allowed

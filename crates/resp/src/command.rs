@@ -37,7 +37,8 @@ pub(crate) enum Command {
     Add(i64),
     Expire {
         expiry: Expiry,
-        is_absolute: bool,
+        /// Whether it names a deadline that is not long past. An older one is meant as a deletion.
+        is_deadline: bool,
         /// Whether the key must have a TTL (`XX`) or must not (`NX`).
         if_expiring: Option<bool>,
     },
@@ -100,7 +101,7 @@ impl Command {
     pub fn may_set_ttl(&self) -> bool {
         let expiry = match self {
             Command::Set { if_exists: Some(false), .. } => return false,
-            Command::Expire { is_absolute: true, .. } => return true,
+            Command::Expire { is_deadline: true, .. } => return true,
             Command::Set { expiry, .. } | Command::Expire { expiry, .. } => expiry,
             Command::GetEx(Ok(expiry)) => expiry,
             _ => return false,
@@ -180,12 +181,12 @@ impl Command {
             Command::GetDel => bulk(draft.delete()),
             Command::Del => count(draft.delete().is_some()),
             Command::Add(step) => add(*step, draft),
-            Command::Expire { expiry, is_absolute, if_expiring } => {
+            Command::Expire { expiry, is_deadline, if_expiring } => {
                 let is_expiring = draft.ttl_ms().is_some();
                 let is_done = exists && if_expiring.is_none_or(|wanted| wanted == is_expiring);
                 if is_done && *expiry != Expiry::PAST {
                     draft.set_expiry(*expiry);
-                } else if is_done && *is_absolute {
+                } else if is_done && *is_deadline {
                     draft.expire();
                 } else if is_done {
                     draft.delete();

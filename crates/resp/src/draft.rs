@@ -63,6 +63,11 @@ impl Expiry {
     /// A time that has passed. A command that would set it deletes the key.
     pub const PAST: Expiry = Expiry::After(0);
 
+    /// Whether it is a deadline that was given while the session's time was 0.
+    fn is_at_unknown_distance(self) -> bool {
+        matches!(self, Expiry::At { unix_ms, left_ms } if left_ms == unix_ms)
+    }
+
     fn lifetime(self) -> Lifetime {
         match self {
             Expiry::Never => Lifetime::Permanent,
@@ -91,7 +96,7 @@ pub enum Write {
 pub enum Effect {
     /// None of the others.
     Harmless,
-    /// A key without a TTL gets one, even a deadline that has passed. Its value is not replaced.
+    /// A key without a TTL gets one, even a deadline that has just passed. Its value is not replaced.
     AddsTtl,
     /// The key may expire sooner than it would have.
     Shortens,
@@ -199,6 +204,11 @@ impl Draft {
             (None, Some(_)) if is_kept => Effect::AddsTtl,
             (None, Some(_)) => Effect::Shortens,
             (Some(before), Some(after)) if after < before => Effect::Shortens,
+            (Some(_), Some(_))
+                if next.expiry != self.expiry && next.expiry.is_at_unknown_distance() =>
+            {
+                Effect::Shortens
+            }
             _ => Effect::Harmless,
         }
     }

@@ -9,6 +9,8 @@ use crate::limits::MAX_TTL_MS;
 use crate::reply::{Reply, quoted};
 
 const ANY: usize = usize::MAX;
+/// For this long, a deadline that has passed may have been in the future when it was sent.
+const MAX_LATENESS_MS: i64 = 60_000;
 
 /// Each command's name, and the least and most words that it has.
 const COMMANDS: &[(&str, usize, usize)] = &[
@@ -310,12 +312,10 @@ fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Comma
         let text = "ERR NX and XX, GT or LT options at the same time are not compatible";
         return Err(Rejection::argument(text));
     }
+    let ms = integer(ttl)?.saturating_mul(unit.ms);
+    let is_deadline = unit.now.is_some_and(|now| ms > (now.unix_ms - MAX_LATENESS_MS).max(0));
     let if_expiring = (!options.is_empty()).then(|| has("xx"));
-    Ok(Command::Expire {
-        expiry: expiry(name, ttl, unit)?,
-        is_absolute: unit.now.is_some(),
-        if_expiring,
-    })
+    Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, is_deadline, if_expiring })
 }
 
 /// How a command gives the time of an expiry.

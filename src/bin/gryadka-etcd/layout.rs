@@ -151,6 +151,12 @@ impl Layout {
         if !of_snap.join("db").is_file() {
             return Err(format!("{} has no database of etcd to bring back", snap.display()));
         }
+        if ![files(&of_wal)?, files(&wal)?].concat().iter().any(|name| name.ends_with(".wal")) {
+            return Err(format!(
+                "{} has no WAL of etcd; give the member's --wal-dir",
+                wal.display()
+            ));
+        }
         let mut moves = Vec::new();
         for (from, to) in [(&of_wal, &wal), (&of_snap, &snap)] {
             let names = files(from)?.into_iter().filter(|name| name != "db");

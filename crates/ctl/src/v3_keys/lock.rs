@@ -106,8 +106,7 @@ impl Claim {
         Ok(key.filter(|it| it.lease == self.lease_id).map(|it| it.create_revision))
     }
 
-    /// Returns `None` if its lease or key has ended. The read also shows that the member which
-    /// renewed the lease had not been deposed.
+    /// Returns `None` if its lease or key has ended.
     async fn renew(&self, client: &Client) -> Result<Option<Lease>, Status> {
         let sent = Moment::now();
         let mut stream = client.open(LeaseKeepAliveRequest { id: self.lease_id }).await?;

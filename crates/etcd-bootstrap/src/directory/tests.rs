@@ -132,6 +132,7 @@ fn a_conversion_is_undone_only_if_it_certainly_never_served() {
         Facts { has_joined: true, ..converted() },
         Facts { identity: Ok(Some(identity(1))), ..converted() },
         Facts { identity: Err(Error::IdentityMissing), ..converted() },
+        Facts { record: Err(Error::Unfinished), ..converted() },
         with_store(converted(), false),
     ] {
         assert_eq!(undo(&facts, false), Undo::MayHaveServed);
