@@ -65,10 +65,7 @@ fn watch_notices_changes_within_a_batch() {
 
     // Without a write, the index would not show that somebody has read this value.
     let brief = evaluate(["SET k 5", "GET k", "DEL k"].map(request).into());
-    assert_eq!(
-        (brief.replies.len(), brief.write),
-        (2, Some(Write::Set("5".into(), Lifetime::Permanent)))
-    );
+    assert_eq!((brief.replies.len(), brief.write), (3, Some(Write::Delete)));
 }
 
 #[test]
