@@ -24,6 +24,9 @@ use super::service::Service;
 use crate::clients::Requester;
 use crate::kv::{Key, Refusal};
 
+/// What waiting replies leave free, so that the earlier replies for which they wait can be sent.
+const SENDING_ROOM_BYTES: usize = 2 * MAX_REPLY_BYTES;
+
 /// A request's result, on its way to the connection.
 pub(crate) struct Delivery {
     pub ended: Ended,
@@ -43,7 +46,8 @@ impl Delivery {
         // The replies of a group's reads share one value.
         let bytes = reply.size_bytes().min(MAX_REPLY_BYTES);
         if bytes > SMALL_BYTES {
-            self.memory = READ_RESPONSES.try_reserve(bytes);
+            self.memory = READ_RESPONSES.try_reserve(bytes + SENDING_ROOM_BYTES);
+            self.memory.iter_mut().for_each(|memory| memory.shrink_to(bytes));
             self.ended.result.take_if(|_| self.memory.is_none());
         }
     }
