@@ -227,7 +227,9 @@ impl Proposer {
         for event in events {
             self.core.handle(now, event, &mut effects);
         }
-        self.read_clocks(now, &mut effects);
+        if let Some(reader) = &mut self.clock_reader {
+            reader.read(now, &mut self.core, &self.clock, &self.published.time, &mut effects);
+        }
         // A call may stand before the effect that tells of its acceptor.
         for effect in &effects {
             if let Effect::Seeks(configuration) | Effect::Configured(configuration) = effect {

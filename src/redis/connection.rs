@@ -2,6 +2,7 @@
 
 mod backlog;
 mod commands;
+mod in_flight;
 mod requests;
 
 use std::future::pending;
@@ -16,7 +17,7 @@ use tokio::sync::broadcast::Receiver;
 use tokio::time::{Instant, sleep_until};
 
 use self::backlog::Backlog;
-use self::requests::{InFlight, Tag};
+use self::in_flight::{InFlight, Tag};
 use super::accounting::Accounting;
 use super::errors::{REVOKED, explain};
 use super::login::Login;

@@ -2,6 +2,7 @@
 
 pub(crate) mod endpoint;
 mod links;
+pub(crate) mod repair;
 pub(crate) mod summary;
 
 use std::collections::BTreeMap;
@@ -262,7 +263,7 @@ async fn complete(
     shown["isDamaged"] = told["repair"]["scrub"]["damage"].is_string().into();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
-    let repair = super::scrub::trouble(&told["repair"]);
+    let repair = repair::trouble(&told["repair"]);
     let addresses = told["addressProblems"].as_array().into_iter().flatten();
     let addresses = addresses.filter_map(|problem| problem.as_str().map(str::to_owned));
     let troubles = refused.into_iter().chain(full).chain(repair).chain(addresses);

@@ -4,66 +4,26 @@
 //! what the client and the node do, and carry out each [`Start`] and [`Output`].
 //!
 //! Neighbouring commands on one key form a group, which commits as one request. A group starts when
-//! a command on another key follows or the input runs out, and when the [`window`] has room for it.
-//! The [`rules`] decide whether its write takes effect. Replies leave in the order of the commands.
+//! a command on another key follows or the input runs out, and when the window has room for it.
+//! The rules decide whether its write takes effect. Replies leave in the order of the commands.
 
+mod node;
 mod order;
 mod rules;
 mod window;
 
 use std::collections::VecDeque;
-use std::panic::RefUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 use std::vec;
 
 use kv::{Key, Refusal};
 
+pub use self::node::{Clock, Ended, Node, Pause};
 pub use self::order::Turn;
 use self::rules::Rules;
 use self::window::{Weight, Window};
 use crate::{Reply, Request, WITHDRAWN};
-
-/// What the rules know about time. Requests consult it on the threads that evaluate them.
-pub trait Clock: Send + Sync + RefUnwindSafe {
-    /// The time since any fixed moment. It also passes while the process is paused.
-    fn now(&self) -> Duration;
-
-    /// The latest pause of the whole process, as of `now`.
-    fn latest_pause(&self, now: Duration) -> Option<Pause>;
-
-    /// How long a request of this size may take.
-    fn timeout_for(&self, bytes: usize) -> Duration;
-}
-
-/// A time during which the process did not run.
-#[derive(Clone, Copy, Debug)]
-pub struct Pause {
-    /// When it ended.
-    pub resumed_at: Duration,
-    /// By then, the system has delivered what was sent during the pause.
-    pub settled_at: Duration,
-}
-
-/// What all connections of a node share.
-pub struct Node {
-    clock: Box<dyn Clock>,
-    /// Whether a connection's commands on different keys commit concurrently.
-    is_key_order: bool,
-    /// The weight of all groups that have started and have no reply yet.
-    weight: AtomicUsize,
-    /// Above this, each connection may have only little in flight.
-    max_weight: usize,
-}
-
-impl Node {
-    /// A node that admits `max_commands` small commands at once.
-    pub fn new(clock: impl Clock + 'static, is_key_order: bool, max_commands: usize) -> Arc<Node> {
-        let clock = Box::new(clock);
-        Arc::new(Node { clock, is_key_order, weight: 0.into(), max_weight: max_commands })
-    }
-}
 
 /// A request to commit. Its result goes to [`Pipeline::on_ended`] with its number.
 pub enum Start {
@@ -80,20 +40,6 @@ pub enum Output<Tag> {
     Repeat(u64, Request),
     /// Sends these.
     Replies(Replies<Tag>),
-}
-
-/// How a request has ended.
-pub struct Ended {
-    /// `None` if it ran, but there was no memory to keep its reply.
-    pub result: Option<Result<Reply, Refusal>>,
-    /// The size of the value that it found.
-    pub value_bytes: usize,
-}
-
-impl From<Result<Reply, Refusal>> for Ended {
-    fn from(result: Result<Reply, Refusal>) -> Ended {
-        Ended { result: Some(result), value_bytes: 0 }
-    }
 }
 
 /// Commands on one key, and the replies between them that need no key, such as `QUEUED`.

@@ -1,10 +1,10 @@
 //! Tells the proposer, and the node's Redis clients, what the acceptors' wall clocks show.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use super::Proposer;
-use crate::caspaxos::{AcceptorId, Effect};
+use crate::caspaxos::{AcceptorId, Effect, Proposer};
 use crate::raft::Clock;
 use crate::rpc::clocks;
 
@@ -45,20 +45,29 @@ impl ClockReader {
     pub fn new(own_acceptor: Option<AcceptorId>) -> ClockReader {
         ClockReader { own_acceptor, next_at: Duration::ZERO }
     }
-}
 
-impl Proposer {
-    pub(super) fn read_clocks(&mut self, now: Duration, effects: &mut Vec<Effect>) {
-        let Some(reader) = self.clock_reader.as_mut().filter(|it| it.next_at <= now) else {
+    /// Gives the clocks to the proposer if that is due at `now`, and publishes their time.
+    pub fn read(
+        &mut self,
+        now: Duration,
+        core: &mut Proposer,
+        clock: &Clock,
+        time: &MajorityTime,
+        effects: &mut Vec<Effect>,
+    ) {
+        if now < self.next_at {
             return;
-        };
-        reader.next_at = now + INTERVAL;
-        let clock_of = |id: &AcceptorId| match reader.own_acceptor.as_ref() == Some(id) {
+        }
+        self.next_at = now + INTERVAL;
+        // The proposer's time is taken after each reading, so that no clock seems to be ahead.
+        let read = |id: &AcceptorId| match self.own_acceptor.as_ref() == Some(id) {
             true => std::time::UNIX_EPOCH.elapsed().ok(),
             false => clocks::of_acceptor(id),
         };
-        if let Some(time) = self.core.read_clocks(self.clock.now(), clock_of, effects) {
-            self.published.time.set(time);
+        let acceptors = core.configuration().acceptors();
+        let readings = BTreeMap::from_iter(acceptors.map(|id| (id.clone(), read(id))));
+        if let Some(reached) = core.read_clocks(clock.now(), |id| *readings.get(id)?, effects) {
+            time.set(reached);
         }
     }
 }

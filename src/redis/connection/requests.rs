@@ -1,16 +1,15 @@
 //! Drives a connection's [`Pipeline`](resp::pipeline::Pipeline): commits the requests that it
 //! starts, and writes its replies.
 
-use std::collections::VecDeque;
 use std::future::pending;
 use std::io;
 use std::time::Instant;
 
 use futures::FutureExt;
 use resp::pipeline::{Output, Response, Start};
-use resp::{Protocol, Reply, Request};
-use tokio::sync::oneshot;
+use resp::{Reply, Request};
 
+use super::in_flight::Tag;
 use super::{Client, has_gone};
 use crate::actors::Delivery;
 use crate::config::RedisOrder;
@@ -21,34 +20,6 @@ use crate::redis::accounting::Subject;
 const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than a second, because \
     they commit one after another; set \"redis_order\": \"key\" or GRYADKA_REDIS_ORDER=key \
     (docs/use/redis-clients.md#order)";
-
-/// What a reply needs besides its contents.
-pub(super) struct Tag {
-    /// `None` if the command has been recorded already, or is not recorded.
-    subject: Option<Subject>,
-    /// `HELLO` may change the protocol in the middle of a pipeline.
-    protocol: Protocol,
-}
-
-/// The concurrent requests whose results the pipeline has not got yet, with their numbers.
-#[derive(Default)]
-pub(super) struct InFlight(VecDeque<(u64, oneshot::Receiver<Delivery>)>);
-
-impl InFlight {
-    /// Resolves with the first result, and never if there is no request. It can be canceled.
-    pub async fn next(&mut self) -> (u64, Delivery) {
-        let Some((number, receiver)) = self.0.front_mut() else { return pending().await };
-        let next = (*number, receiver.await.unwrap_or_else(|_| Delivery::stopped()));
-        self.0.pop_front();
-        next
-    }
-
-    /// Forgets the requests before `awaited`, or all of them.
-    fn skip_to(&mut self, awaited: Option<u64>) {
-        let is_obsolete = |(number, _): &(u64, _)| awaited.is_none_or(|first| *number < first);
-        self.0.drain(..self.0.partition_point(is_obsolete));
-    }
-}
 
 impl Client {
     /// Takes a command, a script or a transaction.
@@ -119,7 +90,7 @@ impl Client {
             Some(Start::Alone(number, request)) => self.run_alone(number, request).await,
             Some(Start::Concurrent(number, request, turn)) => {
                 match self.server.api.queues.submit(request, turn) {
-                    Ok(receiver) => self.in_flight.0.push_back((number, receiver)),
+                    Ok(receiver) => self.in_flight.push(number, receiver),
                     Err(refusal) => self.pipeline.on_ended(number, Err(refusal).into()),
                 }
             }

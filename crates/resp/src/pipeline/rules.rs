@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use kv::Refusal;
 
-use super::Node;
+use super::node::Node;
 use super::order::{Turn, WriteOrder, is_unknown};
 use crate::{Effect, Reply, Request, Verdict, WITHDRAWN};
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use super::{Ended, Node};
+use super::node::{Ended, Node};
 use crate::{Reply, Request};
 
 const BYTES_PER_WEIGHT: usize = 4 << 10;

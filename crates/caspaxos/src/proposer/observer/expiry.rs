@@ -74,6 +74,12 @@ impl Candidate {
         self.due = self.due.map(|due| due.saturating_sub(gain));
     }
 
+    /// Its deadline passes at this time on the proposer's clock.
+    fn time_deadline(&mut self, at: Instant) {
+        self.deadline = None;
+        self.shorten_to(at);
+    }
+
     fn has_countdown_of(&self, lease: Lease) -> bool {
         self.lease.is_some_and(|own| own.countdown() == lease.countdown())
     }
@@ -244,6 +250,21 @@ impl Expiry {
         });
     }
 
+    /// Takes the time that a majority's clocks have reached, and sets the timers of the deadlines
+    /// that are near. Returns whether there were any.
+    pub fn on_majority_time(&mut self, now: Instant, time: Duration) -> bool {
+        let near = self.deadlines.read(now, time);
+        for (deadline, key) in &near {
+            let at = self.deadlines.timer_for(*deadline, &self.settings).expect("it is near");
+            self.update(key, |tracked| {
+                let timed =
+                    tracked.candidates.iter_mut().filter(|it| it.deadline == Some(*deadline));
+                timed.for_each(|candidate| candidate.time_deadline(at));
+            });
+        }
+        !near.is_empty()
+    }
+
     /// A version that is seen now; `None` if it does not matter for expiry.
     fn candidate(
         &self,
@@ -270,7 +291,9 @@ impl Expiry {
         let deadline = lease.and_then(|lease| lease.deadline());
         let mut candidate =
             Candidate { index, lease, overdue_at, due, deadline, is_own, accepted, holders: 0 };
-        self.deadlines.apply_if_near(&mut candidate, &self.settings);
+        if let Some(at) = deadline.and_then(|it| self.deadlines.timer_for(it, &self.settings)) {
+            candidate.time_deadline(at);
+        }
         Some(candidate)
     }
 

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Candidate, Expiry, ObserverSettings};
 use crate::Instant;
+use crate::proposer::observer::settings::ObserverSettings;
 use kv::Key;
 
 /// A deadline is near within this time. The clocks must be read more often than that.
@@ -36,12 +36,18 @@ impl Deadlines {
         self.reading.map(|reading| reading.at + deadline.saturating_sub(reading.time))
     }
 
-    pub fn apply_if_near(&self, candidate: &mut Candidate, settings: &ObserverSettings) {
-        let Some(reading) = self.reading else { return };
-        if let Some(deadline) = candidate.deadline.take_if(|it| *it <= reading.time + NEAR) {
-            let left = deadline.saturating_sub(reading.time);
-            candidate.shorten_to(reading.at + left + settings.margin(left));
-        }
+    /// When a deadline has certainly passed, if it is near.
+    pub fn timer_for(&self, deadline: Duration, settings: &ObserverSettings) -> Option<Instant> {
+        let reading = self.reading.filter(|reading| deadline <= reading.time + NEAR)?;
+        let left = deadline.saturating_sub(reading.time);
+        Some(reading.at + left + settings.margin(left))
+    }
+
+    /// Takes the time that a majority's clocks have reached. Returns the deadlines that are near.
+    pub fn read(&mut self, now: Instant, time: Duration) -> Vec<(Duration, Key)> {
+        self.reading = Some(Reading { at: now, time });
+        let near = self.distant.iter().take_while(|(deadline, _)| *deadline <= time + NEAR);
+        near.take(MAX_KEYS_PER_READING).cloned().collect()
     }
 
     pub fn replace(&mut self, key: &Key, before: Option<Duration>, after: Option<Duration>) {
@@ -51,23 +57,5 @@ impl Deadlines {
             }
             self.distant.extend(after.map(|after| (after, key.clone())));
         }
-    }
-}
-
-impl Expiry {
-    /// Takes the time that a majority's clocks have reached, and sets the timers of the deadlines
-    /// that are near. Returns whether there were any.
-    pub fn on_majority_time(&mut self, now: Instant, time: Duration) -> bool {
-        self.deadlines.reading = Some(Reading { at: now, time });
-        let near = self.deadlines.distant.iter().take_while(|(at, _)| *at <= time + NEAR);
-        let keys = Vec::from_iter(near.take(MAX_KEYS_PER_READING).map(|(_, key)| key.clone()));
-        let clock = Deadlines { reading: self.deadlines.reading, distant: BTreeSet::new() };
-        let settings = self.settings.clone();
-        for key in &keys {
-            self.update(key, |tracked| {
-                tracked.candidates.iter_mut().for_each(|it| clock.apply_if_near(it, &settings));
-            });
-        }
-        !keys.is_empty()
     }
 }

@@ -1,0 +1,64 @@
+//! What a pipeline learns from its node: the time, the load, and the results of requests.
+
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use kv::Refusal;
+
+use crate::Reply;
+
+/// What the rules know about time. Requests consult it on the threads that evaluate them.
+pub trait Clock: Send + Sync + RefUnwindSafe {
+    /// The time since any fixed moment. It also passes while the process is paused.
+    fn now(&self) -> Duration;
+
+    /// The latest pause of the whole process, as of `now`.
+    fn latest_pause(&self, now: Duration) -> Option<Pause>;
+
+    /// How long a request of this size may take.
+    fn timeout_for(&self, bytes: usize) -> Duration;
+}
+
+/// A time during which the process did not run.
+#[derive(Clone, Copy, Debug)]
+pub struct Pause {
+    /// When it ended.
+    pub resumed_at: Duration,
+    /// By then, the system has delivered what was sent during the pause.
+    pub settled_at: Duration,
+}
+
+/// What all connections of a node share.
+pub struct Node {
+    pub(super) clock: Box<dyn Clock>,
+    /// Whether a connection's commands on different keys commit concurrently.
+    pub(super) is_key_order: bool,
+    /// The weight of all groups that have started and have no reply yet.
+    pub(super) weight: AtomicUsize,
+    /// Above this, each connection may have only little in flight.
+    pub(super) max_weight: usize,
+}
+
+impl Node {
+    /// A node that admits `max_commands` small commands at once.
+    pub fn new(clock: impl Clock + 'static, is_key_order: bool, max_commands: usize) -> Arc<Node> {
+        let clock = Box::new(clock);
+        Arc::new(Node { clock, is_key_order, weight: 0.into(), max_weight: max_commands })
+    }
+}
+
+/// How a request has ended.
+pub struct Ended {
+    /// `None` if it ran, but there was no memory to keep its reply.
+    pub result: Option<Result<Reply, Refusal>>,
+    /// The size of the value that it found.
+    pub value_bytes: usize,
+}
+
+impl From<Result<Reply, Refusal>> for Ended {
+    fn from(result: Result<Reply, Refusal>) -> Ended {
+        Ended { result: Some(result), value_bytes: 0 }
+    }
+}

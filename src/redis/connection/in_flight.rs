@@ -1,0 +1,42 @@
+//! What a connection keeps about its commands until they have replies.
+
+use std::collections::VecDeque;
+use std::future::pending;
+
+use resp::Protocol;
+use tokio::sync::oneshot;
+
+use crate::actors::Delivery;
+use crate::redis::accounting::Subject;
+
+/// What a reply needs besides its contents.
+pub(super) struct Tag {
+    /// `None` if the command has been recorded already, or is not recorded.
+    pub subject: Option<Subject>,
+    /// `HELLO` may change the protocol in the middle of a pipeline.
+    pub protocol: Protocol,
+}
+
+/// The concurrent requests whose results the pipeline has not got yet, with their numbers.
+#[derive(Default)]
+pub(super) struct InFlight(VecDeque<(u64, oneshot::Receiver<Delivery>)>);
+
+impl InFlight {
+    pub fn push(&mut self, number: u64, receiver: oneshot::Receiver<Delivery>) {
+        self.0.push_back((number, receiver));
+    }
+
+    /// Resolves with the first result, and never if there is no request. It can be canceled.
+    pub async fn next(&mut self) -> (u64, Delivery) {
+        let Some((number, receiver)) = self.0.front_mut() else { return pending().await };
+        let next = (*number, receiver.await.unwrap_or_else(|_| Delivery::stopped()));
+        self.0.pop_front();
+        next
+    }
+
+    /// Forgets the requests before `awaited`, or all of them.
+    pub fn skip_to(&mut self, awaited: Option<u64>) {
+        let is_obsolete = |(number, _): &(u64, _)| awaited.is_none_or(|first| *number < first);
+        self.0.drain(..self.0.partition_point(is_obsolete));
+    }
+}
