@@ -96,7 +96,7 @@ impl Model {
             Command::Put(put) if self.leases.contains_key(&put.lease) => self.put(put),
             Command::Grant(grant) if !self.leases.contains_key(&grant.id) => self.stamp(grant.id),
             Command::Renew(id) if self.leases.contains_key(&id) => self.stamp(id),
-            Command::Put(_) | Command::Grant(_) | Command::Renew(_) => {}
+            Command::Put(_) | Command::Grant(_) | Command::Renew(_) | Command::Time(_) => {}
             Command::Compact(revision) => _ = self.compactions.insert(revision),
             Command::CountDown(countdown) => self.expire(countdown)?,
             Command::Auth(command) => self.access.change(command.change.expect("it is valid")),
