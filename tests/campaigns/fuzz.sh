@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# coverage-guided fuzzing of seven parsers, ten minutes each
+# coverage-guided fuzzing of nine parsers, ten minutes each
 #
 #   bin/campaign fuzz [SECONDS [TARGET...]]
 #
-# Targets: portions, batches, recovery, snapshots, backups, forms, etcd, redis. One runs per core.
+# Targets: portions, batches, recovery, snapshots, backups, archives, forms, etcd, redis.
+# One runs per core.
 # Corpora, logs and failing inputs stay in target/fuzz. To replay an input:
 #
 #   FUZZ_TARGET=forms target/debug/examples/fuzz target/fuzz/forms-crash-HASH
@@ -17,7 +18,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/../../bin/lib.sh"
 source "$root/bin/packages.sh"
 
 help_if_asked "${1:-}"
-all=(portions batches recovery snapshots backups forms etcd redis)
+all=(portions batches recovery snapshots backups archives forms etcd redis)
 seconds=${1:-600}
 targets=("${@:2}")
 ((${#targets[@]})) || targets=("${all[@]}")

@@ -91,6 +91,11 @@ fn backups() {
 }
 
 #[test]
+fn archives() {
+    check("archives");
+}
+
+#[test]
 fn etcd() {
     check("etcd");
 }

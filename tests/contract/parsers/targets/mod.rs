@@ -1,6 +1,7 @@
 //! Fuzz targets. Those of checksummed formats repair the checksums of their input, so that
 //! mutations reach the code behind them.
 
+mod archives;
 mod backups;
 mod batches;
 mod etcd;
@@ -21,6 +22,7 @@ pub struct Target {
 
 pub fn by_name(name: &str) -> Option<Target> {
     Some(match name {
+        "archives" => archives::target(),
         "backups" => backups::target(),
         "batches" => batches::target(),
         "etcd" => etcd::target(),
