@@ -49,3 +49,23 @@ fetch_etcd_35() {
   export ETCD_BIN
   [[ -x $ETCD_BIN/etcd ]] || refuse "there is no etcd in $ETCD_BIN; see ETCD_BIN"
 }
+
+# build_etcd RELEASE: prints a directory under target/ with etcd, etcdctl and etcdutl of release 3.6
+# or 3.7, which Debian lacks. They are built from their Go modules when they are not there.
+build_etcd() {
+  local -A versions=([3.6]=3.6.17 [3.7]=3.7.4)
+  local version=${versions[$1]:-} directory pair
+  [[ -n $version ]] || refuse "etcd $1 is not among the releases that are tested"
+  directory=$root/target/etcd-$version
+  if [[ ! -x $directory/etcd ]]; then
+    command -v go >/dev/null || refuse "building etcd $1 needs Go 1.26"
+    mkdir -p "$directory"
+    # `go install` refuses these modules because of their replace directives.
+    echo "module etcd" >"$directory/go.mod"
+    go -C "$directory" get go.etcd.io/etcd/{etcdctl,etcdutl,server}/v3@v"$version" || return
+    for pair in etcdctl:etcdctl etcdutl:etcdutl etcd:server; do
+      go -C "$directory" build -buildvcs=false -o "${pair%:*}" "go.etcd.io/etcd/${pair#*:}/v3" || return
+    done
+  fi >&2
+  printf '%s\n' "$directory"
+}

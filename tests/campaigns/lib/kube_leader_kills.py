@@ -12,10 +12,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
+from etcd_members import Members
 from harness import figure, say, wait_for
 from kube_checks import DIRECT, data, resource, value
 from kube_control_plane import ControlPlane
-from round_trip import Members
 from stores import Client
 
 KILLS = 10

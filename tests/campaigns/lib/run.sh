@@ -42,6 +42,39 @@ install_kubernetes() {
   install_from_conda kube-apiserver:kubernetes-server=1.34.3 kubectl:kubernetes-client=1.34.3
 }
 
+# build_go MODULE PROGRAM
+build_go() {
+  command -v go >/dev/null || refuse "this campaign needs Go 1.26"
+  go -C "$1" build -buildvcs=false -o "$2"
+}
+
+# build_java SOURCES DIRECTORY: fills DIRECTORY/jars as SOURCES/pom.xml says, and DIRECTORY/classes.
+build_java() {
+  local sources=$1 directory=$2
+  install_packages javac:default-jdk-headless mvn:maven
+  if ! cmp -s "$sources/pom.xml" "$directory/pom.xml"; then
+    rm -rf "$directory"
+    mvn --quiet --batch-mode --file "$sources/pom.xml" -DoutputDirectory="$directory/jars" \
+      org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
+    cp "$sources/pom.xml" "$directory"
+  fi
+  javac -proc:none -cp "$directory/jars/*" -d "$directory/classes" "$sources"/*.java
+} >&2
+
+# provide_etcds RELEASE...: sets etcds to the directories of these releases of etcd, or of those
+# that ETCD_RELEASES lists.
+provide_etcds() {
+  local release
+  etcds=()
+  for release in ${ETCD_RELEASES:-$*}; do
+    case $release in
+      3.4) etcds+=(/usr/bin) ;;
+      3.5) fetch_etcd_35 && etcds+=("$ETCD_BIN") ;;
+      *) etcds+=("$(build_etcd "$release")") ;;
+    esac
+  done
+}
+
 # run_isolated SCRIPT [ARGS]: runs as root in new namespaces, so that ports and firewall rules
 # are private and no server outlives the script. The shell stays as process 1 to reap orphans.
 run_isolated() {

@@ -30,7 +30,7 @@ def killed_at_sync(number: int) -> list[str]:
 
 
 class Run:
-    def __init__(self, site: Site, dice: random.Random, etcdctl: Path, stack: ExitStack) -> None:
+    def __init__(self, site: Site, dice: random.Random, stack: ExitStack) -> None:
         self.site, self.dice, self.counts = site, dice, Counter[str]()
         self.program = site.etcd / "etcd"
         self.voters = [0, 1, 2]
@@ -51,7 +51,7 @@ class Run:
             site.has_auth = True
             self.counts["with authentication"] += 1
         self.identities = self.identify()
-        self.watch = stack.enter_context(closing(Watch(site, etcdctl)))
+        self.watch = stack.enter_context(closing(Watch(site)))
         self.writers = [Writer(site, str(n), dice.getrandbits(32)) for n in range(3)]
         stack.callback(lambda: [it.stopping.set() for it in self.writers])
 
@@ -176,23 +176,23 @@ def run_seed(parent: Path, releases: list[Path], seed: int) -> Counter[str]:
     directory, dice = parent / str(seed), random.Random(seed)
     directory.mkdir()
     host = f"127.1.{seed // 250 % 250}.{seed % 250 + 1}"
-    site = Site(directory, host, releases[seed % 2], dice.choice([20, 100_000]))
+    site = Site(directory, host, releases[seed % len(releases)], dice.choice([20, 100_000]))
     try:
         with closing(site), ExitStack() as stack:
-            run = Run(site, dice, releases[1] / "etcdctl", stack)
+            run = Run(site, dice, stack)
             run.to_gryadka()
             run.to_etcd("back.db")
     except (AssertionError, TimeoutError):
-        say(f"seed {seed} failed:\n{traceback.format_exc(-4)}")
+        say(f"seed {seed} failed with {site.etcd}:\n{traceback.format_exc(-4)}")
         return Counter(failed=1)
     shutil.rmtree(directory)
-    say(f"seed {seed} passed")
+    say(f"seed {seed} passed with {site.etcd}")
     return run.counts
 
 
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("releases", type=Path, nargs=2)
+    parser.add_argument("releases", type=Path, nargs="+")
     parser.add_argument("--runs", type=int, default=200)
     parser.add_argument("--first", type=int, default=0)
     parser.add_argument("--jobs", type=int, default=4)

@@ -143,8 +143,8 @@ class Writer(threading.Thread):
 class Watch:
     """`etcdctl watch` on all voters, from the first revision."""
 
-    def __init__(self, site: Site, etcdctl: Path) -> None:
-        self.site, self.etcdctl = site, etcdctl
+    def __init__(self, site: Site) -> None:
+        self.site, self.etcdctl = site, site.etcd / "etcdctl"
         self.resume()
 
     def resume(self) -> None:

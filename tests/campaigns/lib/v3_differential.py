@@ -10,8 +10,10 @@ import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
+from etcd_members import Members
 from harness import b64, figure, say, workspace
 from stores import Store
 from v3_gateway import Server, Watch, normalize
@@ -41,6 +43,9 @@ class Run(Requests):
         super().__init__(seed)
         self.seed, self.servers = seed, servers
         self.total = self.different = self.events = 0
+        # etcd 3.7 serves `keys_only` from its index, which has no leases.
+        version = servers[0].call("maintenance/status", {})["version"]
+        self.keys_only_has_lease = not version.startswith("3.7.")
 
     def judge(self, path, request, a, b):
         self.total += 1
@@ -56,7 +61,8 @@ class Run(Requests):
             raise Stop
 
     def both(self, path, request):
-        a, b = (normalize(path, request, s.call(path, request)) for s in self.servers)
+        responses = (server.call(path, request) for server in self.servers)
+        a, b = (normalize(path, request, it, self.keys_only_has_lease) for it in responses)
         self.judge(path, request, a, b)
         self.revision = max(self.revision, int(a.get("header", {}).get("revision", 0)))
         return a
@@ -163,14 +169,16 @@ class Run(Requests):
         self.expiry()
 
 
-def compare(seed: int, steps: int, parent: Path) -> Run:
+def compare(steps: int, releases: list[Path], parent: Path, seed: int) -> Run:
     directory = parent / f"seed-{seed}"
     directory.mkdir()
-    with Store("etcd", directory, size=1) as etcd, Store("raft", directory) as raft:
+    release = releases[seed % len(releases)]
+    with Members(directory, release / "etcd", size=1) as etcd, Store("raft", directory) as raft:
         run = Run(seed, Server(etcd.urls), Server(raft.urls))
         with suppress(Stop):
             run.run(steps)
-    say(f"seed {seed}: {run.total - run.different} of {run.total} equal, {run.events} watch events")
+    equal = f"{run.total - run.different} of {run.total} equal"
+    say(f"seed {seed} with {release}: {equal}, {run.events} watch events")
     if not run.different:
         shutil.rmtree(directory)
     return run
@@ -178,12 +186,13 @@ def compare(seed: int, steps: int, parent: Path) -> Run:
 
 def main() -> None:
     parser = argparse.ArgumentParser()
+    parser.add_argument("releases", type=Path, nargs="+")
     for name, default in {"first": 1, "seeds": 100, "steps": 2000, "jobs": 3}.items():
         parser.add_argument(f"--{name}", type=int, default=default)
     options = parser.parse_args()
     seeds = range(options.first, options.first + options.seeds)
     with workspace() as directory, ThreadPoolExecutor(options.jobs) as pool:
-        runs = list(pool.map(lambda seed: compare(seed, options.steps, directory), seeds))
+        runs = list(pool.map(partial(compare, options.steps, options.releases, directory), seeds))
         failed = [run.seed for run in runs if run.different]
         figure("v3 responses compared", sum(run.total for run in runs))
         figure("v3 watch events compared", sum(run.events for run in runs))

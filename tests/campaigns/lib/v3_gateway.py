@@ -9,6 +9,7 @@ import http.client
 import itertools
 import json
 import time
+from typing import Any
 from urllib.parse import urlsplit
 
 from v3_requests import FIELD
@@ -64,7 +65,10 @@ def anonymous(value):
     return [anonymous(v) for v in value] if isinstance(value, list) else value
 
 
-def normalize(path, request, response):
+def normalize(path: str, request: Any, response: Any, keys_only_has_lease: bool) -> Any:
+    if path == "kv/range" and request.get("keys_only") and not keys_only_has_lease:
+        for kv in response.get("kvs", []):
+            kv.pop("lease", None)
     if path == "kv/range" and request.get("sort_target") in FIELD and "kvs" in response:
         field = FIELD[request["sort_target"]]
         ties = [
@@ -79,7 +83,8 @@ def normalize(path, request, response):
         for op, result in zip(branch, response.get("responses", [])):
             for kind in ("range", "txn"):
                 if "request_" + kind in op and "response_" + kind in result:
-                    normalize("kv/" + kind, op["request_" + kind], result["response_" + kind])
+                    inner = op["request_" + kind], result["response_" + kind]
+                    normalize("kv/" + kind, *inner, keys_only_has_lease)
     elif path.endswith("lease/timetolive"):
         response.get("keys", []).sort()
         if 0 < int(response.get("TTL", 0)) <= int(response.get("grantedTTL", 0)):
