@@ -4,7 +4,7 @@
 #
 #   ETCD_BIN=DIR operator.sh SERVER_BINARY
 #
-# ETCD_BIN   holds etcd, etcdctl and etcdutl 3.5
+# ETCD_BIN   holds etcd, etcdctl and etcdutl of release 3.5 or later
 # UTL        the program for `snapshot status` and `snapshot restore`, which gets etcdutl's
 #            arguments (default: etcdutl). A server with its own format names its own tool here.
 # BASE_PORT  first of 40 free ports on 127.0.0.1 and 127.0.0.2 (default 11800)
@@ -212,7 +212,7 @@ endpoint_status_health_hashkv() {
   secure 1 endpoint status --cluster -w json | jq -e 'length == 3 and all(.Status.dbSize > 0 and .Status.leader > 0)' &&
     secure 1 endpoint hashkv --cluster -w json | jq -e 'map(.HashKV.hash) | length == 3 and (unique | length) == 1'
 }
-is_leader() { secure "$1" endpoint status | awk -F', ' '{ exit $5 != "true" }'; }
+is_leader() { secure "$1" endpoint status -w json | jq -e '.[0].Status | .leader == .header.member_id'; }
 move_leader() {
   need cp1 cp2 cp3 || return
   for n in 1 2 3; do
@@ -295,6 +295,7 @@ role_with_two_prefixes() {
   ! plain 8 "${app[@]}" put color red || fail "a read-only prefix was written"
 }
 snapshot_restore() { restored own.db; }
+restore_snapshot_on_etcd() { cp own.db back.db && SERVER=$TOOLS/etcd restored back.db; }
 restore_snapshot_of_etcd() { # the last backup before the switch
   stop_all; variables 9 reference http; start reference env "${VARIABLES[@]}" "$TOOLS/etcd"
   within 15 reference plain 9 put color green && plain 9 snapshot save etcd.db && restored etcd.db
@@ -306,7 +307,7 @@ for name in version-flag debian-variables systemd-ready restart-keeps-data kubes
   renewed-certificate-without-signal member-add-learner-and-promote member-add-voter endpoint-status-health-hashkv \
   move-leader compact-defrag-alarm snapshot-save-and-status member-remove probes-without-quorum force-new-cluster \
   static-bootstrap mixin-dashboard-metrics mixin-alert-metrics auth-enable role-with-two-prefixes \
-  snapshot-restore restore-snapshot-of-etcd; do
+  snapshot-restore restore-snapshot-on-etcd restore-snapshot-of-etcd; do
   check "$name"
 done
 stop_all
