@@ -30,21 +30,8 @@ unpack_redis_client() {
   dpkg -x "$directory"/ruby-redis-client_*.deb "$directory"
 }
 
-build_java_worker() {
-  local sources=$lib/redis_workers/java directory=$installed/java
-  if ! cmp -s "$sources/pom.xml" "$directory/pom.xml"; then
-    rm -rf "$directory"
-    mvn --quiet --batch-mode --file "$sources/pom.xml" -DoutputDirectory="$directory/jars" \
-      org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies
-    cp "$sources/pom.xml" "$directory"
-  fi
-  javac -proc:none -cp "$directory/jars/*" -d "$directory/classes" "$sources"/*.java
-}
-
 help_if_asked "$@"
-command -v go >/dev/null || refuse "this campaign needs Go 1.26"
-install_packages redis-server:redis-server node:nodejs npm:npm php:php-cli ruby:ruby strace:strace \
-  javac:default-jdk-headless mvn:maven
+install_packages redis-server:redis-server node:nodejs npm:npm php:php-cli ruby:ruby strace:strace
 for package in php-predis php-redis php-illuminate-cache php-illuminate-redis ruby-redis \
   ruby-connection-pool ruby-activesupport ruby-rack-attack; do
   dpkg-query --show --showformat "\${db:Status-Status}" "$package" 2>/dev/null | grep -qx installed ||
@@ -58,7 +45,7 @@ npm install --silent --ignore-scripts --no-audit --no-fund --save-exact --prefix
   rate-limiter-flexible@11.7.1 redis@5.12.5 express@5.3.0 express-rate-limit@8.7.4 \
   rate-limit-redis@6.0.1
 unpack_redis_client >&2
-build_java_worker >&2
-go -C "$lib/redis_workers/go" build -buildvcs=false -o "$installed/go-worker"
+build_java "$lib/redis_workers/java" "$installed/java"
+build_go "$lib/redis_workers/go" "$installed/go-worker"
 run_isolated redis_clients.py --node "$(command -v node)" --java "$(command -v java)" \
   --installed "$installed" "$@"

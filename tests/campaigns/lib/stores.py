@@ -4,6 +4,7 @@ import http.client
 import itertools
 import json
 import os
+import signal
 import ssl
 import subprocess
 from collections.abc import Iterator
@@ -129,11 +130,17 @@ class Store:
         self._wait_until_healthy()
 
     @contextmanager
+    def paused(self, node: int) -> Iterator[None]:
+        self.processes[node].send_signal(signal.SIGSTOP)
+        yield
+        self.processes[node].send_signal(signal.SIGCONT)
+        self._wait_until_healthy()
+
+    @contextmanager
     def partitioned(self, node: int) -> Iterator[None]:
         """Drops the node's peer traffic. Clients still reach it, and must give up on it."""
         self._firewall("--append", node)
-        status, _ = self.request(node, "PUT", "probe", value="partitioned")
-        assert status not in (200, 201), "a partitioned node acknowledged a write"
+        assert not self._writes(node, "partitioned"), "a partitioned node acknowledged a write"
         yield
         self._firewall("--delete", node)
         self._wait_until_healthy()
@@ -173,12 +180,13 @@ class Store:
             command = f"iptables --wait {action} OUTPUT -p tcp {rule} -j DROP"
             subprocess.run(command.split(), check=True)
 
+    def _writes(self, node: int, value: str) -> bool:
+        return self.request(node, "PUT", "probe", value=value)[0] in (200, 201)
+
     def _wait_until_healthy(self) -> None:
         def all_write() -> bool:
             assert all(p.poll() is None for p in self.processes.values()), "a node exited"
-            return all(
-                self.request(n, "PUT", "probe", value=n)[0] in (200, 201) for n in self.nodes
-            )
+            return all(self._writes(node, str(node)) for node in self.nodes)
 
         wait_for(f"every {self.kind} node to accept writes", all_write)
 
