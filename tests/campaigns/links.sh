@@ -5,11 +5,13 @@
 #   bin/campaign links --scenes [NAME...]
 #
 # A round's number is its seed, and odd rounds use IPv6 and TLS. The scenes measure fixed set-ups:
-# reads, large-values, standby and handshakes. It needs /dev/net/tun.
+# reads, large-values, standby and handshakes. Our checker and Porcupine both judge each history.
+# It needs /dev/net/tun and Go 1.26.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 fetch_etcd_35
-run_isolated links.py "$@"
+build_go "$lib/porcupine" "$root/target/porcupine"
+run_isolated links.py "$root/target/porcupine" "$@"

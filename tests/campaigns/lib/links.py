@@ -84,7 +84,7 @@ class Clients:
         return ending == "ok"
 
 
-def run_round(kind: str, seed: int, parent: Path) -> Result:
+def run_round(kind: str, seed: int, parent: Path, porcupine: Path) -> Result:
     dice, result, directory = random.Random(seed), Result(kind), parent / f"{kind}-{seed}"
     is_odd = seed % 2 == 1
     with Wan(len(VOTERS), is_odd) as wan, Cluster(kind, wan, directory, is_odd) as cluster:
@@ -106,7 +106,7 @@ def run_round(kind: str, seed: int, parent: Path) -> Result:
             for client in running:
                 client.result()
         result.catch_up_seconds = catch_up(Clients(cluster, Result(kind)), clients)
-    result.is_linearizable = is_linearizable(clients.history, directory / "history.jsonl")
+    result.is_linearizable = is_linearizable(clients.history, directory, porcupine)
     failed = sum(count for (_, is_done), count in result.requests.items() if not is_done)
     links = "; ".join(map(str, phases[-1].values()))
     say(f"{kind} {seed}: {failed} failed, caught up in {result.catch_up_seconds:.1f} s ({links})")
@@ -132,13 +132,25 @@ def catch_up(last: Clients, earlier: Clients) -> float:
     return time.monotonic() - began
 
 
-def is_linearizable(history: list[dict[str, object]], file: Path) -> bool:
-    file.write_text("".join(json.dumps(event) + "\n" for event in history))
-    command = [Path(os.environ["GRYADKA_BIN"]) / "perseus", "check", file]
-    checked = subprocess.run(command, capture_output=True, text=True, check=False)
-    if checked.returncode != 0:
-        say(f"{file}: {checked.stdout}{checked.stderr}")
-    return checked.returncode == 0
+def is_linearizable(history: list[dict[str, object]], directory: Path, porcupine: Path) -> bool:
+    """Our checker and Porcupine must both accept it, and both reject it with a stale read added."""
+    checkers = [[Path(os.environ["GRYADKA_BIN"]) / "perseus", "check"], [porcupine]]
+
+    def all_exit_with(status: int, name: str, events: list[dict[str, object]]) -> bool:
+        file = directory / name
+        file.write_text("".join(json.dumps(event) + "\n" for event in events))
+        runs = [subprocess.run([*it, file], capture_output=True, check=False) for it in checkers]
+        for run in runs:
+            if run.returncode != status:
+                say(f"{run.args} exits with {run.returncode}: {(run.stdout + run.stderr).decode()}")
+        return all(run.returncode == status for run in runs)
+
+    written = next((it for it in history if (it["f"], it["type"]) == ("write", "ok")), None)
+    if written:
+        read = {"process": 0, "f": "read", "key": written["key"], "value": None}
+        stale = [*history, {**read, "type": "invoke"}, {**read, "type": "ok"}]
+        assert all_exit_with(1, "stale.jsonl", stale), "a checker overlooks a stale read"
+    return all_exit_with(0, "history.jsonl", history)
 
 
 def report(kind: str, results: list[Result]) -> bool:
@@ -158,6 +170,7 @@ def report(kind: str, results: list[Result]) -> bool:
 
 def main() -> None:
     parser = argparse.ArgumentParser()
+    parser.add_argument("porcupine", type=Path)
     parser.add_argument("--rounds", type=int, default=100)
     parser.add_argument("--first", type=int, default=0)
     parser.add_argument("--jobs", type=int, default=6)
@@ -172,7 +185,8 @@ def main() -> None:
         seeds = range(options.first, options.first + options.rounds)
         with ProcessPoolExecutor(options.jobs) as pool:
             runs = itertools.product(seeds, options.kinds)
-            running = [pool.submit(run_round, kind, seed, directory) for seed, kind in runs]
+            common = (directory, options.porcupine)
+            running = [pool.submit(run_round, kind, seed, *common) for seed, kind in runs]
             results = [it.result() for it in running]
         verdicts = [report(kind, [it for it in results if it.kind == kind]) for kind in options.kinds]
         assert all(verdicts), "a round has failed"
