@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# rates of gryadka-etcd and etcd with an ordinary gRPC client, and mutual TLS on every connection
+# rates of gryadka-etcd and etcd 3.7 with an ordinary gRPC client, and mutual TLS on every connection
 #
 #   bin/campaign mutual-tls
 #
@@ -11,7 +11,8 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-fetch_etcd_35
+provide_etcds 3.7
+export ETCD_BIN=${etcds[0]}
 install_packages openssl:openssl
 if [[ -z ${V3_LOAD:-} ]]; then
   cargo build --release --example v3_load --manifest-path "$root/Cargo.toml"

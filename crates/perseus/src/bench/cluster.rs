@@ -15,7 +15,8 @@ use serde_json::json;
 
 use super::BenchError;
 use crate::cluster::{
-    Cluster, Node, Process, Protocol, cluster_file, ends_with_stdin, etcd, written_to_disk_of,
+    Cluster, Node, Process, Protocol, cluster_file, ends_with_stdin, etcd, etcd_with_flags,
+    written_to_disk_of,
 };
 
 /// What is measured.
@@ -28,7 +29,7 @@ pub enum Subject {
     Raft,
     /// Ours, without a leader, on Redis.
     CaspaxosOnRedis,
-    /// A real etcd, over its v2 API.
+    /// A real etcd, etcd_with_flags, over its v2 API.
     EtcdV2,
     /// The same, over the JSON gateway of its v3 API.
     EtcdV3,
@@ -201,7 +202,13 @@ impl RunningCluster {
         let cluster = match subject {
             Subject::EtcdV2 | Subject::EtcdV3 => {
                 let addresses = vec![address; size.nodes.into()];
-                etcd(&addresses, BASE_PORT, directory, |_| settings.foreign("etcd"))?
+                match std::env::var("ETCD_V3_BIN").ok().filter(|_| subject == Subject::EtcdV3) {
+                    Some(programs) => {
+                        let program = |_| settings.foreign(&format!("{programs}/etcd"));
+                        etcd_with_flags(&addresses, BASE_PORT, directory, &[], program)?
+                    }
+                    None => etcd(&addresses, BASE_PORT, directory, |_| settings.foreign("etcd"))?,
+                }
             }
             ours => {
                 let programs = match (ours == ours.now(), &place.before) {

@@ -15,6 +15,17 @@ pub fn etcd(
     directory: &Path,
     program: impl Fn(usize) -> Command,
 ) -> Result<Cluster, ClusterError> {
+    etcd_with_flags(addresses, base_port, directory, &["--enable-v2"], program)
+}
+
+/// Like [`etcd`], with `flags` instead of the one for the v2 API, which etcd 3.6 has removed.
+pub(crate) fn etcd_with_flags(
+    addresses: &[impl AsRef<str>],
+    base_port: u16,
+    directory: &Path,
+    flags: &[&str],
+    program: impl Fn(usize) -> Command,
+) -> Result<Cluster, ClusterError> {
     let url = |number: usize, offset: u16| {
         let port = usize::from(base_port + offset) + number;
         format!("http://{}:{port}", addresses[number - 1].as_ref())
@@ -24,7 +35,7 @@ pub fn etcd(
     let node = |number: usize| -> Result<Node, ClusterError> {
         let (name, client, peer) = (format!("n{number}"), url(number, 0), url(number, 100));
         let mut etcd = program(number - 1);
-        etcd.current_dir(directory).args(["--enable-v2", "--log-level", "error"]);
+        etcd.current_dir(directory).args(flags).args(["--log-level", "error"]);
         etcd.args(["--name", &name, "--data-dir", &name]);
         etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         etcd.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);

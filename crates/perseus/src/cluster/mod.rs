@@ -22,6 +22,7 @@ use serde_json::Value;
 
 pub use error::ClusterError;
 pub use etcd::etcd;
+pub(crate) use etcd::etcd_with_flags;
 pub use file::{Protocol, cluster_file};
 pub use process::{Process, ends_with_stdin};
 
@@ -170,8 +171,12 @@ impl Node {
                 get(url, "/raft").filter(|state| state["role"] == "leader")?["term"].as_u64()
             }
             None => {
-                let state = get(self.url.as_ref()?, "/v2/stats/self")?;
-                (state["state"] == "StateLeader").then_some(0)
+                let url = self.url.as_ref()?;
+                let leads = match get(url, "/v2/stats/self") {
+                    Some(state) => state["state"] == "StateLeader",
+                    None => get_text(url, "/metrics")?.contains("\netcd_server_is_leader 1\n"),
+                };
+                leads.then_some(0)
             }
         }
     }
@@ -203,14 +208,19 @@ pub fn written_to_disk_of(directory: &Path) -> Option<u64> {
 
 /// The JSON that a server answers with 200 to a GET.
 fn get(url: &str, path: &str) -> Option<Value> {
+    serde_json::from_str(&get_text(url, path)?).ok()
+}
+
+/// It uses HTTP/1.0, so that a long body is not sent in chunks.
+fn get_text(url: &str, path: &str) -> Option<String> {
     const TIMEOUT: Duration = Duration::from_secs(2);
     let host = address::Address::parse(url)?.authority();
     let mut stream = TcpStream::connect_timeout(&host.parse().ok()?, TIMEOUT).ok()?;
     stream.set_read_timeout(Some(TIMEOUT)).ok()?;
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").ok()?;
+    write!(stream, "GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n").ok()?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;
     let (head, body) = answer.split_once("\r\n\r\n")?;
     head.split(' ').nth(1).filter(|status| *status == "200")?;
-    serde_json::from_str(body).ok()
+    Some(body.into())
 }
