@@ -37,8 +37,6 @@ pub(crate) enum Command {
     Add(i64),
     Expire {
         expiry: Expiry,
-        /// Whether it names a deadline that is not long past. An older one is meant as a deletion.
-        is_deadline: bool,
         /// Whether the key must have a TTL (`XX`) or must not (`NX`).
         if_expiring: Option<bool>,
     },
@@ -88,25 +86,21 @@ impl Command {
     /// Whether it deletes the key, unless it changes nothing.
     pub fn is_deletion(&self) -> bool {
         use Command::*;
-        matches!(
-            self,
-            Del | GetDel
-                | Expire { expiry: Expiry::PAST, .. }
-                | GetEx(Ok(Expiry::PAST))
-                | Set { expiry: Expiry::PAST, .. }
-        )
+        match self {
+            Expire { expiry, .. } | GetEx(Ok(expiry)) | Set { expiry, .. } => expiry.has_passed(),
+            other => matches!(other, Del | GetDel),
+        }
     }
 
     /// Whether it may give an existing key a TTL.
     pub fn may_set_ttl(&self) -> bool {
         let expiry = match self {
             Command::Set { if_exists: Some(false), .. } => return false,
-            Command::Expire { is_deadline: true, .. } => return true,
             Command::Set { expiry, .. } | Command::Expire { expiry, .. } => expiry,
             Command::GetEx(Ok(expiry)) => expiry,
             _ => return false,
         };
-        matches!(expiry, Expiry::After(1..) | Expiry::At { .. })
+        matches!(expiry, Expiry::After(1..) | Expiry::At { .. } | Expiry::Missed)
     }
 
     pub fn returns_value(&self) -> bool {
@@ -142,16 +136,14 @@ impl Command {
             }
             Command::GetEx(_) if !exists => Reply::Null,
             Command::GetEx(Err(error)) => error.clone(),
-            Command::GetEx(Ok(Expiry::PAST)) => bulk(draft.delete()),
             Command::GetEx(Ok(expiry)) => {
+                let value = draft.value().cloned();
                 match expiry {
                     Expiry::Keep => {}
                     Expiry::Never if draft.ttl_ms().is_none() => {}
-                    Expiry::Never | Expiry::After(_) | Expiry::At { .. } => {
-                        draft.set_expiry(*expiry)
-                    }
+                    expiry => draft.set_expiry(*expiry),
                 }
-                bulk(draft.value().cloned())
+                bulk(value)
             }
             Command::Type => Reply::Status(if exists { "string" } else { "none" }.into()),
             Command::MGet(times) => Reply::Array(vec![bulk(draft.value().cloned()); *times]),
@@ -171,9 +163,7 @@ impl Command {
                     SetReply::Count => count(is_done),
                     SetReply::Previous => bulk(draft.value().cloned()),
                 };
-                if is_done && *expiry == Expiry::PAST {
-                    draft.delete();
-                } else if is_done {
+                if is_done && (exists || !expiry.has_passed()) {
                     draft.replace(value.clone(), *expiry);
                 }
                 reply
@@ -181,15 +171,11 @@ impl Command {
             Command::GetDel => bulk(draft.delete()),
             Command::Del => count(draft.delete().is_some()),
             Command::Add(step) => add(*step, draft),
-            Command::Expire { expiry, is_deadline, if_expiring } => {
+            Command::Expire { expiry, if_expiring } => {
                 let is_expiring = draft.ttl_ms().is_some();
                 let is_done = exists && if_expiring.is_none_or(|wanted| wanted == is_expiring);
-                if is_done && *expiry != Expiry::PAST {
+                if is_done {
                     draft.set_expiry(*expiry);
-                } else if is_done && *is_deadline {
-                    draft.expire();
-                } else if is_done {
-                    draft.delete();
                 }
                 count(is_done)
             }

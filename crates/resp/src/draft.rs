@@ -55,6 +55,8 @@ pub(crate) enum Expiry {
     After(u64),
     /// At a deadline, which was `left_ms` away when the command arrived.
     At { unix_ms: u64, left_ms: u64 },
+    /// At a deadline that has passed, but may have been in the future when it was sent.
+    Missed,
     /// When the running countdown ends.
     Keep,
 }
@@ -62,6 +64,11 @@ pub(crate) enum Expiry {
 impl Expiry {
     /// A time that has passed. A command that would set it deletes the key.
     pub const PAST: Expiry = Expiry::After(0);
+
+    /// Whether a command that would set it deletes the key instead.
+    pub fn has_passed(self) -> bool {
+        matches!(self, Expiry::PAST | Expiry::Missed)
+    }
 
     /// Whether it is a deadline that was given while the session's time was 0.
     fn is_at_unknown_distance(self) -> bool {
@@ -72,6 +79,7 @@ impl Expiry {
         match self {
             Expiry::Never => Lifetime::Permanent,
             Expiry::After(ms) => Lifetime::Millis(ms),
+            Expiry::Missed => Lifetime::Millis(0),
             Expiry::At { unix_ms, .. } => Lifetime::Millis(unix_ms | DEADLINE),
             Expiry::Keep => Lifetime::Keep,
         }
@@ -156,6 +164,7 @@ impl Draft {
         match self.expiry {
             Expiry::Never => None,
             Expiry::After(ms) | Expiry::At { left_ms: ms, .. } => Some(ms),
+            Expiry::Missed => Some(0),
             Expiry::Keep => self.kept_ms,
         }
     }
@@ -170,14 +179,12 @@ impl Draft {
         self.set(value, expiry);
     }
 
-    /// Deletes the key because its deadline has passed.
-    pub fn expire(&mut self) {
-        self.delete();
-        self.has_expired = true;
-    }
-
+    /// An expiry that has passed deletes the key.
     pub fn set_expiry(&mut self, expiry: Expiry) {
-        if expiry != Expiry::Keep {
+        if expiry.has_passed() {
+            self.delete();
+            self.has_expired = expiry == Expiry::Missed;
+        } else if expiry != Expiry::Keep {
             self.expiry = expiry;
         }
         self.version = None;

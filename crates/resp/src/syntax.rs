@@ -9,8 +9,9 @@ use crate::limits::MAX_TTL_MS;
 use crate::reply::{Reply, quoted};
 
 const ANY: usize = usize::MAX;
-/// For this long, a deadline that has passed may have been in the future when it was sent.
-const MAX_LATENESS_MS: i64 = 60_000;
+/// For this long, a deadline that has passed may have been in the future when it was sent. An
+/// older one is meant as a deletion.
+const MAX_LATENESS_MS: i64 = 86_400_000;
 
 /// Each command's name, and the least and most words that it has.
 const COMMANDS: &[(&str, usize, usize)] = &[
@@ -312,10 +313,8 @@ fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Comma
         let text = "ERR NX and XX, GT or LT options at the same time are not compatible";
         return Err(Rejection::argument(text));
     }
-    let ms = integer(ttl)?.saturating_mul(unit.ms);
-    let is_deadline = unit.now.is_some_and(|now| ms > (now.unix_ms - MAX_LATENESS_MS).max(0));
     let if_expiring = (!options.is_empty()).then(|| has("xx"));
-    Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, is_deadline, if_expiring })
+    Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, if_expiring })
 }
 
 /// How a command gives the time of an expiry.
@@ -358,6 +357,7 @@ fn expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
     let ms = integer(time)?.checked_mul(unit.ms).ok_or_else(|| invalid_ttl(name))?;
     let left_ms = unit.now.map_or(ms, |now| ms.saturating_sub(now.unix_ms).min(MAX_TTL_MS));
     match left_ms {
+        ..=0 if unit.now.is_some() && ms > 0 && left_ms > -MAX_LATENESS_MS => Ok(Expiry::Missed),
         ..=0 => Ok(Expiry::PAST),
         _ if left_ms > MAX_TTL_MS => Err(invalid_ttl(name)),
         _ if unit.now.is_some_and(|now| now.keeps_deadlines) => {

@@ -111,21 +111,23 @@ fn a_first_ttl_runs_when_everything_else_is_withdrawn() {
     for (trouble, is_key_order) in troubles.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let mut connection = Connection::new(is_key_order);
         trouble(&mut connection);
-        let just_passed =
-            format!("EXPIREAT k {}", std::time::UNIX_EPOCH.elapsed().unwrap().as_secs());
+        let passed = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - 600;
         let script = "EVAL \"return redis.call('pexpire', KEYS[1], 5)\" 1 k";
         for (lines, expected) in [
             ("PEXPIRE k 5", ":1"),
             ("GETEX k PX 5", "$1 1"),
             ("SET k 1 XX PX 5", "+OK"),
-            (&just_passed, ":1"),
+            (&format!("EXPIREAT k {passed}"), ":1"),
+            (&format!("GETEX k EXAT {passed}"), "$1 1"),
+            (&format!("SET k 1 XX EXAT {passed}"), "+OK"),
             (script, ":1"),
             ("INCR k; PEXPIRE k 5; DEL k", ":2 :1 withdrawn"),
         ] {
             assert_eq!(connection.run(lines, &key(None)), expected, "{lines}");
             assert!(connection.run(lines, &key(Some(1000))).starts_with("withdrawn"), "{lines}");
         }
-        for line in ["DEL k", "PEXPIRE k 0", "PEXPIREAT k 1", "SET k stale PX 5"] {
+        let replaces = format!("SET k stale EXAT {passed}");
+        for line in ["DEL k", "PEXPIRE k 0", "PEXPIREAT k 1", "SET k stale PX 5", &replaces] {
             assert_eq!(connection.run(line, &key(None)), "withdrawn", "{line}");
         }
     }
