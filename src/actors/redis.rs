@@ -24,7 +24,7 @@ use super::service::Service;
 use crate::clients::Requester;
 use crate::kv::{Key, Refusal};
 
-/// What waiting replies leave free, so that the earlier replies for which they wait can be sent.
+/// What the waiting replies to reads leave free, so that the replies before them can be sent.
 const SENDING_ROOM_BYTES: usize = 2 * MAX_REPLY_BYTES;
 
 /// A request's result, on its way to the connection.
@@ -40,13 +40,13 @@ impl Delivery {
         Delivery { ended: Err(unknown).into(), memory: None }
     }
 
-    /// Reserves memory for a large reply, or drops the reply.
-    fn reserve(&mut self) {
+    /// Reserves memory for a large reply if `room_bytes` then remain, or drops the reply.
+    fn reserve(&mut self, room_bytes: usize) {
         let Some(Ok(reply)) = &self.ended.result else { return };
         // The replies of a group's reads share one value.
         let bytes = reply.size_bytes().min(MAX_REPLY_BYTES);
         if bytes > SMALL_BYTES {
-            self.memory = READ_RESPONSES.try_reserve(bytes + SENDING_ROOM_BYTES);
+            self.memory = READ_RESPONSES.try_reserve(bytes + room_bytes);
             self.memory.iter_mut().for_each(|memory| memory.shrink_to(bytes));
             self.ended.result.take_if(|_| self.memory.is_none());
         }
@@ -70,7 +70,8 @@ impl Waiter {
         let ended = Ended { result: Some(result), value_bytes };
         let mut delivery = Delivery { ended, memory: None };
         if self.is_concurrent {
-            delivery.reserve();
+            // Unlike a read, a write cannot be repeated if its reply is dropped.
+            delivery.reserve(if self.turn.is_some() { 0 } else { SENDING_ROOM_BYTES });
         }
         // The client may have disconnected.
         let _ = self.reply.send(delivery);

@@ -183,6 +183,13 @@ fn large_replies_that_exceed_the_memory_budget_arrive_in_turn() {
         let value = client.read().unwrap();
         assert!(value == (number % 10).to_string().repeat(1_000_000), "{value:.100}");
     }
+    // The replies to the reads must leave room for that of the write, which cannot be repeated.
+    let command = |key| if key == 0 { "GETDEL k0".into() } else { format!("GET k{key}") };
+    client.send(&Vec::from_iter((0..30).map(command)));
+    for key in 0..30 {
+        let value = client.read().unwrap();
+        assert!(value == (key % 10).to_string().repeat(1_000_000), "{value:.100}");
+    }
 }
 
 #[test]

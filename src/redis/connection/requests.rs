@@ -148,10 +148,11 @@ impl Client {
         mut next: Option<(u64, Delivery)>,
     ) -> io::Result<()> {
         loop {
-            let _memory = next.and_then(|(number, Delivery { ended, memory })| {
+            if let Some((number, Delivery { ended, memory })) = next {
+                // The socket reserves for the reply next, and this may be all that is left.
+                drop(memory);
                 self.pipeline.on_ended(number, ended);
-                memory
-            });
+            }
             while let Some(output) = self.pipeline.next_output() {
                 self.carry_out(output).await?;
             }
