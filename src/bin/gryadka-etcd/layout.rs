@@ -162,9 +162,9 @@ impl Layout {
             let names = files(from)?.into_iter().filter(|name| name != "db");
             moves.extend(names.map(|name| (from.join(&name), to.join(&name))));
         }
-        let strays = files(&database)?.into_iter().filter(|name| name != README);
+        let strays = entries(&database)?.into_iter().filter(|it| it.file_name() != README);
         let targets = moves.iter().map(|(_, to)| to.clone()).filter(|to| to.exists());
-        if let Some(path) = strays.map(|name| database.join(name)).chain(targets).next() {
+        if let Some(path) = strays.map(|it| it.path()).chain(targets).next() {
             return Err(format!("{} is newer than the conversion; move it away", path.display()));
         }
         moves.iter().try_for_each(|(from, to)| rename(from, to))?;
@@ -176,15 +176,20 @@ impl Layout {
     }
 }
 
-/// The names of what is not a directory in `directory`; none if that is not one.
-pub fn files(directory: &Path) -> Result<Vec<String>, String> {
+/// What is in `directory`; nothing if that is not one.
+fn entries(directory: &Path) -> Result<Vec<fs::DirEntry>, String> {
     let entries = match fs::read_dir(directory) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
             return Ok(Vec::new());
         }
         entries => entries.and_then(Iterator::collect::<io::Result<Vec<_>>>),
     };
-    let entries = entries.map_err(failed(directory))?.into_iter().filter(|it| !it.path().is_dir());
+    entries.map_err(failed(directory))
+}
+
+/// The names of what is not a directory in `directory`; none if that is not one.
+pub fn files(directory: &Path) -> Result<Vec<String>, String> {
+    let entries = entries(directory)?.into_iter().filter(|it| !it.path().is_dir());
     Ok(entries.filter_map(|it| it.file_name().into_string().ok()).collect())
 }
 

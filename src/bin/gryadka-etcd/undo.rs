@@ -33,6 +33,8 @@ pub fn undo_conversion(member: &Member) -> Result<String, String> {
         if facts.has_own_directory {
             rename(&layout.own(), &free_name(&layout.member().join(SET_ASIDE)))?;
         }
-        Ok(format!("{directory} is etcd's again; start etcd or gryadka-etcd on it"))
+        Ok(format!(
+            "{directory} is etcd's again; start etcd once this has succeeded on every member"
+        ))
     })
 }

@@ -61,6 +61,11 @@ fn a_conversion_that_never_served_is_undone_from_each_step() {
         assert!(site.shell("rm -rf 1; cp -a stopped 1"));
         wait_for_end(&mut site.start_doomed(1, "", count));
         let is_guarded = site.path("1/member/snap/db").is_dir();
+        if is_guarded && !has_guarded {
+            assert!(site.shell("mkdir 1/member/snap/db/saved"));
+            assert!(site.offline(1, "undo-conversion", "", 1).contains("saved is newer"));
+            assert!(site.shell("rmdir 1/member/snap/db/saved"));
+        }
         // The first attempt is killed too, if it has that many steps.
         wait_for_end(&mut site.start_doomed(1, "undo-conversion", 1 + count % 7));
         if !wait_for_end(&mut site.start_doomed(1, "undo-conversion", u16::MAX.into())).success() {
