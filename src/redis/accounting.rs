@@ -87,7 +87,7 @@ impl Accounting {
         Accounting(session)
     }
 
-    pub fn session(&self) -> &Session {
+    pub fn session(&self) -> &Arc<Session> {
         &self.0
     }
 

@@ -3,6 +3,7 @@
 mod backlog;
 mod commands;
 mod in_flight;
+mod interruptions;
 mod requests;
 
 use std::future::pending;
@@ -11,6 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::StreamExt;
 use resp::pipeline::Pipeline;
 use resp::{Parser, Reply, Session};
 use tokio::sync::broadcast::Receiver;
@@ -18,6 +20,7 @@ use tokio::time::{Instant, sleep_until};
 
 use self::backlog::Backlog;
 use self::in_flight::{InFlight, Tag};
+use self::interruptions::{Interruption, Interruptions};
 use super::accounting::Accounting;
 use super::errors::{REVOKED, explain};
 use super::login::Login;
@@ -25,11 +28,10 @@ use super::peers::Announcement;
 use super::server::Server;
 use super::socket::Socket;
 use crate::actors::OutageWatch;
-use crate::actors::pauses;
 use crate::clients;
 use crate::http::Stream;
 use crate::http::connection::connections::Connection;
-use crate::http::connection::presence::Since;
+use crate::http::connection::presence::{Since, Ticks};
 use crate::http::connection::turns::next_turn;
 use crate::tls::Caller;
 
@@ -58,6 +60,8 @@ pub(crate) async fn serve(
         socket: Socket::new(stream),
         parser: Parser::default(),
         session: server.api.new_session(accounting.session().id),
+        interruptions: interruptions::watch(accounting.session().clone()),
+        ticks: Ticks::default(),
         accounting,
         outages: server.api.service.quorum().watch(),
         announcements: None,
@@ -91,6 +95,8 @@ struct Client {
     parser: Parser,
     session: Session,
     accounting: Accounting,
+    interruptions: Interruptions,
+    ticks: Ticks,
     login: Option<Login>,
     outages: OutageWatch,
     /// Present while it has subscriptions.
@@ -218,7 +224,10 @@ impl Client {
         let read_bytes = tokio::select! {
             biased;
             () = self.slot.dismissed() => 0,
-            () = self.accounting.session().ended() => 0,
+            Some(interruption) = self.interruptions.next() => match interruption {
+                Interruption::Ended => 0,
+                Interruption::Settled => return Ok(Next::Continue),
+            },
             () = expired => {
                 let awaited = if is_authenticated { "the rest of the request" } else { "AUTH" };
                 let reply = Reply::error(format!("ERR timed out waiting for {awaited}"));
@@ -229,7 +238,6 @@ impl Client {
             }
             read = self.socket.read() => read?,
             () = self.outages.must_leave(), if is_sent && is_idle && !is_incomplete => 0,
-            () = pauses::settled() => return Ok(Next::Continue),
             () = sleep_if(asks_again.map(|after| Instant::now() + after)) => return Ok(Next::Continue),
             announcement = announced => {
                 // A client that has missed some learns more by connecting again.

@@ -6,12 +6,13 @@
 //! their sending side as soon as they have sent a request, which looks the same. So a closed
 //! connection counts as abandoned only once its request may be older than [`GRACE`].
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, Sleep, sleep};
 
 use crate::actors::pauses::Moment;
 
@@ -44,6 +45,24 @@ impl Since {
     /// Whether that request is abandoned if the client has closed the connection.
     pub fn is_old(self) -> bool {
         self.0.elapsed() >= GRACE || self.1.is_near_pause(ACCEPT_TIME)
+    }
+}
+
+/// A timer for many requests in a row. Moving it takes no lock, unlike starting another one.
+#[derive(Default)]
+pub(crate) struct Ticks(Option<Pin<Box<Sleep>>>);
+
+impl Ticks {
+    /// Like [`until`].
+    pub async fn until(&mut self, is_abandoned: impl Fn() -> bool) {
+        let timer = self.0.get_or_insert_with(|| Box::pin(sleep(CHECK_INTERVAL)));
+        loop {
+            timer.as_mut().reset(Instant::now() + CHECK_INTERVAL);
+            timer.as_mut().await;
+            if is_abandoned() {
+                return;
+            }
+        }
     }
 }
 

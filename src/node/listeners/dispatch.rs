@@ -7,7 +7,9 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::StreamExt;
 use futures::future::LocalBoxFuture;
+use futures::stream::FuturesUnordered;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -206,10 +208,12 @@ impl Entrance {
                 sleep(CLOSE_TIMEOUT).await;
             }
         };
+        // This polls it only once it has been woken, because each poll takes a lock.
+        let mut ended = FuturesUnordered::from_iter([ended]);
         tokio::select! {
             biased;
             () = clients::scope(session.clone(), self.hand_over(server, stream, peer)) => {}
-            () = ended => {}
+            _ = ended.next() => {}
         }
     }
 

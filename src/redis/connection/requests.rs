@@ -13,7 +13,6 @@ use super::in_flight::Tag;
 use super::{Client, has_gone};
 use crate::actors::Delivery;
 use crate::config::RedisOrder;
-use crate::http::connection::presence;
 use crate::kv::Refusal;
 use crate::redis::accounting::Subject;
 
@@ -101,7 +100,8 @@ impl Client {
     async fn run_alone(&mut self, number: u64, request: Request) {
         let may_write = !request.is_read_only();
         // The request may be committing for other connections too, so it must run to its end.
-        let watch = presence::until(|| self.has_gone()).then(|()| pending());
+        let has_gone = || has_gone(&self.pipeline, &self.socket, self.since);
+        let watch = self.ticks.until(has_gone).then(|()| pending());
         let result = tokio::select! {
             biased;
             result = self.server.api.queues.run(request) => result,
@@ -137,7 +137,7 @@ impl Client {
         let ended = tokio::select! {
             biased;
             ended = self.in_flight.next() => ended,
-            never = presence::until(has_gone).then(|()| pending()) => never,
+            never = self.ticks.until(has_gone).then(|()| pending()) => never,
         };
         self.write_replies(Some(ended)).await
     }

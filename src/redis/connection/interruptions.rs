@@ -1,0 +1,26 @@
+//! The rare events that end a connection's wait for input.
+
+use std::sync::Arc;
+
+use futures::StreamExt;
+use futures::stream::{self, LocalBoxStream, SelectAll};
+
+use crate::actors::pauses;
+use crate::clients::Session;
+
+pub(super) enum Interruption {
+    /// An admin or a limit has ended the session.
+    Ended,
+    /// A pause of the process has settled.
+    Settled,
+}
+
+/// They stay registered between commands, and are polled only once they have been woken, because
+/// each registration and each poll takes a lock.
+pub(super) type Interruptions = SelectAll<LocalBoxStream<'static, Interruption>>;
+
+pub(super) fn watch(session: Arc<Session>) -> Interruptions {
+    let ended = stream::once(async move { session.ended().await }).map(|()| Interruption::Ended);
+    let settled = stream::repeat(()).then(|()| pauses::settled()).map(|()| Interruption::Settled);
+    stream::select_all([ended.boxed_local(), settled.boxed_local()])
+}
