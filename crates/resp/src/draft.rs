@@ -202,7 +202,8 @@ impl Draft {
     /// What a change from this draft to `next` does to the key.
     pub fn effect_of(&self, next: &Draft) -> Effect {
         let is_kept = next.replacements == self.replacements;
-        let has_only_expired = next.has_expired && next.deletions == self.deletions + 1;
+        let has_only_expired =
+            next.has_expired && next.value.is_none() && next.deletions == self.deletions + 1;
         match (self.ttl_ms(), next.ttl_ms()) {
             _ if self.value.is_none() => Effect::Harmless,
             (None, _) if is_kept && has_only_expired => Effect::AddsTtl,

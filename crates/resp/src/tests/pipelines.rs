@@ -126,6 +126,8 @@ fn a_first_ttl_runs_when_everything_else_is_withdrawn() {
             assert_eq!(connection.run(lines, &key(None)), expected, "{lines}");
             assert!(connection.run(lines, &key(Some(1000))).starts_with("withdrawn"), "{lines}");
         }
+        let recreates = format!("GETEX k EXAT {passed}; INCR k");
+        assert_eq!(connection.run(&recreates, &key(None)), "$1 1 withdrawn");
         let replaces = format!("SET k stale EXAT {passed}");
         for line in ["DEL k", "PEXPIRE k 0", "PEXPIREAT k 1", "SET k stale PX 5", &replaces] {
             assert_eq!(connection.run(line, &key(None)), "withdrawn", "{line}");
