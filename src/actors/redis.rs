@@ -70,8 +70,12 @@ impl Waiter {
         let ended = Ended { result: Some(result), value_bytes };
         let mut delivery = Delivery { ended, memory: None };
         if self.is_concurrent {
-            // Unlike a read, a write cannot be repeated if its reply is dropped.
-            delivery.reserve(if self.turn.is_some() { 0 } else { SENDING_ROOM_BYTES });
+            // A write cannot be repeated if its reply is dropped, so it may take half of the room.
+            delivery.reserve(if self.turn.is_some() {
+                MAX_REPLY_BYTES
+            } else {
+                SENDING_ROOM_BYTES
+            });
         }
         // The client may have disconnected.
         let _ = self.reply.send(delivery);

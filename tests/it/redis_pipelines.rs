@@ -184,6 +184,8 @@ fn large_replies_that_exceed_the_memory_budget_arrive_in_turn() {
         assert!(value == (number % 10).to_string().repeat(1_000_000), "{value:.100}");
     }
     // The replies to the reads must leave room for that of the write, which cannot be repeated.
+    // A new connection starts many of them at once, because it does not know their size yet.
+    let mut client = Client::to(&cluster, 0);
     let command = |key| if key == 0 { "GETDEL k0".into() } else { format!("GET k{key}") };
     client.send(&Vec::from_iter((0..30).map(command)));
     for key in 0..30 {
