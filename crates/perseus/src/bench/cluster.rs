@@ -29,7 +29,7 @@ pub enum Subject {
     Raft,
     /// Ours, without a leader, on Redis.
     CaspaxosOnRedis,
-    /// A real etcd, etcd_with_flags, over its v2 API.
+    /// A real etcd, over its v2 API.
     EtcdV2,
     /// The same, over the JSON gateway of its v3 API.
     EtcdV3,
