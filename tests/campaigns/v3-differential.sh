@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
-# 100 seeded v3 request sequences get the same responses from etcd 3.5, 3.6 and Raft
+# 100 seeded v3 request sequences get the same responses from etcd 3.5 to 3.7 and Raft
 #
 #   bin/campaign v3-differential [--first 1] [--seeds 100] [--steps 2000] [--jobs 3]
 #
-# The seeds take the releases in turn; ETCD_RELEASES=3.7 chooses others. That release
-# reports another error than gryadka for some transactions with two faults. Takes about ten
-# minutes. Needs Go 1.26, and root or sudo.
+# The seeds take the releases in turn; ETCD_RELEASES=3.7 chooses some. Takes about ten minutes.
+# Needs Go 1.26, and root or sudo.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-provide_etcds 3.5 3.6
+provide_etcds 3.5 3.6 3.7
 run_isolated v3_differential.py "${etcds[@]}" "$@"

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from harness import b64
+from stores import etcd_program
 
 ENVIRONMENT = {"PATH": os.environ["PATH"], "ETCDCTL_API": "3"}
 PASSWORD = "secret"
@@ -144,7 +145,9 @@ class Watch:
     """`etcdctl watch` on all voters, from the first revision."""
 
     def __init__(self, site: Site) -> None:
-        self.site, self.etcdctl = site, site.etcd / "etcdctl"
+        # Debian has the etcdctl of 3.4 in a package of its own.
+        own = site.etcd / "etcdctl"
+        self.site, self.etcdctl = site, own if own.exists() else etcd_program("etcdctl")
         self.resume()
 
     def resume(self) -> None:

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from etcd_members import Members
 from harness import b64, figure, say, workspace
@@ -38,6 +39,13 @@ def first_difference(a, b, where=""):
     return f"{where}: etcd {json.dumps(a)[:200]}, raft {json.dumps(b)[:200]}"
 
 
+def reject_different_faults(path: str, a: Any, b: Any) -> bool:
+    """Of several faults in a request, gryadka names the same as etcd 3.5, unlike later releases."""
+    faults = ("future revision", "has been compacted", "lease not found", "key not found")
+    is_rejected = all(it.get("message", "").endswith(faults) for it in (a, b))
+    return path in ("kv/txn", "kv/put") and is_rejected
+
+
 class Run(Requests):
     def __init__(self, seed, *servers):
         super().__init__(seed)
@@ -46,10 +54,13 @@ class Run(Requests):
         # etcd 3.7 serves `keys_only` from its index, which has no leases.
         version = servers[0].call("maintenance/status", {})["version"]
         self.keys_only_has_lease = not version.startswith("3.7.")
+        self.checks_puts_first = version.startswith("3.5.")
 
     def judge(self, path, request, a, b):
         self.total += 1
         if a == b and "broken" not in a:
+            return
+        if not self.checks_puts_first and reject_different_faults(path, a, b):
             return
         self.different += 1
         where = f"seed {self.seed} #{self.total} {path}"
