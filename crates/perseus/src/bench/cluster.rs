@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::BenchError;
+use crate::cluster::etcd::etcd_with_flags;
 use crate::cluster::{
-    Cluster, Node, Process, Protocol, cluster_file, ends_with_stdin, etcd, etcd_with_flags,
-    written_to_disk_of,
+    Cluster, Node, Process, Protocol, cluster_file, ends_with_stdin, etcd, written_to_disk_of,
 };
 
 /// What is measured.

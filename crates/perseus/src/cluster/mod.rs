@@ -5,7 +5,7 @@
 //! what it answers: who is ready, who leads.
 
 mod error;
-mod etcd;
+pub(crate) mod etcd;
 mod file;
 mod process;
 
@@ -22,7 +22,6 @@ use serde_json::Value;
 
 pub use error::ClusterError;
 pub use etcd::etcd;
-pub(crate) use etcd::etcd_with_flags;
 pub use file::{Protocol, cluster_file};
 pub use process::{Process, ends_with_stdin};
 
