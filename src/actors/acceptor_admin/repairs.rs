@@ -139,9 +139,18 @@ impl AcceptorAdmin {
     /// What this node knows of a repair, for `/debug`.
     pub(crate) fn describe_repair(&self) -> Value {
         let surveyed = self.view.store_problems.repair();
-        // The repair may have ended since the last survey, and its node be ready.
-        let has_ended = !surveyed["acceptor"].is_null() && self.configuration().patient().is_none();
-        if has_ended { Value::Null } else { surveyed }
+        // The repair may have begun or ended since the last survey.
+        match self.configuration().patient() {
+            None if !surveyed["acceptor"].is_null() => Value::Null,
+            Some(patient) if surveyed.is_null() => json!({
+                "isUnderWay": true,
+                "acceptor": patient.id,
+                "waitsFor": null,
+                "fetchedKeys": 0,
+                "totalKeys": 0,
+            }),
+            None | Some(_) => surveyed,
+        }
     }
 
     async fn survey(&self, now: &Configuration) -> Statuses {
