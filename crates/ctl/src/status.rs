@@ -23,6 +23,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(200);
 /// How often `--wait` looks again when all nodes are ready but have not all noticed that yet.
 const SETTLING_POLLS: u32 = 10;
+/// How long the members may take to notice that one of them has crashed.
+const DETECTION_TIME: Duration = Duration::from_millis(2500);
 
 /// Shows how each node of a cluster file is, once all are
 /// ready or `within` is over; with `watch` again and again, after so long each. It belongs
@@ -94,7 +96,11 @@ async fn show(
         let is_repairing = first_with("isRepairing").is_some();
         let damaged = first_with("isDamaged").and_then(|status| status["node"].as_str());
         let is_healing = is_settling || is_repairing || damaged.is_some();
-        if (!waits_for.is_empty() || is_healing) && began.elapsed() < within {
+        let prints_summary_once = has_summary && watch.is_none() && matches!(format, Format::Table);
+        let is_summary_stale = prints_summary_once && summary::counts_dead_node(&statuses);
+        if (!waits_for.is_empty() || is_healing) && began.elapsed() < within
+            || is_summary_stale && began.elapsed() < DETECTION_TIME
+        {
             tokio::time::sleep(POLL).await;
             continue;
         }

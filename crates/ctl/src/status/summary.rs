@@ -39,11 +39,24 @@ pub fn lines(statuses: &[Value]) -> Vec<String> {
     first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
 }
 
+fn is_dead(status: &Value) -> bool {
+    status["ready"] == false && status["protocol"].is_null()
+}
+
+/// Whether a node does not respond, and [`lines`] counts more members as serving than there are
+/// other nodes. That is so just after a crash.
+pub fn counts_dead_node(statuses: &[Value]) -> bool {
+    let Some(members) = cluster_view(statuses).and_then(|view| view["members"].as_object()) else {
+        return false;
+    };
+    let live = statuses.iter().filter(|status| !is_dead(status)).count();
+    live < statuses.len() && live < members.len() - problems(statuses).len()
+}
+
 /// If one node does not respond and one member does not serve, that is nearly always one event.
 /// The node's line then also names the member, and the other lines about that member go.
 pub fn join_lines_of_dead_node(statuses: &[Value], lines: &mut Vec<String>) {
-    let is_dead = |status: &&Value| status["ready"] == false && status["protocol"].is_null();
-    let dead = Vec::from_iter(statuses.iter().filter(is_dead));
+    let dead = Vec::from_iter(statuses.iter().filter(|status| is_dead(status)));
     let ([dead], [(member, name, problem)]) = (&dead[..], &problems(statuses)[..]) else { return };
     let node = dead["node"].as_str().unwrap_or_default();
     let own = format!("{node}: {}", dead["reason"].as_str().unwrap_or_default());
@@ -213,6 +226,22 @@ mod tests {
             join_lines_of_dead_node(&statuses, &mut lines);
             assert_eq!(lines, [other, expected]);
         }
+    }
+
+    #[test]
+    fn a_view_that_counts_a_dead_node_is_stale() {
+        let dead = json!({ "ready": false });
+        let live = |third: Value| {
+            let members = json!({ "1": {}, "2": {}, "3": third });
+            let view = json!({ "kind": "replica", "faultTolerance": 0, "members": members });
+            json!({ "protocol": "raft", "redundancy": view })
+        };
+        let (unaware, aware) = (live(json!({})), live(json!({ "problem": "silent" })));
+        assert!(counts_dead_node(&[&unaware, &unaware, &dead].map(Value::clone)));
+        assert!(!counts_dead_node(&[&aware, &aware, &dead].map(Value::clone)));
+        // The dead node is not a member.
+        assert!(!counts_dead_node(&[&unaware, &unaware, &unaware, &dead].map(Value::clone)));
+        assert!(!counts_dead_node(&[unaware]));
     }
 
     #[test]
