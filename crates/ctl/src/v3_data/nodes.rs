@@ -73,12 +73,21 @@ impl Nodes {
         key: &Bytes,
         request: Q,
     ) -> Result<Q::Response, KeyError> {
+        self.try_write(key, request).await?.map_err(|status| self.failure(&status))
+    }
+
+    /// Like [`Self::write`], but leaves the node's rejection to the caller.
+    pub async fn try_write<Q: Unary>(
+        &mut self,
+        key: &Bytes,
+        request: Q,
+    ) -> Result<Result<Q::Response, Status>, KeyError> {
         self.revision(key).await?;
         let client = self.client().await.map_err(|status| self.failure(&status))?;
-        client.call(request).await.map_err(|status| match is_rejection(&status) {
-            true => self.failure(&status),
-            false => KeyError::Unknown(self.describe(&status)),
-        })
+        match client.call(request).await {
+            Err(status) if !is_rejection(&status) => Err(KeyError::Unknown(self.describe(&status))),
+            outcome => Ok(outcome),
+        }
     }
 
     /// The connection to the node in use, which is opened if necessary.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{
-    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest,
-    WatchCreateRequest,
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, Error, LeaseGrantRequest,
+    PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest,
 };
 use serde::Serialize;
 
@@ -15,7 +15,7 @@ use super::revert::Revert;
 use super::watch::Watch;
 use crate::keys::directory::confirm;
 use crate::output::{is_output_closed, print, print_value, say};
-use crate::v3_data::nodes::Nodes;
+use crate::v3_data::nodes::{Nodes, etcd_error};
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
 use crate::{KeyError, KeyFormat};
@@ -168,11 +168,19 @@ impl V3Keys {
     /// Discards the history before a revision.
     pub async fn compact(mut self, mut revision: i64) -> Result<(), KeyError> {
         let (lowest_key, _) = prefix_range("");
-        if revision == 0 {
+        let is_current = revision == 0;
+        if is_current {
             revision = self.nodes.revision(&lowest_key).await?;
         }
         let compact = CompactionRequest { revision, physical: false };
-        let response = self.nodes.write(&lowest_key, compact).await?;
+        let response = match self.nodes.try_write(&lowest_key, compact).await? {
+            // The history is gone already, as the caller wants.
+            Err(status) if is_current && etcd_error(&status) == Error::Compacted => {
+                let header = Some(ResponseHeader { revision, ..Default::default() });
+                CompactionResponse { header }
+            }
+            outcome => outcome.map_err(|status| self.nodes.failure(&status))?,
+        };
         self.report(&response, &format!("compacted to revision {revision}"));
         Ok(())
     }
