@@ -68,10 +68,5 @@ impl Ticks {
 
 /// Resolves soon after `is_abandoned` becomes true.
 pub(crate) async fn until(is_abandoned: impl Fn() -> bool) {
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        if is_abandoned() {
-            return;
-        }
-    }
+    Ticks::default().until(is_abandoned).await
 }
