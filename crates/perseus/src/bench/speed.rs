@@ -16,6 +16,8 @@ mod rows;
 mod sample;
 
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 pub(super) use cells::{json, note};
@@ -23,7 +25,7 @@ pub(super) use report::markdown;
 pub(super) use rows::{ROWS, Row};
 pub(super) use sample::Sample;
 
-use super::cluster::Settings;
+use super::cluster::{Place, Settings};
 use super::fill::fill;
 use super::table::{KEYS, VALUE_BYTES, load};
 use super::{BenchError, ClusterSize, Options, RunningCluster, Subject};
@@ -45,7 +47,10 @@ pub(super) async fn measure(
         let on_both_disks = |server| [(server, false), (server, true)];
         for (server, is_slow) in servers(options, threads).into_iter().flat_map(on_both_disks) {
             let rows = rows.iter().copied().filter(|row| row.has_slow_disk() == is_slow);
-            let rows: Vec<_> = rows.filter(|row| row.runs_on(server)).collect();
+            let mut rows: Vec<_> = rows.filter(|row| row.runs_on(server)).collect();
+            if server == Server::of(Subject::CaspaxosBefore) && lacks_redis(&options.place) {
+                rows.retain(|row| row.reference() != Server::Redis);
+            }
             if rows.is_empty() {
                 continue;
             }
@@ -59,6 +64,16 @@ pub(super) async fn measure(
         }
     }
     Ok(())
+}
+
+/// Whether the earlier build is older than release 0.3.0, and so has no Redis API.
+fn lacks_redis(place: &Place) -> bool {
+    let version =
+        |programs: &PathBuf| Command::new(programs.join("gryadka")).arg("--version").output();
+    let output = place.before.as_ref().and_then(|programs| version(programs).ok());
+    output.is_some_and(|output| {
+        [b"gryadka 0.1.", b"gryadka 0.2."].iter().any(|it| output.stdout.starts_with(*it))
+    })
 }
 
 fn servers(options: &Options, threads: &[NonZeroUsize]) -> Vec<Server> {

@@ -128,8 +128,7 @@ impl Row {
         let is_ours = |subject: Subject| match self.requests {
             Requests::Grpc(_) => subject.now() == Subject::Raft,
             Requests::V2(_) => matches!(subject.now(), Subject::Raft | Subject::Caspaxos),
-            // An earlier build may not know the setting.
-            Requests::Redis(_) | Requests::Pipeline(_) => subject == Subject::Caspaxos,
+            Requests::Redis(_) | Requests::Pipeline(_) => subject.now() == Subject::Caspaxos,
         };
         server == self.reference() || matches!(server, Server::Cluster(it, _) if is_ours(it))
     }
