@@ -43,14 +43,15 @@ fn is_dead(status: &Value) -> bool {
     status["ready"] == false && status["protocol"].is_null()
 }
 
-/// Whether a node does not respond, and [`lines`] counts more members as serving than there are
-/// other nodes. That is so just after a crash.
+/// Whether [`lines`] seems to count a node that does not respond as serving. That is so just after
+/// a crash.
 pub fn counts_dead_node(statuses: &[Value]) -> bool {
     let Some(members) = cluster_view(statuses).and_then(|view| view["members"].as_object()) else {
         return false;
     };
     let live = statuses.iter().filter(|status| !is_dead(status)).count();
-    live < statuses.len() && live < members.len() - problems(statuses).len()
+    let missed = problems(statuses).len();
+    missed < statuses.len() - live && live < members.len() - missed
 }
 
 /// If one node does not respond and one member does not serve, that is nearly always one event.
@@ -239,6 +240,8 @@ mod tests {
         let (unaware, aware) = (live(json!({})), live(json!({ "problem": "silent" })));
         assert!(counts_dead_node(&[&unaware, &unaware, &dead].map(Value::clone)));
         assert!(!counts_dead_node(&[&aware, &aware, &dead].map(Value::clone)));
+        // One member was not asked.
+        assert!(!counts_dead_node(&[&aware, &dead].map(Value::clone)));
         // The dead node is not a member.
         assert!(!counts_dead_node(&[&unaware, &unaware, &unaware, &dead].map(Value::clone)));
         assert!(!counts_dead_node(&[unaware]));
