@@ -98,5 +98,5 @@ boxed! {
     v3_delete_prefix(keys: V3Keys, prefix: Bytes, is_confirmed: bool)
         -> KeyDone = V3Keys::delete_prefix;
     v3_observe(keys: V3Keys, name: String) -> KeyDone = V3Keys::observe;
-    v3_compact(keys: V3Keys, revision: i64) -> KeyDone = V3Keys::compact;
+    v3_compact(keys: V3Keys, when: When) -> KeyDone = V3Keys::compact;
 }

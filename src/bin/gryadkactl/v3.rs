@@ -242,10 +242,9 @@ pub fn run(command: Command) -> ! {
         Command::Del { options, key, .. } => {
             options.run(WRITING, |keys| boxed::v3_delete(keys, key))
         }
-        Command::Compact { options, revision } => options.run(WRITING, async |mut keys| {
-            let revision = boxed::v3_resolve(&mut keys, Bytes::new(), revision).await?;
-            boxed::v3_compact(keys, revision).await
-        }),
+        Command::Compact { options, revision } => {
+            options.run(WRITING, async |keys| boxed::v3_compact(keys, revision).await)
+        }
         Command::History { options, key, prefix: is_prefix, since, until, limit, from } => {
             let count = limit.unwrap_or(usize::MAX);
             let query = HistoryQuery { key, is_prefix, since, until, count };

@@ -57,7 +57,8 @@ fn an_archive_survives_its_follower_and_restores_any_revision() {
 
     follower.kill();
     (0..3).for_each(|_| _ = put(&cluster, "b", "2", 0));
-    assert_eq!(run(&cluster, "v3 compact current"), run(&cluster, "v3 compact current"));
+    run(&cluster, "v3 compact current");
+    has(&run(&cluster, "v3 compact current -w json"), "cluster_id");
     follower.start().unwrap();
     wait_for_archive(&cluster, good + 5);
     let periods = wait_for_archive(&cluster, put(&cluster, "c", "1", 0));

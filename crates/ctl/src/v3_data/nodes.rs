@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_proto::{Error, RangeRequest, RangeResponse};
+use etcd_proto::{Error, RangeRequest, RangeResponse, ResponseHeader};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::changes::header;
@@ -63,8 +63,13 @@ impl Nodes {
 
     /// The current revision, read with the permission for `key`.
     pub async fn revision(&mut self, key: &Bytes) -> Result<i64, KeyError> {
+        Ok(self.header(key).await?.revision)
+    }
+
+    /// The response header of a linearizable read of `key`.
+    pub async fn header(&mut self, key: &Bytes) -> Result<ResponseHeader, KeyError> {
         let header = self.attempt(async |client| header(client, key).await).await;
-        Ok(header.map_err(|status| self.failure(&status))?.revision)
+        header.map_err(|status| self.failure(&status))
     }
 
     /// Sends a write to a node that has just shown, by reading `key`, that it has a quorum.

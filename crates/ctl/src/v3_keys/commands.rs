@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_proto::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, Error, LeaseGrantRequest,
-    PutRequest, RangeRequest, ResponseHeader, WatchCreateRequest,
+    PutRequest, RangeRequest, WatchCreateRequest,
 };
 use serde::Serialize;
 
@@ -166,18 +166,18 @@ impl V3Keys {
     }
 
     /// Discards the history before a revision.
-    pub async fn compact(mut self, mut revision: i64) -> Result<(), KeyError> {
+    pub async fn compact(mut self, when: When) -> Result<(), KeyError> {
         let (lowest_key, _) = prefix_range("");
-        let is_current = revision == 0;
-        if is_current {
-            revision = self.nodes.revision(&lowest_key).await?;
-        }
+        let revision = match self.resolve(Bytes::new(), when).await? {
+            0 => self.nodes.revision(&lowest_key).await?,
+            revision => revision,
+        };
         let compact = CompactionRequest { revision, physical: false };
+        let is_explicit = matches!(when, When::Revision(_));
         let response = match self.nodes.try_write(&lowest_key, compact).await? {
-            // The history is gone already, as the caller wants.
-            Err(status) if is_current && etcd_error(&status) == Error::Compacted => {
-                let header = Some(ResponseHeader { revision, ..Default::default() });
-                CompactionResponse { header }
+            // A scheduled compaction finds no new history on an idle cluster.
+            Err(status) if !is_explicit && etcd_error(&status) == Error::Compacted => {
+                CompactionResponse { header: Some(self.nodes.header(&lowest_key).await?) }
             }
             outcome => outcome.map_err(|status| self.nodes.failure(&status))?,
         };
