@@ -16,7 +16,6 @@ mod rows;
 mod sample;
 
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -48,8 +47,8 @@ pub(super) async fn measure(
         for (server, is_slow) in servers(options, threads).into_iter().flat_map(on_both_disks) {
             let rows = rows.iter().copied().filter(|row| row.has_slow_disk() == is_slow);
             let mut rows: Vec<_> = rows.filter(|row| row.runs_on(server)).collect();
-            if server == Server::of(Subject::CaspaxosBefore) && lacks_redis(&options.place) {
-                rows.retain(|row| row.reference() != Server::Redis);
+            if server == Server::of(Subject::CaspaxosBefore) {
+                rows.retain(|row| earlier_build_supports(row, &options.place));
             }
             if rows.is_empty() {
                 continue;
@@ -66,14 +65,17 @@ pub(super) async fn measure(
     Ok(())
 }
 
-/// Whether the earlier build is older than release 0.3.0, and so has no Redis API.
-fn lacks_redis(place: &Place) -> bool {
-    let version =
-        |programs: &PathBuf| Command::new(programs.join("gryadka")).arg("--version").output();
-    let output = place.before.as_ref().and_then(|programs| version(programs).ok());
-    output.is_some_and(|output| {
-        [b"gryadka 0.1.", b"gryadka 0.2."].iter().any(|it| output.stdout.starts_with(*it))
-    })
+/// Whether the earlier build can run the row. Release 0.3.0 added the Redis API, and 0.5.0 the key
+/// order that the rows with a slow disk use.
+fn earlier_build_supports(row: &Row, place: &Place) -> bool {
+    let minor_version = || {
+        let program = place.before.as_ref()?.join("gryadka");
+        let output = Command::new(program).arg("--version").output().ok()?;
+        let text = String::from_utf8(output.stdout).ok()?;
+        text.strip_prefix("gryadka 0.")?.split('.').next()?.parse::<u32>().ok()
+    };
+    let needed = if row.has_slow_disk() { 5 } else { 3 };
+    row.reference() != Server::Redis || minor_version().is_none_or(|minor| minor >= needed)
 }
 
 fn servers(options: &Options, threads: &[NonZeroUsize]) -> Vec<Server> {
