@@ -102,8 +102,12 @@ class Life:
             return release.execute(0, "ctl.sh", "upgrade", "status").stdout.splitlines()[-1]
 
         # A member of the previous release fails some requests while it stops.
-        with self.step("upgrade", allowed_failures=None):
+        with self.step("upgrade the chart and keep the previous image", allowed_failures=None):
             before = level()
+            release.apply(20, image={"tag": "previous"}, hooks=release.values["hooks"] | {"tag": self.version})
+            assert release.images() == ["previous"] * 3 and level() == before
+            release.test(3)
+        with self.step("upgrade", allowed_failures=None):
             release.apply(20, image={"tag": self.version}, finishUpgrade="0.0.1")
             assert release.images() == [self.version] * 3 and level() == before
             release.apply(finishUpgrade=self.version)

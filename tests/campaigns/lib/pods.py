@@ -162,6 +162,7 @@ class Pod(threading.Thread):
 
     def run_container(self, definition):
         """Returns whether it has succeeded, unless it is restarted for ever."""
+        is_init = definition not in self.spec["containers"]
         name, self.definition = definition["name"], definition
         status = {"name": name, "image": definition["image"], "imageID": "", "restartCount": 0}
         self.statuses[name] = status
@@ -172,8 +173,8 @@ class Pod(threading.Thread):
             self.container = self.create(definition)
             self.container.start(self.log(name))
             self.set_state(status, {"running": {}})
-            code = self.supervise(status)
-            if self.spec["restartPolicy"] == "Never":
+            code = self.supervise(status, is_init)
+            if self.spec["restartPolicy"] == "Never" or (is_init and code == 0):
                 self.set_state(status, {"terminated": {"exitCode": code}})
                 return code == 0
             self.set_state(status, {"waiting": {"reason": "CrashLoopBackOff"}})
@@ -183,7 +184,7 @@ class Pod(threading.Thread):
     def held(self):
         return self.kubelet.held.get(self.metadata["namespace"], ())
 
-    def supervise(self, status):
+    def supervise(self, status, is_init):
         """Probes the container until it exits, and returns its exit code."""
         due, failures = {}, {}
         while (code := self.container.process.poll()) is None:
@@ -200,7 +201,7 @@ class Pod(threading.Thread):
                     self.container.stop(signal.SIGKILL)
                 elif not failures[kind]:
                     status["started"] = True
-            if not {"startupProbe", "readinessProbe"} & self.definition.keys():
+            if not is_init and not {"startupProbe", "readinessProbe"} & self.definition.keys():
                 self.is_ready = status["ready"] = status["started"] = True
             if time.monotonic() >= due.get("volumes", 0):
                 due["volumes"] = time.monotonic() + 3
