@@ -1,8 +1,10 @@
 """Brings a deleted namespace back from an archive, as docs/run/undo.md describes."""
 
+import json
 import os
 import subprocess
 import time
+from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
@@ -31,6 +33,22 @@ def fill(kube: ControlPlane) -> None:
     kube.wait("3 pods", lambda: len(kube.items(SHOP + "/pods")) == 3)
 
 
+def added_names(kube: ControlPlane, events: Iterable[bytes]) -> set[str]:
+    """Like an informer, it resumes the watch, which the API server ends if its reader falls behind a burst."""
+    names: set[str] = set()
+    while True:
+        version = None
+        for event in map(json.loads, events):
+            same("event", event["type"], "ADDED")
+            names.add(event["object"]["metadata"]["name"])
+            version = rv(event["object"])
+            if len(names) == OBJECTS // 2:
+                return names
+        if version is None:
+            return names
+        events = kube.watch(SHOP + "/configmaps", version, seconds=120)
+
+
 def undo_deletion(kind: str, directory: Path, binaries: Path) -> int:
     """Returns the number of failed checks."""
     with Store(kind, directory) as store, closing(ControlPlane(store, binaries, None)) as kube:
@@ -55,15 +73,14 @@ def undo_deletion(kind: str, directory: Path, binaries: Path) -> int:
         selection = "--deleted-only --pattern /registry/namespaces/shop --pattern /registry/*/shop/*"
         wait_for("a compaction", lambda: "has been compacted" in ctl(f"v3 revert --to {good} {selection}").stderr, 1)
 
-        kube.start("kubectl", "--kubeconfig=config get configmaps --namespace=shop --watch --output=name --v=6")
-        log = kube.directory / "kubectl.log"
-        kube.wait("the watch", lambda: "watch=true" in log.read_text())
+        version = rv(kube.api("GET", SHOP + "/configmaps"))
+        events = kube.watch(SHOP + "/configmaps", version, seconds=120)
         # The first change creates the namespace, and the second marks it as terminating.
         terminating = int(ctl(f"v3 history /registry/namespaces/shop --from {archive}").stdout.splitlines()[1].split()[0])
         began = time.monotonic()
         reverted = ctl(f"v3 revert --from {archive} --to {terminating - 1} {selection} --yes")
         assert reverted.returncode in (0, 4), reverted
-        kube.wait("the watch's events", lambda: log.read_text().count("configmap/o") == OBJECTS // 2)
+        same("config maps that a watch saw return", len(added_names(kube, events)), OBJECTS // 2)
         figure(f"{kind}: seconds to bring back a namespace with {OBJECTS} objects", time.monotonic() - began)
         # The controllers have time to delete what they take for an orphan.
         time.sleep(5)
