@@ -152,10 +152,13 @@ impl Lessor {
     }
 
     /// How long to wait after an empty round: until a lease is due, but at most `longest`.
+    /// A follower waits until it could expire the lease as a new leader, because a long pause could
+    /// miss every short term that it gets.
     #[doc(hidden)]
     pub fn pause(&self, longest: Duration, now: Duration) -> Duration {
-        let next = self.queue.first().filter(|_| self.leads_since.is_some());
-        let until_due = next.map_or(longest, |(due, _)| due.saturating_sub(self.clock.read(now)));
+        let delay = if self.leads_since.is_some() { Duration::ZERO } else { self.grace };
+        let next = self.queue.first().map(|(due, _)| *due + delay);
+        let until_due = next.map_or(longest, |due| due.saturating_sub(self.clock.read(now)));
         until_due.max(Self::ROUND_INTERVAL).min(longest)
     }
 }
@@ -251,6 +254,14 @@ mod tests {
         lessor.set(1, Some(lease(1, 1, 40)), 70 * SECOND);
         assert_eq!(round(&mut lessor, 99 * SECOND), []);
         assert_eq!(round(&mut lessor, 100 * SECOND), [(1, 1, 0)]);
+    }
+
+    #[test]
+    fn a_follower_wakes_often_while_a_lease_is_overdue_by_the_grace_period() {
+        let mut lessor = Lessor::new(2 * SECOND, None);
+        lessor.reset(&[lease(1, 1, 5)], Duration::ZERO);
+        assert_eq!(lessor.pause(SECOND, 6 * SECOND), SECOND);
+        assert_eq!(lessor.pause(SECOND, 7 * SECOND), Lessor::ROUND_INTERVAL);
     }
 
     #[test]

@@ -77,9 +77,12 @@ impl LeaseTimers {
     async fn confirm_quorum(&self, replica: &Replica) {
         loop {
             let asked = Instant::now();
-            if let Some(ago) = replica.since_quorum() {
-                self.with(|lessor, now| lessor.confirm_quorum(ago + asked.elapsed(), now));
-            }
+            let Some(ago) = replica.since_quorum() else {
+                // A longer pause could miss every short term, and so count them all as an outage.
+                sleep(Lessor::ROUND_INTERVAL).await;
+                continue;
+            };
+            self.with(|lessor, now| lessor.confirm_quorum(ago + asked.elapsed(), now));
             sleep(IDLE_INTERVAL).await;
         }
     }
