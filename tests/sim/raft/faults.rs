@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::{crash, start, url};
 use super::network::Cut;
+use super::other_disks::wait_out_ambiguous_copy;
 use super::parameters::Span;
 use super::world::World;
 
@@ -176,10 +177,12 @@ pub async fn change_members(world: Rc<World>, directory: PathBuf) {
         if kind == 0 && members.len() < MAX_MEMBERS && next <= LAST_ID {
             // It may be started before or after it is added, or not at all yet.
             if world.random().random_bool(0.7) {
+                wait_out_ambiguous_copy(&world).await;
                 world.add_machine(next, &directory, None);
                 add(&world, asked, next).await;
             } else {
                 add(&world, asked, next).await;
+                wait_out_ambiguous_copy(&world).await;
                 world.add_machine(next, &directory, None);
             }
             next += 1;

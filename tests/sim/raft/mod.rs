@@ -41,6 +41,7 @@ mod replies;
 mod restoring;
 mod runner;
 mod stability;
+mod stale_copies;
 mod statistics;
 mod timing;
 mod v3;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use identity::generation::Generation;
 use identity::{ClusterId, Nonce};
 use kv::Command;
 use raft::{
@@ -46,9 +47,9 @@ pub async fn give_other_disks(world: Rc<World>) {
         let pause = span.draw(&mut world.random());
         let chosen = choose(&world);
         sleep(pause).await;
-        let Some((id, count, copy)) = chosen else { continue };
+        let Some((id, copied, copy)) = chosen else { continue };
         let files = match kind {
-            OtherDisk::OldCopy if is_known_to_be_older(&world, id, count) => {
+            OtherDisk::OldCopy if is_known_to_be_older(&world, id, copied.count) => {
                 world.count(|counts| counts.old_copies += 1);
                 copy
             }
@@ -63,14 +64,29 @@ pub async fn give_other_disks(world: Rc<World>) {
             OtherDisk::OldCopy | OtherDisk::Nothing | OtherDisk::Earlier => continue,
         };
         if can_be_replaced(&world, id) {
+            // Only a start changes the tag, and a write after it would have raised the count again.
+            let own = world.machines.borrow()[&id].generations.own;
+            let has_only_started = own.count == copied.count + 1 && own.tag != copied.tag;
+            world.has_ambiguous_copy.set(matches!(kind, OtherDisk::OldCopy) && has_only_started);
             give(&world, id, kind, files).await;
+            world.has_ambiguous_copy.set(false);
         }
     }
 }
 
-/// A replica that takes part and is not the only voter, the count of its generation
-/// and a copy of its files.
-fn choose(world: &World) -> Option<(ReplicaId, u64, SimulatedDirectory)> {
+/// Delays a new member while a copy runs that it could not tell from the newest store.
+///
+/// A copy is given only if each other member knows better, but a new one knows nothing yet. If it
+/// records a copy with the count of the newest store, it must refuse that store afterwards.
+/// [`stale_copies`](super::stale_copies) has a script for that case.
+pub async fn wait_out_ambiguous_copy(world: &World) {
+    while world.has_ambiguous_copy.get() {
+        sleep(MOMENT).await;
+    }
+}
+
+/// A replica that takes part and is not the only voter, its generation and a copy of its files.
+fn choose(world: &World) -> Option<(ReplicaId, Generation, SimulatedDirectory)> {
     let machines = world.machines.borrow();
     let voters = |replica: &Replica| replica.metrics().membership_config.voter_ids().count();
     let running = machines.iter().filter(|(_, machine)| {
@@ -78,7 +94,7 @@ fn choose(world: &World) -> Option<(ReplicaId, u64, SimulatedDirectory)> {
             && machine.replica().is_some_and(|replica| replica.takes_part() && voters(replica) > 1)
     });
     let (id, machine) = running.choose(&mut *world.random())?;
-    Some((*id, machine.generations.own.count, SimulatedDirectory::new(machine.files.files(), None)))
+    Some((*id, machine.generations.own, SimulatedDirectory::new(machine.files.files(), None)))
 }
 
 /// Whether the machine is in use, all others have their own disks, and one of them

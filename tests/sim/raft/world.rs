@@ -44,6 +44,8 @@ pub struct World {
     pub bug: Option<Bug>,
     /// Whether members repair themselves. The first three are then never removed.
     pub repairs: Cell<bool>,
+    /// A replica runs on a copy that opens at the same count as its newest store.
+    pub has_ambiguous_copy: Cell<bool>,
     /// The size of the disks' segments, which bounds a commit.
     pub segment_bytes: Cell<u32>,
     /// After a restore from copies, only what clients see is checked, and that the members agree.
@@ -106,6 +108,7 @@ pub async fn run(
     let world = Rc::new(World {
         bug,
         repairs: Cell::default(),
+        has_ambiguous_copy: Cell::default(),
         segment_bytes: Cell::new(64 << 10),
         is_restored: Cell::default(),
         random: RefCell::new(random),

@@ -23,6 +23,11 @@
 //! takes part had noted a later generation; nor what was written within about a
 //! second after the last mark that the copy has; nor a copy from the time when the
 //! member was the only voter.
+//!
+//! It may also refuse the newest data. A member that is new, or was away, can record a
+//! copy's generation, and the newest data has the same count if nothing was written since
+//! its last start. That member cannot tell the two apart. Recording less, even at a learner,
+//! would let older copies in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
