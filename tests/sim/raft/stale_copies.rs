@@ -1,4 +1,4 @@
-//! A member starts from an older copy of its disk, and only one other member can tell.
+//! A member starts from an older copy of its disk while most others are down or cut off.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -78,7 +78,7 @@ fn a_member_is_repaired_if_a_new_learner_has_recorded_an_older_copy_of_it() {
 }
 
 /// Lets `witness` hear of a member's newest generation only in an answer. Then starts an older copy
-/// of that member, beside a voter that was down.
+/// of that member. The last of the members has missed the writes, and could give the copy a quorum.
 async fn expect_refusal_by(world: &Rc<World>, members: [ReplicaId; 3], witness: ReplicaId) {
     let [leader, copied, absent] = members;
     [absent, witness].into_iter().for_each(|id| crash(world, id));

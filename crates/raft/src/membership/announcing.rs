@@ -24,10 +24,10 @@
 //! second after the last mark that the copy has; nor a copy from the time when the
 //! member was the only voter.
 //!
-//! It may also refuse the newest data. A member that is new, or was away, can record a
-//! copy's generation, and the newest data has the same count if nothing was written since
-//! its last start. That member cannot tell the two apart. Recording less, even at a learner,
-//! would let older copies in.
+//! The newest data may be refused too. A peer that is new, or was away, can record a copy's
+//! generation. The newest data has the same count if it has only been opened since the copy was
+//! taken, and the peer cannot tell the two apart. Even a learner that is starting must record
+//! every generation in full, because it may be the only peer that hears of the newest one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
