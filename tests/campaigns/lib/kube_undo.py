@@ -17,6 +17,8 @@ from stores import Store
 SHOP = "/api/v1/namespaces/shop"
 KINDS = ("/configmaps", "/secrets")
 OBJECTS = 1000
+CONTROLLER_FLAGS = """--kubeconfig=config --secure-port=0 --leader-elect=false --kube-api-qps=200
+    --controllers=deployment,replicaset,garbagecollector,namespace,serviceaccount"""
 
 
 def contents(kube: ControlPlane) -> list[object]:
@@ -31,6 +33,10 @@ def fill(kube: ControlPlane) -> None:
         list(pool.map(lambda n: kube.api("POST", SHOP + KINDS[n % 2], resource(f"o{n}", n)), range(OBJECTS)))
     kube.kubectl("--namespace=shop", "create", "deployment", "web", "--image=none", "--replicas=3")
     kube.wait("3 pods", lambda: len(kube.items(SHOP + "/pods")) == 3)
+    # It returns long before its owner, so a running garbage collector would delete it.
+    uid = kube.api("GET", "/apis/apps/v1/namespaces/shop/deployments/web")["metadata"]["uid"]
+    owner = {"apiVersion": "apps/v1", "kind": "Deployment", "name": "web", "uid": uid}
+    kube.api("PATCH", SHOP + "/secrets/o3", {"metadata": {"ownerReferences": [owner]}})
 
 
 def added_names(kube: ControlPlane, events: Iterable[bytes]) -> set[str]:
@@ -49,6 +55,12 @@ def added_names(kube: ControlPlane, events: Iterable[bytes]) -> set[str]:
         events = kube.watch(SHOP + "/configmaps", version, seconds=120)
 
 
+def wait_for_garbage_collector(kube: ControlPlane) -> None:
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "absent", "uid": "absent"}
+    kube.api("POST", SHOP + "/secrets", {"metadata": {"name": "orphan", "ownerReferences": [owner]}})
+    kube.wait("the garbage collector", lambda: kube.gone(SHOP + "/secrets/orphan"))
+
+
 def undo_deletion(kind: str, directory: Path, binaries: Path) -> int:
     """Returns the number of failed checks."""
     with Store(kind, directory) as store, closing(ControlPlane(store, binaries, None)) as kube:
@@ -60,11 +72,7 @@ def undo_deletion(kind: str, directory: Path, binaries: Path) -> int:
 
         kube.running["archive"] = subprocess.Popen([tool, "backup", "--follow", archive], env=variables)
         kube.start_apiserver("5s")
-        kube.start(
-            "kube-controller-manager",
-            """--kubeconfig=config --secure-port=0 --leader-elect=false --kube-api-qps=200
-            --controllers=deployment,replicaset,garbagecollector,namespace,serviceaccount""",
-        )
+        kube.start("kube-controller-manager", CONTROLLER_FLAGS)
         fill(kube)
         before, good = contents(kube), rv(kube.api("PATCH", SHOP + "/secrets/o1", data(1)))
         kube.api("DELETE", SHOP)
@@ -77,11 +85,14 @@ def undo_deletion(kind: str, directory: Path, binaries: Path) -> int:
         events = kube.watch(SHOP + "/configmaps", version, seconds=120)
         # The first change creates the namespace, and the second marks it as terminating.
         terminating = int(ctl(f"v3 history /registry/namespaces/shop --from {archive}").stdout.splitlines()[1].split()[0])
+        kube.stop("kube-controller-manager")
         began = time.monotonic()
         reverted = ctl(f"v3 revert --from {archive} --to {terminating - 1} {selection} --yes")
         assert reverted.returncode in (0, 4), reverted
         same("config maps that a watch saw return", len(added_names(kube, events)), OBJECTS // 2)
         figure(f"{kind}: seconds to bring back a namespace with {OBJECTS} objects", time.monotonic() - began)
+        kube.start("kube-controller-manager", CONTROLLER_FLAGS)
+        wait_for_garbage_collector(kube)
         # The controllers have time to delete what they take for an orphan.
         time.sleep(5)
         same("phase", kube.api("GET", SHOP)["status"]["phase"], "Active")
