@@ -12,6 +12,7 @@ mod front;
 mod listeners;
 mod repair;
 mod replica;
+mod safety_copies;
 mod security;
 mod systemd;
 mod threads;
@@ -160,6 +161,7 @@ impl Node {
         };
         let actors = &deployment.actors;
         let mut disk = NodeDisk::new(&deployment.data_dir);
+        safety_copies::review(&deployment.data_dir);
         let chaos = match deployment.chaos {
             ChaosAccess::Nobody => Chaos::default(),
             ChaosAccess::Loopback => Chaos::allowed(&deployment.node, false),

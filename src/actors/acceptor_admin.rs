@@ -469,6 +469,9 @@ fn refusal(id: &AcceptorId, reply: &Reply) -> String {
             "acceptor {id} is not serving until its store is confirmed to be current; if this \
              persists, see the node logs"
         ),
+        Reply::Behind => {
+            format!("acceptor {id} has not taken over the current configuration; see the node logs")
+        }
         _ => format!("acceptor {id} sent an unexpected response"),
     }
 }

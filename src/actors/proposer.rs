@@ -393,12 +393,5 @@ impl Handler<Preempted> for Proposer {
 
 /// What a refusal teaches.
 fn lesson_of(by: &AcceptorId, reply: &Option<Reply>) -> Option<Event> {
-    let is_refusal = |reply: &&Reply| match reply {
-        Reply::Fenced(_) | Reply::Behind | Reply::Unconfirmed(_) => true,
-        // It refuses everything else.
-        Reply::Status(status) => !status.is_confirmed,
-        _ => false,
-    };
-    let reply = reply.as_ref().filter(is_refusal)?.clone();
-    Some(Event::TurnedAway { by: by.clone(), reply })
+    Event::lesson_of(by, reply.as_ref()?)
 }

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+use crate::caspaxos::readiness::{OwnAcceptor, Reach};
 use crate::caspaxos::{AcceptorId, Call, Reply};
 use crate::identity::ClusterId;
 use crate::store::{AcceptorStore, Disk, StoreError};
@@ -22,8 +23,8 @@ pub(crate) struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
     /// The cluster in whose quorums the embedded acceptor counts.
     counts_in: Mutex<Option<ClusterId>>,
-    /// Why the peers are not known to reach it yet.
-    unreached: Mutex<Option<String>>,
+    /// Whether the peers reach it.
+    reach: Mutex<Reach>,
     observed: Mutex<BTreeMap<AcceptorId, Problems>>,
     /// The description of a repair that is under way.
     repair: Mutex<Value>,
@@ -45,17 +46,17 @@ impl StoreProblems {
         *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner) = cluster;
     }
 
-    pub fn unreached(&self) -> Option<String> {
-        self.unreached.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    pub fn set_reach(&self, reach: Reach) {
+        *self.reach.lock().unwrap_or_else(PoisonError::into_inner) = reach;
     }
 
-    pub fn set_unreached(&self, why: Option<String>) {
-        *self.unreached.lock().unwrap_or_else(PoisonError::into_inner) = why;
-    }
-
-    /// The embedded acceptor, and the cluster in whose quorums it counts.
-    pub fn own(&self) -> Option<(&AcceptorId, Option<ClusterId>)> {
-        Some((&self.own.get()?.0, *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner)))
+    /// The acceptor that is embedded in this node.
+    pub fn own(&self) -> Option<OwnAcceptor> {
+        Some(OwnAcceptor {
+            id: self.own.get()?.0.clone(),
+            counts_in: *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner),
+            reach: self.reach.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+        })
     }
 
     /// Wraps an external store so that its failures are recorded here.

@@ -6,16 +6,18 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::repair::Repair;
+use super::safety_copies::SafetyCopies;
 use crate::actors::StoreProblems;
 use crate::actors::health_checks::is_suspect;
 use crate::caspaxos::bootstrap_guard::BootstrapGuard;
+use crate::caspaxos::readiness::counts_in;
 use crate::caspaxos::repair::{SUSPECT, stand_in, whole_in};
 use crate::caspaxos::{Call, Epoch, Reply};
 use crate::identity::Nonce;
 use crate::identity::signs::Obstacle;
 use crate::identity::start::Response;
 use crate::rpc::RepeatedWarning;
-use crate::store::{AcceptorStore, EmbeddedStore, StoreError};
+use crate::store::{AcceptorStore, EmbeddedStore, Protected, StoreError};
 
 /// Takes the place of a damaged store, until a proposer wipes it.
 pub struct StandIn(pub Repair, pub Nonce);
@@ -33,7 +35,7 @@ impl AcceptorStore for StandIn {
 
 /// An intact store. It keeps the repair record current, and shows whether it counts.
 pub struct Followed {
-    store: EmbeddedStore,
+    store: Protected<EmbeddedStore, SafetyCopies>,
     repair: Option<Repair>,
     /// The epoch in which the record was last brought up to date.
     recorded: Option<Epoch>,
@@ -45,7 +47,7 @@ pub struct Followed {
 
 impl Followed {
     pub fn new(
-        store: EmbeddedStore,
+        store: Protected<EmbeddedStore, SafetyCopies>,
         repair: Option<Repair>,
         guard: Option<BootstrapGuard>,
         problems: Arc<StoreProblems>,
@@ -57,7 +59,7 @@ impl Followed {
     /// The positions of the calls that would make or serve a second cluster.
     fn rejected(&mut self, calls: &[Call]) -> Vec<usize> {
         let Some(guard) = &mut self.guard else { return Vec::new() };
-        let (now, own) = (self.started.elapsed(), self.store.membership());
+        let (now, own) = (self.started.elapsed(), self.store.inner().membership());
         let is_rejected = |at: &usize| {
             let obstacle = guard.check(now, own, &calls[*at]);
             if let Some(Obstacle::Member(cluster)) = obstacle {
@@ -72,16 +74,8 @@ impl Followed {
         (0..calls.len()).filter(is_rejected).collect()
     }
 
-    fn show_whether_it_counts(&self) {
-        let own = self.store.membership();
-        let patient = own.fence.configuration.as_ref().and_then(|known| known.patient());
-        let is_repaired = patient.is_some_and(|patient| Some(patient.id) == own.id);
-        self.problems
-            .set_counts_in(own.cluster.filter(|_| own.generations.serves() && !is_repaired));
-    }
-
     fn record(&mut self) -> Option<()> {
-        let (repair, membership) = (self.repair.as_ref()?, self.store.membership());
+        let (repair, membership) = (self.repair.as_ref()?, self.store.inner().membership());
         let epoch = membership.fence.configuration.as_ref()?.epoch;
         let (cluster, members) = (Some(epoch) != self.recorded).then(|| whole_in(membership))??;
         let repair = repair.clone();
@@ -98,7 +92,7 @@ impl AcceptorStore for Followed {
         rejected.iter().rev().for_each(|at| drop(served.to_mut().remove(*at)));
         let mut replies = self.store.serve(&served)?;
         rejected.iter().for_each(|at| replies.insert(*at, Reply::NotAMember));
-        self.show_whether_it_counts();
+        self.problems.set_counts_in(counts_in(self.store.inner().membership()));
         self.record();
         for reply in &mut replies {
             if let Reply::Status(status) = reply

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -12,6 +13,7 @@ use super::acceptor_repair::{Followed, StandIn};
 use super::disk::NodeDisk;
 use super::error::StartError;
 use super::repair::Repair;
+use super::safety_copies::SafetyCopies;
 use crate::actors::health_checks::repair_after_scrubs;
 use crate::actors::{
     Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, Countdowns, LinkTo,
@@ -30,8 +32,8 @@ use crate::rpc::{
     clocks,
 };
 use crate::store::{
-    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, RedisError, RedisStore,
-    read_configuration,
+    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, Protected, RedisError,
+    RedisStore, read_configuration,
 };
 
 /// Starts the acceptor of this node, on an event loop of its own.
@@ -69,8 +71,9 @@ pub fn start_own_acceptor(
             }
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
             let guard = heeds_callers.then(Default::default);
+            let copies = SafetyCopies::new(acceptor.clone(), &deployment.data_dir);
             Box::new(Followed::new(
-                opened,
+                Protected::new(acceptor.clone(), opened, copies),
                 self_repair.then_some(repair),
                 guard,
                 disk.problems.clone(),
@@ -130,6 +133,7 @@ pub fn start_proposer(
     let links = Links {
         cluster: deployment.cluster.clone(),
         node: deployment.node.clone(),
+        data_dir: deployment.data_dir.clone(),
         own,
         founding: founding.addresses,
         chaos: chaos.clone(),
@@ -286,6 +290,7 @@ fn founding(deployment: &Deployment, proposer: &ProposerActor) -> Configuration 
 struct Links {
     cluster: String,
     node: String,
+    data_dir: PathBuf,
     /// The acceptor of this node.
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
     /// What the deployment says goes before what others say.
@@ -317,7 +322,13 @@ impl Links {
                         clocks::note(name.clone(), reading);
                     }
                 }));
-                let route = match Acceptor::start_over(id, self.problems.observe(id, store)) {
+                let copies = SafetyCopies::new(id.clone(), &self.data_dir);
+                let store = match is_transient {
+                    // It may be stale after each restart, so its copies would pile up.
+                    true => self.problems.observe(id, store),
+                    false => self.problems.observe(id, Protected::new(id.clone(), store, copies)),
+                };
+                let route = match Acceptor::start_over(id, store) {
                     Ok((acceptor, _)) => AcceptorRoute::Local(acceptor.recipient()),
                     Err(error) => {
                         log::error!("acceptor {id}: its thread cannot be started: {error}");

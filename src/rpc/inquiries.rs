@@ -4,15 +4,15 @@
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use super::batch::{BATCH_CONTENT_TYPE, decode, encode};
 use super::pool::{Pool, raised};
-use crate::caspaxos::{AcceptorId, Countdown};
+use crate::caspaxos::Countdown;
+use crate::caspaxos::readiness::ReachRequest;
 use crate::chaos::{Chaos, Delivery};
 use crate::client::{ErrorKind, peer_url};
-use crate::identity::{ClusterId, Nonce};
 use crate::kv::Key;
 
 /// Where a peer listener takes the key after which a page starts. Each request is encoded like a
@@ -30,15 +30,6 @@ const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Countdowns in key order, and the key after which the next page starts.
 pub type CountdownPage = (Vec<Countdown>, Option<Key>);
-
-/// Asks whether the receiver can call an acceptor.
-#[derive(Serialize, Deserialize)]
-pub struct ReachRequest {
-    pub cluster: ClusterId,
-    pub acceptor: AcceptorId,
-    /// That of its store.
-    pub nonce: Nonce,
-}
 
 /// The way to one peer.
 pub struct InquiryClient {

@@ -51,9 +51,7 @@ pub use batch::{
 pub use client::PeerClient;
 #[doc(hidden)]
 pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
-pub(crate) use inquiries::{
-    COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ReachRequest,
-};
+pub(crate) use inquiries::{COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH};
 pub use link::{Link, LinkLoad};
 pub(crate) use pool::raised;
 #[doc(hidden)]

@@ -6,6 +6,7 @@ mod changes;
 mod copies;
 mod mixed;
 mod signals;
+mod wrong_volumes;
 
 use std::fs;
 use std::os::unix::fs::FileExt;

@@ -298,6 +298,13 @@ impl Configuration {
         Ok(next)
     }
 
+    /// Whether these acceptors are enough for both phases.
+    #[doc(hidden)]
+    pub fn is_quorum<'a>(&self, acceptors: impl IntoIterator<Item = &'a AcceptorId>) -> bool {
+        let acceptors = Vec::from_iter(acceptors.into_iter().cloned());
+        self.prepare.is_met_by(&acceptors) && self.accept.is_met_by(&acceptors)
+    }
+
     /// True when no change of acceptors is under way.
     pub fn is_settled(&self) -> bool {
         let (prepare, accept) = (&self.prepare.acceptors, &self.accept.acceptors);

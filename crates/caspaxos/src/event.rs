@@ -98,6 +98,20 @@ pub enum Event {
     },
 }
 
+impl Event {
+    /// What a proposer must learn from the reply to a call that was made in its name.
+    #[doc(hidden)]
+    pub fn lesson_of(by: &AcceptorId, reply: &Reply) -> Option<Event> {
+        let is_refusal = match reply {
+            Reply::Fenced(_) | Reply::Behind | Reply::Unconfirmed(_) => true,
+            // It refuses everything else.
+            Reply::Status(status) => !status.is_confirmed,
+            _ => false,
+        };
+        is_refusal.then(|| Event::TurnedAway { by: by.clone(), reply: reply.clone() })
+    }
+}
+
 /// What a proposer wants done.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Effect {

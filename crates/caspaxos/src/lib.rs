@@ -44,7 +44,8 @@
 //! | [`acceptor`], `registers` | prepare and accept (rules 1 and 2), and the storage interface |
 //! | `membership`, `fence`, `store_version` | the checks that reject foreign clusters, outdated proposers and stale stores |
 //! | `proposer` and its submodules | rounds, and cluster-wide tasks such as reconfiguration and garbage collection |
-//! | `repair` | self-repair of a corrupt acceptor |
+//! | `repair`, `resumption`, `safety_copy` | self-repair of one acceptor, or of a cluster that was restored from copies |
+//! | `readiness` | whether a node is ready |
 //! | `change_function` | commands that compute the new value from the current one |
 //! | `listing`, `page` | listing the keys with a prefix |
 //! | `annotation`, `feed`, `proposer/observer` | TTLs, expiry and watches |
@@ -69,11 +70,15 @@ mod message;
 mod page;
 mod planted;
 mod proposer;
+#[doc(hidden)]
+pub mod readiness;
 mod register;
 mod registers;
 #[doc(hidden)]
 pub mod repair;
 mod resumption;
+#[doc(hidden)]
+pub mod safety_copy;
 mod store_version;
 
 pub use {identity, kv};
@@ -99,6 +104,8 @@ pub use message::{
 };
 pub use page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
 pub use planted::Bug;
+#[doc(hidden)]
+pub use planted::Planted;
 #[doc(hidden)]
 pub use proposer::Countdown;
 #[doc(hidden)]

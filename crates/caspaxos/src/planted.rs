@@ -87,6 +87,18 @@ pub enum Bug {
     /// An acceptor is confirmed on the word of one that it knows to be an old copy.
     #[cfg(feature = "planted-bugs")]
     TrustsOldWitness,
+    /// The cluster resumes from copies although an acceptor has kept running with newer data.
+    #[cfg(feature = "planted-bugs")]
+    ResumesBesideRunningAcceptor,
+    /// Self-repair overwrites a store without a safety copy.
+    #[cfg(feature = "planted-bugs")]
+    OverwritesWithoutCopy,
+    /// Any peer that cannot call a node's acceptor keeps that node unready.
+    #[cfg(feature = "planted-bugs")]
+    AnyPeerVetoesReadiness,
+    /// An acceptor leaves for its repair although the others need a corrupt one for their quorum.
+    #[cfg(feature = "planted-bugs")]
+    CountsOnSuspects,
 }
 
 /// Whether a bug is planted whose variant exists only with the feature.

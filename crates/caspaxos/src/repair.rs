@@ -7,7 +7,7 @@
 //! 1. **Remove** it from both lists, and keep the sizes of the quorums. A quorum of the others
 //!    decides that, and their fences then refuse all that belongs to its former life.
 //! 2. If it holds anything, **rescan** and only then **wipe** it. So the others hold each value on
-//!    an accept quorum before a copy is given up.
+//!    an accept quorum before a copy is given up. A stale store is also [saved](crate::safety_copy).
 //! 3. **Admit** its new store to the accept list, by its nonce. It promises nothing that counts.
 //! 4. **Rescan** with [`rewrite`], which gives it each value, and return it to the prepare list.
 //!
@@ -94,8 +94,7 @@ impl Repairer {
         };
         let id = &patient.id;
         let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
-        let others = Vec::from_iter(others.map(|(other, _)| other.clone()));
-        if !now.prepare.is_met_by(&others) || !now.accept.is_met_by(&others) {
+        if !now.is_quorum(others.map(|(other, _)| other)) {
             if is_planted!(self.planted, DiscardsLastCopy) {
                 return Next::Wipe(patient);
             }
@@ -135,19 +134,19 @@ impl Repairer {
         copies.retain(|id, it| {
             it.cluster == Some(ours) && now.acceptors().any(|member| member == id)
         });
-        let is_stale = |(id, is): &(&AcceptorId, &AcceptorStatus)| {
-            let mut known = before
-                .values()
-                .filter(|it| it.cluster == Some(ours))
-                .filter_map(|it| it.known.get(*id));
-            !is.is_confirmed
-                && before.get(*id).is_some_and(|was| was.claim == is.claim)
-                && known.any(|it| !is.claim.continues(*it))
-        };
-        let stale = Vec::from_iter(copies.iter().filter(is_stale).map(|(id, _)| id.clone()));
-        let is_restored = 2 * stale.len() >= now.acceptors().count()
-            && (now.prepare.is_out_of_reach_without(&stale)
-                || now.accept.is_out_of_reach_without(&stale));
+        // Within one survey, a witness may have been asked after the acceptor's next mark.
+        let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
+        let mut stale = refuted_by(copies.values(), &copies);
+        stale.retain(|id| earlier.contains(id));
+        let is_half = |ids: &[AcceptorId]| 2 * ids.len() >= now.acceptors().count();
+        let is_restored = is_half(&stale);
+        let running =
+            copies.iter().find(|(_, it)| it.is_confirmed && is_half(&refuted_by([*it], &copies)));
+        if let Some((running, _)) = running.filter(|_| is_restored)
+            && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
+        {
+            return Some(Next::Wait(operator_decides(&stale, running)));
+        }
         let (fence, under_way) = (newest_fence(&copies), now.resumption());
         if !is_restored && under_way.is_none() {
             return None;
@@ -174,6 +173,46 @@ impl Repairer {
             _ => resumption::begin(&copies).map_or_else(wait, Next::Resume),
         })
     }
+}
+
+/// The acceptors of which one of these witnesses knows a later store.
+fn refuted_by<'a>(
+    witnesses: impl IntoIterator<Item = &'a AcceptorStatus> + Clone,
+    statuses: &Statuses,
+) -> Vec<AcceptorId> {
+    let is_refuted = |(id, status): &(&AcceptorId, &AcceptorStatus)| {
+        let mut known = witnesses.clone().into_iter().filter_map(|it| it.known.get(*id));
+        known.any(|known| !status.claim.continues(*known))
+    };
+    statuses.iter().filter(is_refuted).map(|(id, _)| id.clone()).collect()
+}
+
+fn operator_decides(stale: &[AcceptorId], running: &AcceptorId) -> String {
+    format!(
+        "acceptors {stale:?} have started on old copies of their data, while acceptor {running} has \
+         kept running with newer data. Stop them, and start them on their current data. If that is \
+         lost, stop all nodes and run `gryadkactl recover` on the node of {running}. To merge the \
+         copies instead, which can bring deleted keys back, restart every acceptor that has kept \
+         running (docs/run/data-copies.md)"
+    )
+}
+
+/// Whether an acceptor that still serves may [`leave`] for its repair: the others are an intact
+/// quorum without it, and none is being repaired.
+pub fn can_spare(
+    ours: ClusterId,
+    now: &Configuration,
+    id: &AcceptorId,
+    statuses: &Statuses,
+    planted: Planted,
+) -> bool {
+    let is_intact = |it: &AcceptorStatus| {
+        let is_suspect =
+            it.known.contains_key(&SUSPECT.into()) && !is_planted!(planted, CountsOnSuspects);
+        it.cluster == Some(ours) && it.is_confirmed && !is_suspect
+    };
+    let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
+    now.patient().is_none() && now.is_quorum(others.map(|(other, _)| other))
 }
 
 /// The first step, for an acceptor that still serves. Only one such step can follow a

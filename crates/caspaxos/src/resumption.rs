@@ -6,9 +6,13 @@
 //! 1. Once **all** acceptors respond, a proposer derives a configuration from what they say, and raises
 //!    every fence to it. No quorum could decide it, so its epoch skips far ahead. Its prepare quorum is
 //!    all acceptors, so the newest value of any copy counts. Ballots and indices skip ahead too.
-//! 2. An acceptor takes that epoch for the one that admitted it. Nobody refutes it any more, and it is
-//!    confirmed as after a restart.
+//! 2. An acceptor saves a [safety copy](crate::safety_copy), and takes that epoch for the one that
+//!    admitted it. Nobody refutes it any more, and it is confirmed as after a restart.
 //! 3. After a rescan, an ordinary step returns to the former prepare quorum.
+//!
+//! Nodes whose volumes were reverted by mistake look the same, except that another acceptor is still
+//! running. No acceptor is confirmed while it refutes half of all. So if a confirmed one does, it was
+//! running before those copies started. That is not a restore of all volumes, and an operator decides.
 //!
 //! An early copy may hold a value whose tombstone was collected before the other copies were taken.
 //! So a value is ignored if the later copies that lack its key show that it cannot be current.
@@ -29,7 +33,7 @@ use identity::Raise;
 const ENTRY: &str = "#resume";
 /// The epoch skips between this many and twice as many. Its exact value is a digest, so that proposers
 /// which have seen different copies do not give one epoch to two configurations.
-const SKIPPED_EPOCHS: u64 = 1 << 12;
+pub(crate) const SKIPPED_EPOCHS: u64 = 1 << 12;
 /// More than a key's indices, and so its fencing tokens, are taken to have risen since the copies.
 const SKIPPED_INDICES: u64 = 1 << 32;
 /// More than the ballots in a copy are above the counter that was published last.

@@ -28,7 +28,7 @@ use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::writes::{STATES, Space, Writes};
 
 /// The size of the files of a log. A node reads the newest one when it starts.
-const SEGMENT_BYTES: u32 = 64 << 20;
+pub(super) const SEGMENT_BYTES: u32 = 64 << 20;
 
 /// A key and its value.
 pub type Pair = (Bytes, Bytes);
@@ -386,7 +386,7 @@ pub(super) fn refuse_former_store(path: &Path) -> Result<(), OpenError> {
     Err(OpenError::Format { directory: path.display().to_string(), found: PRE_LOG_FORMAT.into() })
 }
 
-fn broken(error: Error) -> StoreError {
+pub(super) fn broken(error: Error) -> StoreError {
     let (path, why) = match error {
         Error::Damaged(Damage { path, offset, why, .. }) => {
             (path, format!("it is damaged at offset {offset}: {why}"))

@@ -5,6 +5,7 @@
 //! ([`Disk::simulated`]). A snapshot is streamed from one disk into another, in the format of
 //! the files of [`SnapshotWriter`], [`SnapshotReceiver`] and [`SnapshotReader`].
 
+mod copying;
 mod disk;
 pub mod encoding;
 mod error;

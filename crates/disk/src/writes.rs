@@ -35,6 +35,10 @@ pub(super) const STATES: u32 = 0;
 const FIRST_STATE: u32 = 16;
 
 impl Space {
+    /// All spaces but the states.
+    pub(super) const NAMED: [Space; 6] =
+        [Space::Owner, Space::Meta, Space::Log, Space::Acceptor, Space::Registers, Space::Dead];
+
     /// The number of the space in the log.
     pub(super) fn number(self) -> u32 {
         match self {
@@ -50,10 +54,8 @@ impl Space {
 
     /// The space of a number.
     pub(super) fn of(number: u32) -> Option<Space> {
-        use Space::{Acceptor, Dead, Log, Meta, Owner, Registers};
         let state = || number.checked_sub(FIRST_STATE).map(Space::State);
-        let mut named = [Owner, Meta, Log, Acceptor, Registers, Dead].into_iter();
-        named.find(|space| space.number() == number).or_else(state)
+        Space::NAMED.into_iter().find(|space| space.number() == number).or_else(state)
     }
 }
 

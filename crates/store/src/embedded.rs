@@ -102,6 +102,12 @@ impl EmbeddedStore {
         self.acceptor.membership()
     }
 
+    /// The disk, which holds all that the acceptor has replied to.
+    #[doc(hidden)]
+    pub fn disk(&self) -> &Disk {
+        &self.acceptor.registers().disk
+    }
+
     /// Makes it the only acceptor of a new cluster, durably. Gives the configuration of
     /// that.
     pub fn found_anew(

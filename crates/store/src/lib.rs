@@ -20,6 +20,7 @@ mod configuration_file;
 mod embedded;
 #[cfg(test)]
 mod encoding_tests;
+mod protected;
 mod redis;
 
 use disk::encoding;
@@ -40,3 +41,5 @@ pub use disk::{
     prepare_snapshots, remove_snapshot, sync_directory,
 };
 pub use embedded::EmbeddedStore;
+#[doc(hidden)]
+pub use protected::{Protected, SaveCopy};

@@ -13,6 +13,7 @@
 mod clock;
 mod connection;
 mod durability;
+mod export;
 mod original;
 mod replies;
 mod scripts;

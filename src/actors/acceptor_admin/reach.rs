@@ -1,79 +1,90 @@
-//! Whether the other nodes can call this node's acceptor.
-//!
-//! A node that has moved reaches a quorum at once, while DNS may give the others its former address
-//! for a while. Until they reach it, it cannot make up for the loss of another acceptor.
+//! Gathers the facts for a node's [readiness]: asks the peers whether they can call this node's
+//! acceptor, and responds to the same question from them.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use tokio::time::sleep;
 
 use super::AcceptorAdmin;
-use crate::caspaxos::{AcceptorStatus, Configuration};
-use crate::rpc::{InquiryClient, ReachRequest};
+use crate::caspaxos::readiness::{self, Objector, OwnAcceptor, Reach, ReachRequest};
+use crate::caspaxos::repair::Statuses;
+use crate::caspaxos::{AcceptorId, Configuration, Planted};
+use crate::client::peer_url;
+use crate::rpc::InquiryClient;
 
 /// The pause between attempts grows from the first to the second.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
-const NOT_ASKED: &str = "the other nodes have not said yet that they reach it";
 
 impl AcceptorAdmin {
-    /// Keeps this node unready until its acceptor counts, and every peer that responds reaches
-    /// it. A peer that is down says nothing, and so holds nobody up.
+    /// Why this node is not ready, although it may serve.
+    pub(crate) fn own_problem(&self) -> Option<String> {
+        let own = self.view.store_problems.own();
+        let checked = readiness::check(self.view.cluster().get(), &self.configuration(), own);
+        checked.err().map(|why| why.to_string())
+    }
+
+    /// Asks the peers until none has an objection that counts.
     pub(crate) fn await_reach<Peers: Fn(&Configuration) -> Vec<InquiryClient>>(
         &self,
         peers: Peers,
     ) -> impl Future<Output = ()> + use<Peers> {
-        let (admin, mut pause) = (self.clone(), PAUSES.0);
-        self.view.store_problems.set_unreached(Some(NOT_ASKED.into()));
+        let admin = self.clone();
+        self.view.store_problems.set_reach(Reach::NotAsked);
         async move {
-            while let Some(why) = admin.why_unreached(&peers).await {
-                admin.view.store_problems.set_unreached(Some(why));
+            let problems = &admin.view.store_problems;
+            let began = Instant::now();
+            let mut pause = PAUSES.0;
+            while let Some(own) = problems.own().filter(|own| own.reach != Reach::Settled) {
+                let now = admin.configuration();
+                if let Some(objectors) = admin.objectors(&own, &now, &peers).await {
+                    let planted = Planted::default();
+                    problems.set_reach(own.reach.after(began.elapsed(), &now, objectors, planted));
+                }
                 sleep(pause).await;
                 pause = PAUSES.1.min(pause + pause / 8);
             }
-            admin.view.store_problems.set_unreached(None);
         }
     }
 
-    async fn why_unreached(
+    /// The peers that cannot call this node's acceptor. `None` while that does not count.
+    async fn objectors(
         &self,
+        own: &OwnAcceptor,
+        now: &Configuration,
         peers: impl Fn(&Configuration) -> Vec<InquiryClient>,
-    ) -> Option<String> {
-        let ((id, counts_in), now) = (self.view.store_problems.own()?, self.configuration());
-        // It counts only once a majority has responded. Before that, nobody may be there to object.
-        let Some(cluster) = counts_in.filter(|it| Some(*it) == self.view.cluster().get()) else {
-            return Some(NOT_ASKED.into());
+    ) -> Option<Vec<Objector>> {
+        let cluster = own.counts_in.filter(|it| Some(*it) == self.view.cluster().get())?;
+        let nonce = self.status(own.id.clone(), None).await?.nonce;
+        let ask = async |peer: InquiryClient| {
+            let objects =
+                peer.misses(ReachRequest { cluster, acceptor: own.id.clone(), nonce }).await;
+            let url = peer.url().to_owned();
+            objects.then(|| Objector { acceptor: self.acceptor_at(&url, now), url })
         };
-        let Some(AcceptorStatus { nonce, .. }) = self.status(id.clone(), None).await else {
-            return Some(NOT_ASKED.into());
-        };
-        let misses = async |peer: InquiryClient| {
-            peer.misses(ReachRequest { cluster, acceptor: id.clone(), nonce })
-                .await
-                .then(|| peer.url().to_owned())
-        };
-        let missing = Vec::from_iter(
-            join_all(peers(&now).into_iter().map(misses)).await.into_iter().flatten(),
-        );
-        (!missing.is_empty())
-            .then(|| format!("the nodes at {} cannot reach it yet", missing.join(", ")))
+        Some(join_all(peers(now).into_iter().map(ask)).await.into_iter().flatten().collect())
     }
 
-    /// Whether this node can call a peer's acceptor. `None` unless it takes part in the same cluster.
-    pub(crate) async fn reaches(
-        &self,
-        ReachRequest { cluster, acceptor, nonce }: ReachRequest,
-    ) -> Option<bool> {
-        self.view.cluster().get().filter(|own| *own == cluster)?;
-        if self.configuration().acceptors().all(|id| *id != acceptor) {
-            // It may have missed the step that added the acceptor, and learns of it in this way.
-            let own = self.view.store_problems.own().map(|(id, _)| id);
-            let mut others = self.statuses().await.into_iter().filter(|(id, _)| Some(id) != own);
-            return others
-                .any(|(_, it)| it.is_some_and(|it| it.cluster == Some(cluster)))
-                .then_some(false);
+    fn acceptor_at(&self, url: &str, now: &Configuration) -> Option<AcceptorId> {
+        let is_there = |id: &&AcceptorId| {
+            let address = self.deployed_address(id).or(now.addresses.get(*id));
+            address.is_some_and(|address| peer_url(&address.0) == url)
+        };
+        now.acceptors().find(is_there).cloned()
+    }
+
+    /// Whether this node can call a peer's acceptor. `None` if it has no say in that.
+    pub(crate) async fn reaches(&self, request: ReachRequest) -> Option<bool> {
+        self.view.cluster().get().filter(|own| *own == request.cluster)?;
+        let now = self.configuration();
+        let response = |statuses: Statuses| request.response(&now, &statuses, Planted::default());
+        // A survey would wait for the acceptors that are down.
+        if let Some(id) = now.acceptors().find(|id| **id == request.acceptor)
+            && let Some(status) = self.status(id.clone(), None).await
+            && response([(id.clone(), status)].into()) == Some(true)
+        {
+            return Some(true);
         }
-        // The host that was replaced may still respond at the former address.
-        Some(self.status(acceptor, None).await.is_some_and(|status| status.nonce == nonce))
+        response(self.survey(&now).await)
     }
 }

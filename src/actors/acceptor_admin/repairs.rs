@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::AcceptorAdmin;
-use crate::caspaxos::repair::{Next, Repairer, SUSPECT, Statuses, leave};
+use crate::caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave};
 use crate::caspaxos::{
-    AcceptorId, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Request,
+    AcceptorId, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted, Request,
 };
 use crate::rpc::RepeatedWarning;
 
@@ -28,7 +28,8 @@ const MAX_FILLING_PATIENCE: Duration = Duration::from_secs(3);
 const MAX_PATIENCE: Duration = Duration::from_secs(30);
 const RESUMING: &str = "the acceptors have come back from copies of their data; going on from the \
     newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
-    with free space and release 0.6.0 or later";
+    with release 0.6.0 or later, and with free space for a safety copy to which you can go back \
+    (docs/run/safety-copies.md)";
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
@@ -103,37 +104,14 @@ impl AcceptorAdmin {
                 && self.make_repair_step(&now, leave(&now, id), 0).await.is_ok())
     }
 
-    /// Why the acceptor of this node does not count towards quorums, although it should.
-    pub(crate) fn own_problem(&self) -> Option<String> {
-        let now = self.configuration();
-        if now.resumption().is_some() {
-            return Some("the cluster is resuming from copies, and needs all acceptors".into());
-        }
-        let (id, counts_in) = self.view.store_problems.own()?;
-        if now.patient().is_some_and(|patient| patient.id == *id) {
-            return Some(format!("acceptor {id} is being repaired"));
-        }
-        if now.acceptors().all(|member| member != id) {
-            None
-        } else if counts_in != self.view.cluster().get() {
-            Some(format!("acceptor {id} has lost its data, or is not confirmed to be current"))
-        } else {
-            Some(format!("acceptor {id} serves, but {}", self.view.store_problems.unreached()?))
-        }
-    }
-
-    /// Whether the others are an intact quorum without an acceptor, and none is being repaired.
     async fn can_spare(&self, now: &Configuration, id: &AcceptorId) -> bool {
-        let ours = self.view.cluster().get();
+        let Some(ours) = self.view.cluster().get() else { return false };
         let asked = now.acceptors().filter(|other| *other != id).map(async |other| {
             let status = timeout(SPARING_TIMEOUT, self.status(other.clone(), None)).await;
             Some((other.clone(), status.ok()??))
         });
-        let mut others = Statuses::from_iter(join_all(asked).await.into_iter().flatten());
-        others.retain(|_, it| it.cluster == ours && it.is_confirmed);
-        others.retain(|_, it| !it.known.contains_key(&SUSPECT.into()));
-        let others = Vec::from_iter(others.into_keys());
-        now.patient().is_none() && now.prepare.is_met_by(&others) && now.accept.is_met_by(&others)
+        let others = Statuses::from_iter(join_all(asked).await.into_iter().flatten());
+        can_spare(ours, now, id, &others, Planted::default())
     }
 
     /// What this node knows of a repair, for `/debug`.
@@ -153,7 +131,7 @@ impl AcceptorAdmin {
         }
     }
 
-    async fn survey(&self, now: &Configuration) -> Statuses {
+    pub(super) async fn survey(&self, now: &Configuration) -> Statuses {
         let outside = now.patient().filter(|it| now.acceptors().all(|id| *id != it.id));
         let outside = async {
             let patient = outside?;

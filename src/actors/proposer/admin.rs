@@ -84,7 +84,8 @@ impl Proposer {
             told.generation.count, told.epoch.0, known.generation.count, known.epoch.0,
         );
         let remedy = format!(
-            "Restore its newest data, or {ANEW} {acceptor}, then wipe its data and grow {acceptor}"
+            "If you have newer data of it, start it on that. Otherwise, {ANEW} {acceptor}, then wipe \
+             its data and grow {acceptor}"
         );
         self.complain(acceptor, &why, Some(remedy));
     }

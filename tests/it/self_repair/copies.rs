@@ -1,13 +1,16 @@
 //! CASPaxos resumes from copies of all volumes that were taken at different moments.
 
 use std::cell::RefCell;
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use super::wrong_volumes::safety_copies;
 use super::{data, outdate_copies, replace, start};
 use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, get, move_to_redis, own_address, request, wait_until,
+    Cluster, Protocol, file_at, get, move_to_redis, own_address, request, require, wait_until,
 };
 
 /// Sets a key of the v2 API, and returns its modified index.
@@ -71,7 +74,7 @@ fn embedded_acceptors_resume_although_the_newest_copy_starts_last() {
 }
 
 #[test]
-fn redis_acceptors_resume_beside_proposers_that_keep_running() {
+fn redis_acceptors_resume_beside_proposers_that_keep_running_and_can_go_back() {
     let address = own_address();
     let mut file = file_at(&address, Protocol::Caspaxos, 3);
     file["self_repair"] = true.into();
@@ -84,7 +87,8 @@ fn redis_acceptors_resume_beside_proposers_that_keep_running() {
         replace(&files(server), &volume(cluster, node));
         server.restart();
     };
-    resumes(&mut Cluster::of_file(Protocol::Caspaxos, &file, address), copy, |cluster| {
+    let mut cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
+    resumes(&mut cluster, copy, |cluster| {
         let servers = &mut *servers.borrow_mut();
         servers.iter_mut().for_each(RedisServer::kill);
         for (node, server) in servers.iter_mut().enumerate() {
@@ -92,4 +96,25 @@ fn redis_acceptors_resume_beside_proposers_that_keep_running() {
             server.restart();
         }
     });
+    (0..2).for_each(|node| cluster.kill(node));
+    for (at, server) in servers.borrow().iter().enumerate() {
+        let acceptor = format!("a{}", at + 1);
+        let copy = (0..3).find_map(|node| safety_copies(&cluster, node, &acceptor).pop()).unwrap();
+        load(server, &copy.join("commands.resp"));
+    }
+    fs::remove_file(data(&cluster, 0).join("configuration.json")).unwrap();
+    cluster.launch(0);
+    cluster.wait_ready(0);
+    let read = |key| get(&format!("{}/v2/keys/{key}", cluster.url(0))).status;
+    assert_eq!(["precious", "token"].map(read), [200, 404]);
+}
+
+/// Replaces a server's data with a safety copy, as the manual says.
+fn load(server: &RedisServer, commands: &Path) {
+    server.command("FLUSHDB");
+    let address = server.address();
+    let mut client = Command::new(require("redis-cli"));
+    client.args(["-h", &address.host, "-p", &address.port.to_string(), "--pipe"]);
+    let output = client.stdin(fs::File::open(commands).unwrap()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }

@@ -59,6 +59,29 @@ fn a_node_is_not_ready_until_the_running_peers_reach_its_acceptor() {
 }
 
 #[test]
+fn a_node_that_cannot_call_out_keeps_no_other_unready() {
+    let mut cluster = start(Protocol::Caspaxos, false);
+    let path = |node: usize| cluster.dir.path().join(format!("deployment/p{}.json", node + 1));
+    // The first two nodes move, and the third never hears where.
+    for (node, other) in [(0, 1), (1, 0)] {
+        let mut file: serde_json::Value =
+            serde_json::from_slice(&fs::read(path(node)).unwrap()).unwrap();
+        file["listen"]["peer"] = format!("{}:819{node}", cluster.address).into();
+        file["peers"][format!("p{}", other + 1)] =
+            format!("http://{}:819{other}", cluster.address).into();
+        fs::write(path(node), file.to_string()).unwrap();
+    }
+    (0..2).for_each(|node| cluster.kill(node));
+    (0..2).for_each(|node| cluster.launch(node));
+    for url in &cluster.urls()[..2] {
+        wait_until("it is ready", || {
+            let Ok(ready) = request("GET", &format!("{url}/readyz"), None) else { return false };
+            ready.status == 200
+        });
+    }
+}
+
+#[test]
 fn status_names_a_dead_redis_acceptor_without_admin_listeners() {
     let address = own_address();
     let mut file = file_at(&address, Protocol::Caspaxos, 3);

@@ -179,7 +179,9 @@ impl Proposer {
                 observer.on_reply(token.round, &from, reply, context);
             }
             Task::Confirmation(id) => {
-                self.go_on_confirming(&id, |task, context| task.on_reply(from, reply, context));
+                self.go_on_confirming(&id, |task, context| {
+                    task.on_reply(token, from, reply, context)
+                });
             }
             Task::Reconfiguration => {
                 let Some(step) = &mut self.reconfiguration else { return };

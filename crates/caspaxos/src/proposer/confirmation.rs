@@ -14,7 +14,8 @@
 //! are told later, for as long as it takes. So an old copy is found out if one of
 //! those that answer was told since it was copied: an acceptor that was away ever
 //! since knows nothing. Neither does one that is an old copy itself, so none that the acceptor
-//! knows to be one counts towards that majority.
+//! knows to be one counts towards that majority. A store that has served needs that majority even if
+//! all respond, because the old copies would otherwise overwrite its newer data.
 //!
 //! Proposers also mark the acceptors they write to: the generation rises while
 //! they serve, so that a copy of a store that was in use is told too, if it is
@@ -48,8 +49,10 @@ pub struct Confirmation {
     taught: Vec<AcceptorId>,
     /// One that knows a newer store version, and which that is.
     refuted: Option<(AcceptorId, StoreVersion)>,
+    /// The token of the request with which the acceptor was asked again after that.
+    recheck: Option<Token>,
     /// What the acceptor knows of the others, and what those say of themselves. Both are asked for
-    /// only if some are silent.
+    /// only if some are silent, or if the store has served.
     known: Option<BTreeMap<AcceptorId, StoreVersion>>,
     claims: BTreeMap<AcceptorId, StoreClaim>,
     /// Whether the acceptor serves.
@@ -84,6 +87,7 @@ impl Confirmation {
             lost: Vec::new(),
             taught: Vec::new(),
             refuted: None,
+            recheck: None,
             known: None,
             claims: BTreeMap::new(),
             is_confirmed,
@@ -95,7 +99,7 @@ impl Confirmation {
 
     /// True for the replies and timers of this.
     pub fn is_meant(&self, token: &Token) -> bool {
-        self.token == *token
+        self.token == *token || self.recheck.as_ref() == Some(token)
     }
 
     /// Asks the others that have not taken note, and confirms the acceptor if that
@@ -104,8 +108,11 @@ impl Confirmation {
         let mut silent = self.others(&context.configuration);
         silent.retain(|id| !self.noted.contains(id));
         self.note(&silent, context);
-        if self.retries > 0 && !self.is_confirmed && self.refuted.is_none() && !silent.is_empty() {
-            for id in self.noted.iter().chain([&self.acceptor]) {
+        let needs_witnesses = self.has_served() || (self.retries > 0 && !silent.is_empty());
+        if needs_witnesses && !self.is_confirmed && self.refuted.is_none() {
+            // The first attempt does not wait for the notes, which saves a round trip.
+            let asked = if self.retries == 0 { &silent } else { &self.noted };
+            for id in asked.iter().chain([&self.acceptor]) {
                 self.send(id, Request::Status, context);
             }
         }
@@ -118,6 +125,7 @@ impl Confirmation {
     /// Takes a reply in. True when this is over.
     pub fn on_reply(
         &mut self,
+        token: &Token,
         from: AcceptorId,
         reply: Option<Reply>,
         context: &mut Context,
@@ -131,7 +139,13 @@ impl Confirmation {
                 } else if self.refuted.is_none() && !self.claim.continues(known) {
                     // What it has told may be old by now: it is asked once more.
                     self.refuted = Some((from, known));
-                    self.send(&self.acceptor, Request::Status, context);
+                    let round = context.next_round();
+                    let token = self.recheck.insert(Token { round, ..self.token.clone() });
+                    context.effects.push(context.caller().send(
+                        &self.acceptor,
+                        token,
+                        Request::Status,
+                    ));
                 }
             }
             // The proposer has told it the configuration, in front of this.
@@ -146,7 +160,9 @@ impl Confirmation {
                 self.note(&self.others(&context.configuration), context);
             }
             Some(Reply::Status(status)) if is_itself && status.claim == self.claim => {
-                if let Some((witness, known)) = self.refuted.clone() {
+                if let Some((witness, known)) = self.refuted.clone()
+                    && self.recheck.as_ref() == Some(token)
+                {
                     let (acceptor, told) = (self.acceptor.clone(), self.claim.store_version());
                     let old = OldCopy { acceptor, told, witness, known };
                     context.effects.push(Effect::FoundOldCopy(old));
@@ -182,6 +198,11 @@ impl Confirmation {
         is_over
     }
 
+    /// A store stays in its first generation until it is confirmed for the first time.
+    fn has_served(&self) -> bool {
+        self.claim.store_version().generation.count > 1
+    }
+
     fn others(&self, configuration: &Configuration) -> Vec<AcceptorId> {
         configuration.acceptors().filter(|id| **id != self.acceptor).cloned().collect()
     }
@@ -206,9 +227,12 @@ impl Confirmation {
             others.iter().filter(|id| self.noted.contains(id)).filter(is_witness).count();
         let is_majority = (witnesses + 1) * 2 > all + 1;
         // A connection may be lost once to one that is well.
-        let is_known = self.retries > 0 && noted + count(&self.lost) >= all;
+        let is_known = self.retries > 0 && count(&[&self.noted[..], &self.lost].concat()) == all;
         let waits_for_silent = self.retries < Self::RETRIES_BEFORE_LEAVING_OUT && !is_known;
-        let is_enough = noted == all || (is_majority && !waits_for_silent);
+        let is_enough = match noted == all {
+            true => is_majority || !self.has_served(),
+            false => is_majority && !waits_for_silent,
+        };
         if self.refuted.is_none() && !self.is_confirmed && is_enough {
             let (store_version, tag) = (self.claim.store_version(), self.tag);
             let confirm = MembershipRequest::Confirm { store_version, tag };

@@ -70,6 +70,16 @@ impl Names {
         }
     }
 
+    /// What the names of the registers begin with.
+    pub fn registers(&self) -> &str {
+        &self.registers
+    }
+
+    /// The sorted sets of the keys with an accepted value, without a live record, and with a TTL.
+    pub fn sets(&self) -> [String; 3] {
+        [self.index.clone(), self.dead.clone(), format!("{}:leased", self.index)]
+    }
+
     /// The key that a server has from the first connection on.
     pub fn membership(&self) -> &str {
         &self.membership

@@ -1,0 +1,205 @@
+//! Whether a node that reaches a quorum is also ready, so that another node may be stopped.
+//!
+//! Its own acceptor must count towards quorums. And after its start, the other nodes should reach
+//! that acceptor: DNS may give them its previous address for a while, and until that ends it cannot
+//! make up for the loss of another acceptor.
+//!
+//! No broken peer has a veto. A peer that is down or has no quorum does not object. The others'
+//! objections expire, unless those peers are so many that the rest are not a quorum.
+
+use std::time::Duration;
+
+use crate::planted::{Planted, is_planted};
+use crate::repair::Statuses;
+use crate::{AcceptorId, Configuration, Instant, Membership};
+use identity::{ClusterId, Nonce};
+
+/// How long a minority's objections count. Kubernetes' DNS caches an address for 30 s.
+pub const OBJECTION_TIME: Duration = Duration::from_secs(35);
+
+/// Why a node is not ready.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NotReady {
+    #[error("the cluster is resuming from copies, and needs all acceptors")]
+    Resuming,
+    #[error("acceptor {0} is being repaired")]
+    Repairing(AcceptorId),
+    #[error("acceptor {0} has lost its data, or is not confirmed to be current")]
+    Unconfirmed(AcceptorId),
+    #[error("acceptor {0} serves, but the other nodes have not said yet that they reach it")]
+    NotAsked(AcceptorId),
+    #[error("acceptor {0} serves, but the nodes at {1} cannot reach it yet")]
+    Unreached(AcceptorId, String),
+}
+
+/// A peer that says that it cannot call this node's acceptor.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Objector {
+    pub url: String,
+    /// The acceptor that it runs.
+    pub acceptor: Option<AcceptorId>,
+}
+
+/// What the peers have said about this node's acceptor since the node started.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum Reach {
+    NotAsked,
+    Disputed {
+        since: Instant,
+        objectors: Vec<Objector>,
+    },
+    /// No objection counts, and the peers are not asked again.
+    #[default]
+    Settled,
+}
+
+impl Reach {
+    /// The state after all peers were asked. They are asked only while the acceptor counts, because
+    /// before a majority has confirmed it, nobody may be there to object.
+    pub fn after(
+        &self,
+        now: Instant,
+        configuration: &Configuration,
+        objectors: Vec<Objector>,
+        planted: Planted,
+    ) -> Reach {
+        let since = match self {
+            Reach::NotAsked => now,
+            Reach::Disputed { since, .. } => *since,
+            Reach::Settled => return Reach::Settled,
+        };
+        let objects =
+            |id: &&AcceptorId| objectors.iter().any(|it| it.acceptor.as_ref() == Some(id));
+        let rest = configuration.acceptors().filter(|id| !objects(id));
+        let have_expired = now - since >= OBJECTION_TIME
+            && configuration.is_quorum(rest)
+            && !is_planted!(planted, AnyPeerVetoesReadiness);
+        match objectors.is_empty() || have_expired {
+            true => Reach::Settled,
+            false => Reach::Disputed { since, objectors },
+        }
+    }
+}
+
+/// The question whether a node can call one store of an acceptor. The host that was replaced may
+/// still respond at the previous address, with another store.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct ReachRequest {
+    pub cluster: ClusterId,
+    pub acceptor: AcceptorId,
+    /// The nonce of its store.
+    pub nonce: Nonce,
+}
+
+impl ReachRequest {
+    /// The response of a node of that cluster, to which these acceptors have just responded. It is
+    /// `None` if that node has no quorum, because the fault is then likely to be its own.
+    pub fn response(
+        &self,
+        configuration: &Configuration,
+        statuses: &Statuses,
+        planted: Planted,
+    ) -> Option<bool> {
+        if statuses.get(&self.acceptor).is_some_and(|status| status.nonce == self.nonce) {
+            return Some(true);
+        }
+        let members = statuses.iter().filter(|(_, status)| status.cluster == Some(self.cluster));
+        let has_quorum = configuration.is_quorum(members.map(|(id, _)| id));
+        (has_quorum || is_planted!(planted, AnyPeerVetoesReadiness)).then_some(false)
+    }
+}
+
+/// The cluster in whose quorums an acceptor counts, as far as it knows.
+pub fn counts_in(own: &Membership) -> Option<ClusterId> {
+    let patient = own.fence.configuration.as_ref().and_then(Configuration::patient);
+    let is_patient = patient.is_some_and(|patient| Some(patient.id) == own.id);
+    own.cluster.filter(|_| own.generations.serves() && !is_patient)
+}
+
+/// The acceptor that is embedded in a node.
+#[derive(Clone, Debug)]
+pub struct OwnAcceptor {
+    pub id: AcceptorId,
+    /// See [`counts_in`].
+    pub counts_in: Option<ClusterId>,
+    pub reach: Reach,
+}
+
+/// Checks a node whose proposer has this cluster and configuration.
+pub fn check(
+    cluster: Option<ClusterId>,
+    configuration: &Configuration,
+    own: Option<OwnAcceptor>,
+) -> Result<(), NotReady> {
+    if configuration.resumption().is_some() {
+        return Err(NotReady::Resuming);
+    }
+    let Some(OwnAcceptor { id, counts_in, reach }) = own else { return Ok(()) };
+    if configuration.patient().is_some_and(|patient| patient.id == id) {
+        return Err(NotReady::Repairing(id));
+    }
+    if configuration.acceptors().all(|member| *member != id) {
+        return Ok(());
+    }
+    if counts_in != cluster {
+        return Err(NotReady::Unconfirmed(id));
+    }
+    match reach {
+        Reach::NotAsked => Err(NotReady::NotAsked(id)),
+        Reach::Disputed { objectors, .. } => {
+            let urls = Vec::from_iter(objectors.into_iter().map(|objector| objector.url));
+            Err(NotReady::Unreached(id, urls.join(", ")))
+        }
+        Reach::Settled => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{AcceptorStatus, Epoch};
+
+    fn three() -> Configuration {
+        Configuration::uniform(Epoch(1), &["a", "b", "c"].map(Into::into), 2, 2)
+    }
+
+    #[test]
+    fn only_the_objections_of_a_minority_expire() {
+        for (acceptors, expires) in [
+            (&[Some("b")][..], true),
+            (&[Some("b"), None, None, None], true),
+            (&[Some("b"), Some("c")], false),
+        ] {
+            let objector =
+                |id: &Option<&str>| Objector { url: String::new(), acceptor: id.map(Into::into) };
+            let ask = |reach: &Reach, now| {
+                let objectors = acceptors.iter().map(objector).collect();
+                reach.after(now, &three(), objectors, Planted::default())
+            };
+            let first = ask(&Reach::NotAsked, OBJECTION_TIME);
+            let second = ask(&first, OBJECTION_TIME * 3 / 2);
+            assert_ne!(second, Reach::Settled);
+            assert_eq!(ask(&second, OBJECTION_TIME * 2) == Reach::Settled, expires);
+        }
+    }
+
+    #[test]
+    fn only_a_node_with_a_quorum_objects() {
+        let cluster = ClusterId::new(7).unwrap();
+        let request = ReachRequest { cluster, acceptor: "a".into(), nonce: Nonce(1) };
+        for (responded, expected) in [
+            (&[("a", 1)][..], Some(true)),
+            (&[("a", 9), ("b", 2)], Some(false)),
+            (&[("b", 2), ("c", 3)], Some(false)),
+            (&[("b", 2)], None),
+        ] {
+            let status = |nonce| AcceptorStatus {
+                cluster: Some(cluster),
+                nonce: Nonce(nonce),
+                ..AcceptorStatus::default()
+            };
+            let statuses = responded.iter().map(|(id, it)| ((*id).into(), status(*it))).collect();
+            assert_eq!(request.response(&three(), &statuses, Planted::default()), expected);
+        }
+    }
+}

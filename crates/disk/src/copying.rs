@@ -1,0 +1,81 @@
+//! Copies an open store into a new one.
+
+use std::ops::Bound;
+use std::path::Path;
+
+use durable_log::{Change, Durability, Error, Log};
+
+use super::disk::{Disk, SEGMENT_BYTES, behind, broken, lock_directory};
+use super::error::StoreError;
+use super::files::create_directory;
+use super::snapshot_file::check_space;
+use super::writes::{STATES, Space};
+
+/// How much is copied with one commit. Even the segments of simulations hold this much.
+const PAGE_BYTES: usize = 4 << 10;
+
+impl Disk {
+    /// Creates a store in a new directory, with the present contents of this one. Fails early if
+    /// that would not leave this store its reserve.
+    #[doc(hidden)]
+    pub fn copy_to_directory(&self, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
+        create_directory(path)?;
+        let copy_bytes = self.size_bytes().next_multiple_of(SEGMENT_BYTES.into());
+        check_space(path, copy_bytes + self.cleaning_bytes())?;
+        let (target, _) = Log::open(lock_directory(path)?, SEGMENT_BYTES, rand::random())?;
+        Ok(self.copy_to_log(&target)?)
+    }
+
+    /// Writes the present contents into an empty store, durably.
+    #[doc(hidden)]
+    pub fn copy_to(&self, target: &Disk) -> Result<(), StoreError> {
+        self.copy_to_log(target.log()).map_err(broken)
+    }
+
+    fn copy_to_log(&self, target: &Log) -> Result<(), Error> {
+        let view = self.log().view();
+        let states = view.keys(STATES, (Bound::Unbounded, Bound::Unbounded), usize::MAX);
+        let states = states.into_iter().filter_map(|key| key.try_into().ok());
+        let states = states.map(|key| Space::State(u32::from_be_bytes(key)));
+        for space in Space::NAMED.into_iter().chain(states).map(Space::number).chain([STATES]) {
+            let mut from = Vec::new();
+            loop {
+                let page =
+                    view.scan(space, (Bound::Included(&from), Bound::Unbounded), PAGE_BYTES)?;
+                let Some((last, _)) = page.last() else { break };
+                from = behind(last);
+                let puts = page.iter().map(|(key, value)| Change::Put { space, key, value });
+                target.commit(&Vec::from_iter(puts), Durability::Later)?;
+            }
+        }
+        target.commit(&[], Durability::Now)?;
+        target.mark()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{SimulatedDirectory, Writes};
+
+    #[test]
+    fn a_copy_of_many_segments_has_every_space_after_a_power_cut() {
+        let open = |directory: &SimulatedDirectory| Disk::simulated(directory, 16 << 10);
+        let source = open(&SimulatedDirectory::default());
+        source.create_state(3).unwrap();
+        let spaces = Vec::from_iter(Space::NAMED.into_iter().chain([Space::State(3)]));
+        for number in 0..100_u8 {
+            let mut writes = Writes::default();
+            spaces.iter().for_each(|space| writes.put(*space, [number], vec![number; 200]));
+            source.commit(writes, Durability::Later).unwrap();
+        }
+        let directory = SimulatedDirectory::default();
+        source.copy_to(&open(&directory)).unwrap();
+        let copy = open(&directory.cut_power(&mut |_| 1));
+        for space in spaces {
+            let pairs = |disk: &Disk| disk.view().scan(space, b"", None, usize::MAX).unwrap();
+            assert_eq!(pairs(&copy).len(), 100);
+            assert_eq!(pairs(&copy), pairs(&source));
+        }
+    }
+}

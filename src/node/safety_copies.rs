@@ -1,0 +1,113 @@
+//! The directory in which a node saves the [safety copies](crate::caspaxos::safety_copy) of acceptors.
+//!
+//! The copy of an embedded store is a data directory. That of a Redis server is a file of commands.
+
+use std::error::Error;
+use std::fs;
+use std::io::BufWriter;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use crate::caspaxos::AcceptorId;
+use crate::caspaxos::safety_copy::Cause;
+use crate::store::{EmbeddedStore, RedisStore, SaveCopy, sync_directory};
+
+/// Its name within the data directory.
+const DIRECTORY: &str = "safety-copies";
+/// The beginning of a copy's name until the copy is complete.
+const INCOMPLETE: &str = ".incomplete-";
+/// How long a failed attempt is not repeated, since proposers ask several times a second.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+const MANUAL: &str = "docs/run/safety-copies.md";
+
+/// Deletes the copies that a crash has left incomplete, and reminds the operator of the others.
+pub fn review(data_dir: &Path) {
+    for entry in fs::read_dir(data_dir.join(DIRECTORY)).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if !entry.file_name().to_string_lossy().starts_with(INCOMPLETE) {
+            log::info!("{} is a safety copy; delete it if you do not need it", path.display());
+        } else if let Err(error) = fs::remove_dir_all(&path) {
+            log::warn!("{} cannot be deleted: {error}", path.display());
+        }
+    }
+}
+
+/// Saves the copies of one acceptor.
+pub struct SafetyCopies {
+    acceptor: AcceptorId,
+    directory: PathBuf,
+    failure: Option<(Instant, String)>,
+}
+
+impl SafetyCopies {
+    pub fn new(acceptor: AcceptorId, data_dir: &Path) -> Self {
+        SafetyCopies { acceptor, directory: data_dir.join(DIRECTORY), failure: None }
+    }
+
+    /// `fill` writes the copy into a directory, and `way_back` says what to do with that.
+    fn save_with(
+        &mut self,
+        cause: Cause,
+        way_back: &str,
+        fill: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>,
+    ) -> Result<(), String> {
+        if let Some((_, why)) = self.failure.as_ref().filter(|(at, _)| at.elapsed() < RETRY_AFTER) {
+            return Err(why.clone());
+        }
+        let event = match cause {
+            Cause::Resumption => "the resumption from copies",
+            Cause::Repair => "its repair",
+        };
+        let path = self.create(fill).map_err(|error| {
+            let directory = self.directory.display();
+            let why = format!(
+                "{event} waits until a safety copy can be saved in {directory} ({MANUAL}): {error}"
+            );
+            self.failure.insert((Instant::now(), why)).1.clone()
+        })?;
+        log::warn!(
+            "acceptor {}: its data from before {event} is kept in {}. To go back, stop all nodes \
+             and {way_back} ({MANUAL}). Otherwise, delete that copy",
+            self.acceptor,
+            path.display()
+        );
+        Ok(())
+    }
+
+    fn create(
+        &self,
+        fill: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>,
+    ) -> Result<PathBuf, Box<dyn Error>> {
+        disk::create_directory(&self.directory)?;
+        let incomplete = tempfile::Builder::new().prefix(INCOMPLETE).tempdir_in(&self.directory)?;
+        fill(incomplete.path())?;
+        sync_directory(incomplete.path())?;
+        let acceptor = utf8_percent_encode(&self.acceptor.0, NON_ALPHANUMERIC);
+        let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+        let path = self.directory.join(format!("{acceptor}-{}", time.replace([':', '-'], "")));
+        // This fails rather than replace a directory that has files.
+        fs::rename(incomplete.path(), &path)?;
+        sync_directory(&self.directory)?;
+        Ok(path)
+    }
+}
+
+impl SaveCopy<EmbeddedStore> for SafetyCopies {
+    fn save(&mut self, store: &mut EmbeddedStore, cause: Cause) -> Result<(), String> {
+        let way_back = "start each on its safety copy or on its right data directory";
+        self.save_with(cause, way_back, |copy| store.disk().copy_to_directory(&copy.join("store")))
+    }
+}
+
+impl SaveCopy<RedisStore> for SafetyCopies {
+    fn save(&mut self, store: &mut RedisStore, cause: Cause) -> Result<(), String> {
+        let way_back = "load each acceptor's copy into an empty server with `redis-cli --pipe`";
+        self.save_with(cause, way_back, |copy| {
+            let mut file = BufWriter::new(fs::File::create_new(copy.join("commands.resp"))?);
+            store.export(&mut file)?;
+            Ok(file.into_inner()?.sync_all()?)
+        })
+    }
+}
