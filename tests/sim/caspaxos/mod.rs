@@ -15,9 +15,9 @@
 
 pub mod acceptor;
 pub mod flaw;
-mod identities;
 mod invariants;
 mod network;
+mod nodes;
 mod parameters;
 mod proposer;
 mod runner;

@@ -41,6 +41,15 @@ pub fn run_all<S: Default + AddAssign + Display + Send>(
     run: impl Fn(u64) -> Run<S> + Sync,
 ) -> (u64, S) {
     let seeds = number_from_environment("SIM_SEEDS").unwrap_or(usual);
+    (seeds, run_count(simulator, seeds, run))
+}
+
+/// As [`run_all`], with a given number of seeds.
+pub fn run_count<S: Default + AddAssign + Display + Send>(
+    simulator: &str,
+    seeds: u64,
+    run: impl Fn(u64) -> Run<S> + Sync,
+) -> S {
     let first = number_from_environment("SIM_FIRST_SEED").unwrap_or(0);
     let (statistics, failure) = run_many(first..first + seeds, run);
     println!("{seeds} seeds:\n{statistics}");
@@ -49,7 +58,7 @@ pub fn run_all<S: Default + AddAssign + Display + Send>(
             "seed {seed}: {why}\nto see it: SIM_SEED={seed} cargo test --workspace --test sim -- {simulator}::replay --ignored --nocapture"
         );
     }
-    (seeds, statistics)
+    statistics
 }
 
 /// Returns one of the first seeds that shows a bug, by what is wrong then. The seeds that `witnesses.txt`
