@@ -5,6 +5,7 @@ mod admin;
 mod commands;
 pub(super) mod countdowns;
 mod failures;
+pub(super) mod halting;
 pub(super) mod keyspace;
 mod listings;
 mod messages;
@@ -115,6 +116,8 @@ pub struct Proposer {
     refusing: HashMap<AcceptorId, admin::Refusals>,
     /// Why it does not know its cluster.
     unidentified: Option<(Unidentified, RepeatedWarning)>,
+    /// Why self-repair has stopped all rounds.
+    halted: Option<String>,
     /// When the actor will look at its timers next, if it will.
     wakes_at: Option<Duration>,
     /// When it next looks for abandoned writes.
@@ -172,6 +175,7 @@ impl Proposer {
                 task_timers: Timers::default(),
                 refusing: HashMap::new(),
                 unidentified: None,
+                halted: None,
                 wakes_at: None,
                 withdraws_at: Duration::ZERO,
                 stalls: WriteStalls::default(),

@@ -5,6 +5,7 @@
 use std::error::Error;
 use std::fs;
 use std::io::BufWriter;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -81,7 +82,10 @@ impl SafetyCopies {
         fill: impl FnOnce(&Path) -> Result<(), Box<dyn Error>>,
     ) -> Result<PathBuf, Box<dyn Error>> {
         disk::create_directory(&self.directory)?;
-        let incomplete = tempfile::Builder::new().prefix(INCOMPLETE).tempdir_in(&self.directory)?;
+        let incomplete = tempfile::Builder::new()
+            .prefix(INCOMPLETE)
+            .permissions(fs::Permissions::from_mode(0o700))
+            .tempdir_in(&self.directory)?;
         fill(incomplete.path())?;
         sync_directory(incomplete.path())?;
         let acceptor = utf8_percent_encode(&self.acceptor.0, NON_ALPHANUMERIC);

@@ -140,6 +140,7 @@ impl Proposer {
             reports_all: false,
             last: Ballot { counter: 0, proposer: id, incarnation },
             cluster,
+            is_halted: false,
             restore_mark: configuration.restore_mark(),
             index_floor: configuration.index_floor(),
             resumption: configuration.resumption(),
@@ -178,6 +179,12 @@ impl Proposer {
     /// configuration, or what it cached, may have been exchanged since.
     pub fn confirm_cluster(&mut self) {
         self.context.cluster = None;
+    }
+
+    /// While it is halted, it begins no round, and commands wait until their deadlines.
+    #[doc(hidden)]
+    pub fn set_halted(&mut self, is_halted: bool) {
+        self.context.is_halted = is_halted;
     }
 
     /// Plants a bug, to show that the simulator finds it.

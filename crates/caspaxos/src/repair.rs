@@ -55,14 +55,18 @@ pub enum Next {
     /// If the step says that all keys are rescanned, that is to be done first.
     Step(ConfigurationStep),
     Wipe(Patient),
-    /// All acceptors get this fence, so that the cluster resumes from copies.
-    Resume(Fence),
+    /// These acceptors get this fence, so that the cluster resumes from copies.
+    Resume(Fence, Vec<AcceptorId>),
+    /// An operator must decide, for this reason. The proposer runs no round meanwhile, because old
+    /// copies that have passed as current would overwrite newer data.
+    Halt(String),
 }
 
-/// Decides from what acceptors say. It remembers nothing but their previous statuses.
+/// Decides from what acceptors say. It remembers only its previous survey.
 #[derive(Default)]
 pub struct Repairer {
     previous: Statuses,
+    was_halted: bool,
     pub planted: Planted,
 }
 
@@ -71,7 +75,9 @@ impl Repairer {
     pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
         let before = std::mem::replace(&mut self.previous, statuses);
         let statuses = &self.previous;
-        if let Some(next) = self.resume(ours, now, &before) {
+        let resumption = self.resume(ours, now, &before);
+        self.was_halted = matches!(resumption, Some(Next::Halt(_)));
+        if let Some(next) = resumption {
             return next;
         }
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
@@ -140,12 +146,16 @@ impl Repairer {
         stale.retain(|id| earlier.contains(id));
         let is_half = |ids: &[AcceptorId]| 2 * ids.len() >= now.acceptors().count();
         let is_restored = is_half(&stale);
-        let running =
-            copies.iter().find(|(_, it)| it.is_confirmed && is_half(&refuted_by([*it], &copies)));
-        if let Some((running, _)) = running.filter(|_| is_restored)
+        let has_kept_running = |(_, status): &(&AcceptorId, &AcceptorStatus)| {
+            let refuted = refuted_by([*status], &copies);
+            // The operator stops the copies one at a time.
+            let stays_halted = self.was_halted && refuted.iter().any(|id| copies[id].is_confirmed);
+            status.is_confirmed && (stays_halted || is_restored && is_half(&refuted))
+        };
+        if let Some((running, _)) = copies.iter().find(has_kept_running)
             && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
         {
-            return Some(Next::Wait(operator_decides(&stale, running)));
+            return Some(Next::Halt(operator_decides(&stale, running)));
         }
         let (fence, under_way) = (newest_fence(&copies), now.resumption());
         if !is_restored && under_way.is_none() {
@@ -164,13 +174,14 @@ impl Repairer {
                 wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
             }
             Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
-                Next::Resume(fence)
+                Next::Resume(fence, copies.into_keys().collect())
             }
             Some(it) if stale.is_empty() => match copies.values().all(|copy| copy.is_confirmed) {
                 true => Next::Step(it.last_step(now)),
                 false => Next::Nothing,
             },
-            _ => resumption::begin(&copies).map_or_else(wait, Next::Resume),
+            _ => resumption::begin(&copies)
+                .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
         })
     }
 }
@@ -187,10 +198,18 @@ fn refuted_by<'a>(
     statuses.iter().filter(is_refuted).map(|(id, _)| id.clone()).collect()
 }
 
+/// The acceptors that get the fence of a new resumption. Those that serve go on doing so until one
+/// of the others has saved its safety copy, and get the fence after the next survey.
+fn first_to_resume(copies: &Statuses) -> Vec<AcceptorId> {
+    let all_serve = copies.values().all(|it| it.is_confirmed);
+    let first = copies.iter().filter(|(_, it)| all_serve || !it.is_confirmed);
+    first.map(|(id, _)| id.clone()).collect()
+}
+
 fn operator_decides(stale: &[AcceptorId], running: &AcceptorId) -> String {
     format!(
         "acceptors {stale:?} have started on old copies of their data, while acceptor {running} has \
-         kept running with newer data. Stop them, and start them on their current data. If that is \
+         kept running with newer data. Stop them all, and start them on their current data. If that is \
          lost, stop all nodes and run `gryadkactl recover` on the node of {running}. To merge the \
          copies instead, which can bring deleted keys back, restart every acceptor that has kept \
          running (docs/run/data-copies.md)"
@@ -316,93 +335,4 @@ pub fn stand_in(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<Re
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{Epoch, StoreVersion};
-    use identity::Raise;
-    use identity::generation::Generation;
-
-    const OURS: Option<ClusterId> = ClusterId::new(7);
-
-    /// What follows if the first acceptor has this status twice, and the others are intact.
-    fn next(now: &Configuration, first: AcceptorStatus) -> Next {
-        let intact = AcceptorStatus { cluster: OURS, is_confirmed: true, ..Default::default() };
-        let mut statuses = Statuses::from(["b", "c"].map(|id| (id.into(), intact.clone())));
-        statuses.insert("a".into(), first);
-        let mut repairer = Repairer::default();
-        repairer.next(OURS.unwrap(), now, statuses.clone());
-        repairer.next(OURS.unwrap(), now, statuses)
-    }
-
-    fn three(prepare: usize, accept: usize) -> Configuration {
-        Configuration::uniform(Epoch(1), &["a", "b", "c"].map(Into::into), prepare, accept)
-    }
-
-    fn after(now: &Configuration, first: AcceptorStatus) -> Configuration {
-        let Next::Step(step) = next(now, first) else { panic!("no step follows {now:?}") };
-        now.after(step).unwrap()
-    }
-
-    #[test]
-    fn a_copy_is_wiped_only_after_a_rescan_and_the_lists_end_as_they_were() {
-        let damaged = AcceptorStatus { registers: 1, ..Default::default() };
-        let removed = after(&three(2, 2), damaged.clone());
-        let rescanned = after(&removed, damaged.clone());
-        assert!(!removed.held.is_empty() && matches!(next(&rescanned, damaged), Next::Wipe(_)));
-        let admitted = after(&rescanned, AcceptorStatus::default());
-        assert_eq!((admitted.prepare.acceptors.len(), admitted.accept.acceptors.len()), (2, 3));
-        let intact = AcceptorStatus { cluster: OURS, is_confirmed: true, ..Default::default() };
-        assert_eq!(after(&admitted, intact), Configuration { epoch: Epoch(5), ..three(2, 2) });
-    }
-
-    #[test]
-    fn nothing_is_done_to_another_clusters_data_or_without_a_quorum() {
-        let foreign = AcceptorStatus { cluster: ClusterId::new(8), ..Default::default() };
-        assert_eq!(next(&three(2, 2), foreign.clone()), Next::Nothing);
-        let removed = after(&three(2, 2), AcceptorStatus::default());
-        assert!(matches!(next(&removed, foreign), Next::Wait(_)));
-        assert!(matches!(next(&three(3, 1), AcceptorStatus::default()), Next::Wait(_)));
-    }
-
-    #[test]
-    fn a_cluster_resumes_only_from_the_copies_of_all_acceptors() {
-        let version =
-            |count| StoreVersion { epoch: Epoch(1), generation: Generation { count, tag: 0 } };
-        // The copies of a, b and c were taken in this order.
-        let copy = |count, now: &Configuration| AcceptorStatus {
-            cluster: OURS,
-            fence: Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() },
-            claim: version(count).into(),
-            known: ["a", "b", "c"].map(|id| (id.into(), version(count))).into(),
-            ..Default::default()
-        };
-        let next = |now: &Configuration, counts: &[u64]| {
-            let ids = ["a", "b", "c"].map(AcceptorId::from);
-            let statuses =
-                Statuses::from_iter(ids.into_iter().zip(counts.iter().map(|it| copy(*it, now))));
-            let mut repairer = Repairer::default();
-            repairer.next(OURS.unwrap(), now, statuses.clone());
-            repairer.next(OURS.unwrap(), now, statuses)
-        };
-        let Next::Resume(fence) = next(&three(2, 2), &[1, 2, 3]) else {
-            panic!("it does not resume")
-        };
-        let resumed = fence.configuration.clone().unwrap();
-        assert!(resumed.prepare.size == 3 && resumed.index_floor() > 0 && !resumed.is_settled());
-        assert!(matches!(next(&resumed, &[1, 2]), Next::Wait(why) if why.contains("[c]")));
-        for (now, counts) in
-            [(three(2, 2), &[1, 2][..]), (three(2, 2), &[1, 3, 3]), (three(3, 1), &[1, 3, 3])]
-        {
-            assert!(!matches!(next(&now, counts), Next::Resume(_)), "{now:?} {counts:?}");
-        }
-    }
-
-    #[test]
-    fn only_another_change_of_the_lists_ends_a_repair() {
-        let removed = after(&three(2, 2), AcceptorStatus::default());
-        let mut step = removed.step_to_raise(Raise::IndexFloor(9)).unwrap();
-        assert!(removed.after(step.clone()).unwrap().patient().is_some());
-        step.accept.acceptors.push("d".into());
-        assert_eq!(removed.after(step).unwrap().patient(), None);
-    }
-}
+mod tests;

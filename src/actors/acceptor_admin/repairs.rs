@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::AcceptorAdmin;
+use crate::actors::proposer::halting::Halt;
 use crate::caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave};
 use crate::caspaxos::{
     AcceptorId, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted, Request,
@@ -52,6 +53,7 @@ impl AcceptorAdmin {
             }
             let next = repairer.next(cluster, &now, statuses);
             self.view.store_problems.set_repair(describe(&now, &next, fetched, keys));
+            self.halt_if_due(&next);
             let rescanned =
                 if matches!(&next, Next::Step(it) if it.is_rescanned) { keys } else { 0 };
             let is_filling =
@@ -62,18 +64,23 @@ impl AcceptorAdmin {
                 || seen.1.elapsed()
                     > limit.min(PATIENCE + PATIENCE_PER_KEY.mul_f64(rescanned as f64));
             let done = match next {
-                Next::Wait(why) => Err(why),
+                Next::Wait(why) | Next::Halt(why) => Err(why),
                 Next::Step(step) if is_its_turn => {
                     self.make_repair_step(&now, step, keys).await.map(|epoch| own = epoch)
                 }
                 Next::Wipe(patient) if is_its_turn => {
-                    log::warn!("acceptor {}: the others hold all keys; emptying it", patient.id);
-                    self.wipe(patient.id, patient.address).await.map_err(|it| it.to_string())
+                    let id = patient.id;
+                    let wiped = self.wipe(id.clone(), patient.address).await;
+                    wiped.map_err(|it| it.to_string()).inspect(|()| {
+                        log::warn!(
+                            "acceptor {id}: the others hold all keys, so it has been emptied"
+                        );
+                    })
                 }
                 // An outdated fence must not be sent in the name of a later configuration.
-                Next::Resume(fence) if self.configuration().epoch == now.epoch => {
+                Next::Resume(fence, acceptors) if self.configuration().epoch == now.epoch => {
                     own = fence.epoch;
-                    self.resume(&now, fence).await;
+                    self.resume(&acceptors, fence).await;
                     Err(RESUMING.into())
                 }
                 _ => continue,
@@ -85,11 +92,18 @@ impl AcceptorAdmin {
         }
     }
 
+    fn halt_if_due(&self, next: &Next) {
+        let reason = if let Next::Halt(why) = next { Some(why) } else { None };
+        self.shards.iter().for_each(|shard| shard.do_send(Halt(reason.cloned())));
+    }
+
     /// Whatever this does not reach gets the fence again after the next survey.
-    async fn resume(&self, now: &Configuration, fence: Fence) {
+    async fn resume(&self, acceptors: &[AcceptorId], fence: Fence) {
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
         join_all(
-            now.acceptors().map(|id| self.ask_once(id.clone(), None, raise.clone(), Self::TIMEOUT)),
+            acceptors
+                .iter()
+                .map(|id| self.ask_once(id.clone(), None, raise.clone(), Self::TIMEOUT)),
         )
         .await;
     }
@@ -179,15 +193,15 @@ impl AcceptorAdmin {
 }
 
 fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -> Value {
-    let waits_for = if let Next::Wait(why) = next { Some(why) } else { None };
+    let waits_for = if let Next::Wait(why) | Next::Halt(why) = next { Some(why) } else { None };
     match now.patient() {
         None if waits_for.is_none() => Value::Null,
         patient => json!({
             "isUnderWay": true,
-            "acceptor": patient.map(|it| it.id),
+            "acceptor": patient.as_ref().map(|it| &it.id),
             "waitsFor": waits_for,
             "fetchedKeys": fetched.unwrap_or(0),
-            "totalKeys": keys,
+            "totalKeys": if patient.is_some() { keys } else { 0 },
         }),
     }
 }

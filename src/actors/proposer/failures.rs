@@ -11,6 +11,9 @@ pub(super) const MAX_SILENCE: Duration = Duration::from_millis(500);
 
 impl Proposer {
     pub(super) fn explain(&self, failure: Failure) -> Refusal {
+        if let (Failure::Failed, Some(reason)) = (&failure, &self.halted) {
+            return Refusal::Failed(reason.clone());
+        }
         let mark = self.core.configuration().restore_mark();
         match (&failure, &self.unidentified) {
             (Failure::Failed, Some((why, _))) => Refusal::Failed(self.explain_unidentified(why)),

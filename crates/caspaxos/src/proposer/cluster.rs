@@ -290,6 +290,7 @@ impl Proposer {
 
     pub(super) fn may_collect(&self) -> bool {
         self.context.cluster.is_some()
+            && !self.context.is_halted
             && self.context.configuration.is_settled()
             && self.reconfiguration.is_none()
     }

@@ -53,6 +53,8 @@ pub struct Context {
     pub last: Ballot,
     /// The cluster that it is of, once it knows.
     pub cluster: Option<ClusterId>,
+    /// See [`Next::Halt`](crate::repair::Next::Halt).
+    pub is_halted: bool,
     pub configuration: Configuration,
     /// That of the configuration, which is slow to look up.
     pub restore_mark: RestoreMark,

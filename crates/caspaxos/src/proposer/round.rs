@@ -33,7 +33,7 @@ impl Round<'_> {
         self.work.waiting.sweep(self.context);
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;
-        } else if self.context.cluster.is_none() {
+        } else if self.context.cluster.is_none() || self.context.is_halted {
             self.pause(PAUSE);
         } else if (self.work.failures == 0 || is_full) && self.work.waiting.are_reads() {
             let asking = self.work.waiting.len();

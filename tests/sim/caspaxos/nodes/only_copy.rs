@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use caspaxos::{Bug, Lifetime};
+use caspaxos::{Bug, Lifetime, Membership};
 use kv::{Command, Outcome};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use seeds::pick;
 
 use super::clients::KEYS;
-use super::{Flaw, SECOND, Volume, World, name};
+use super::{Flaw, Process, SECOND, Volume, World, name, node_of};
 
 const SEEDS: u64 = 150;
 const SERVICE_BOUND: Duration = Duration::from_secs(20);
@@ -129,12 +129,43 @@ impl Scenario {
         }
         let has_resumed = self.world.volumes.iter().any(|volume| volume.has_resumed);
         self.seen.resumptions += u64::from(has_resumed);
-        self.seen.refusals +=
-            u64::from(keeps_running && 2 * copies.len() > self.world.nodes().len());
         self.note_undetected(&copies);
         if has_resumed && keeps_running {
             return self.unless_limit("the cluster resumes beside a running acceptor".into());
         }
+        if keeps_running {
+            self.check_refusal()?;
+        }
+        self.return_right_volumes(copies);
+        Ok(())
+    }
+
+    /// While a serving acceptor knows later stores of most others, no node may serve.
+    fn check_refusal(&mut self) -> Result<(), String> {
+        let world = &mut self.world;
+        world.wait(4 * SECOND);
+        let stores = Vec::from_iter(world.processes.iter().flatten().map(Process::membership));
+        let knows_better = |witness: &&Membership| {
+            let refuted = witness.known.iter().filter(|(id, known)| {
+                let store = stores[node_of(id)];
+                store.cluster.is_some() && !store.claim().continues(**known)
+            });
+            witness.generations.serves() && 2 * refuted.count() > stores.len()
+        };
+        if !stores.iter().any(knows_better) {
+            return Ok(());
+        }
+        self.seen.refusals += 1;
+        match world.nodes().find(|node| world.ask(*node, Command::Get).is_some()) {
+            Some(node) => {
+                Err(format!("{} serves old copies beside a running acceptor", name(node)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// In half of the seeds, the right volumes return one by one while the other nodes run.
+    fn return_right_volumes(&mut self, mut copies: Vec<usize>) {
         if self.world.random.random() {
             while let Some((node, volume)) = self.unmounted.pop_first() {
                 self.note_undetected(&copies);
@@ -144,7 +175,6 @@ impl Scenario {
                 self.world.wait_at_most(5 * SECOND);
             }
         }
-        Ok(())
     }
 
     fn note_undetected(&mut self, copies: &[usize]) {

@@ -185,17 +185,18 @@ impl World {
         if next != Next::Nothing {
             self.trace(format_args!("* {} repairs: {next:?}", name(node)));
         }
+        self.process(node).proposer.set_halted(matches!(next, Next::Halt(_)));
         let is_current = self.process(node).proposer.configuration().epoch == now.epoch;
         match next {
             Next::Step(step) => self.make_step(node, step),
             Next::Wipe(patient) => {
                 self.inquire(node, 0, &patient.id, Request::Membership(MembershipRequest::Wipe));
             }
-            Next::Resume(fence) if is_current => {
+            Next::Resume(fence, acceptors) if is_current => {
                 let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
-                now.acceptors().for_each(|id| self.inquire(node, 0, id, raise.clone()));
+                acceptors.iter().for_each(|id| self.inquire(node, 0, id, raise.clone()));
             }
-            Next::Resume(_) | Next::Nothing | Next::Wait(_) => {}
+            Next::Resume(..) | Next::Halt(_) | Next::Nothing | Next::Wait(_) => {}
         }
     }
 

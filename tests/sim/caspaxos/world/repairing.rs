@@ -155,7 +155,9 @@ impl World {
                 self.repairing.planned_from = self.repairing.planned_from.max(Some(step.from));
                 return Ok(Some(Plan { needs_rescan: step.is_rescanned, step }));
             }
-            Next::Resume(_) => return Err("it resumes from copies without a restore".into()),
+            Next::Resume(..) | Next::Halt(_) => {
+                return Err("it sees a restore that never was".into());
+            }
             Next::Nothing | Next::Wait(_) => {}
         }
         Ok(None)

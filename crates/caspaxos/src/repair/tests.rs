@@ -1,0 +1,114 @@
+
+use super::*;
+use crate::{Epoch, StoreVersion};
+use identity::Raise;
+use identity::generation::Generation;
+
+const OURS: Option<ClusterId> = ClusterId::new(7);
+
+/// What follows if the first acceptor has this status twice, and the others are intact.
+fn next(now: &Configuration, first: AcceptorStatus) -> Next {
+    let intact = AcceptorStatus { cluster: OURS, is_confirmed: true, ..Default::default() };
+    let mut statuses = Statuses::from(["b", "c"].map(|id| (id.into(), intact.clone())));
+    statuses.insert("a".into(), first);
+    let mut repairer = Repairer::default();
+    repairer.next(OURS.unwrap(), now, statuses.clone());
+    repairer.next(OURS.unwrap(), now, statuses)
+}
+
+fn three(prepare: usize, accept: usize) -> Configuration {
+    Configuration::uniform(Epoch(1), &["a", "b", "c"].map(Into::into), prepare, accept)
+}
+
+fn after(now: &Configuration, first: AcceptorStatus) -> Configuration {
+    let Next::Step(step) = next(now, first) else { panic!("no step follows {now:?}") };
+    now.after(step).unwrap()
+}
+
+#[test]
+fn a_copy_is_wiped_only_after_a_rescan_and_the_lists_end_as_they_were() {
+    let damaged = AcceptorStatus { registers: 1, ..Default::default() };
+    let removed = after(&three(2, 2), damaged.clone());
+    let rescanned = after(&removed, damaged.clone());
+    assert!(!removed.held.is_empty() && matches!(next(&rescanned, damaged), Next::Wipe(_)));
+    let admitted = after(&rescanned, AcceptorStatus::default());
+    assert_eq!((admitted.prepare.acceptors.len(), admitted.accept.acceptors.len()), (2, 3));
+    let intact = AcceptorStatus { cluster: OURS, is_confirmed: true, ..Default::default() };
+    assert_eq!(after(&admitted, intact), Configuration { epoch: Epoch(5), ..three(2, 2) });
+}
+
+#[test]
+fn nothing_is_done_to_another_clusters_data_or_without_a_quorum() {
+    let foreign = AcceptorStatus { cluster: ClusterId::new(8), ..Default::default() };
+    assert_eq!(next(&three(2, 2), foreign.clone()), Next::Nothing);
+    let removed = after(&three(2, 2), AcceptorStatus::default());
+    assert!(matches!(next(&removed, foreign), Next::Wait(_)));
+    assert!(matches!(next(&three(3, 1), AcceptorStatus::default()), Next::Wait(_)));
+}
+
+#[test]
+fn a_cluster_resumes_only_from_the_copies_of_all_acceptors() {
+    let version =
+        |count| StoreVersion { epoch: Epoch(1), generation: Generation { count, tag: 0 } };
+    // The copies of a, b and c were taken in this order.
+    let copy = |count, now: &Configuration| AcceptorStatus {
+        cluster: OURS,
+        fence: Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() },
+        claim: version(count).into(),
+        known: ["a", "b", "c"].map(|id| (id.into(), version(count))).into(),
+        ..Default::default()
+    };
+    let next = |now: &Configuration, counts: &[u64]| {
+        let ids = ["a", "b", "c"].map(AcceptorId::from);
+        let statuses =
+            Statuses::from_iter(ids.into_iter().zip(counts.iter().map(|it| copy(*it, now))));
+        let mut repairer = Repairer::default();
+        repairer.next(OURS.unwrap(), now, statuses.clone());
+        repairer.next(OURS.unwrap(), now, statuses)
+    };
+    let Next::Resume(fence, _) = next(&three(2, 2), &[1, 2, 3]) else {
+        panic!("it does not resume")
+    };
+    let resumed = fence.configuration.clone().unwrap();
+    assert!(resumed.prepare.size == 3 && resumed.index_floor() > 0 && !resumed.is_settled());
+    assert!(matches!(next(&resumed, &[1, 2]), Next::Wait(why) if why.contains("[c]")));
+    for (now, counts) in
+        [(three(2, 2), &[1, 2][..]), (three(2, 2), &[1, 3, 3]), (three(3, 1), &[1, 3, 3])]
+    {
+        assert!(!matches!(next(&now, counts), Next::Resume(..)), "{now:?} {counts:?}");
+    }
+}
+
+#[test]
+fn a_newer_store_halts_serving_copies_only_if_it_has_kept_running() {
+    let now = three(2, 2);
+    let version =
+        |count| StoreVersion { epoch: Epoch(1), generation: Generation { count, tag: 0 } };
+    let status = |count, is_confirmed| AcceptorStatus {
+        cluster: OURS,
+        fence: Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() },
+        claim: version(count).into(),
+        known: ["a", "b", "c"].map(|id| (id.into(), version(count))).into(),
+        is_confirmed,
+        ..Default::default()
+    };
+    let mut repairer = Repairer::default();
+    let mut next = |copies: &[&str], has_kept_running| {
+        let mut all = Statuses::from([("c".into(), status(9, has_kept_running))]);
+        all.extend(copies.iter().map(|id| ((*id).into(), status(2, true))));
+        repairer.next(OURS.unwrap(), &now, all)
+    };
+    next(&["a", "b"], true);
+    assert!(matches!(next(&["a", "b"], true), Next::Halt(_)));
+    assert!(matches!(next(&["b"], true), Next::Halt(_)));
+    assert!(matches!(next(&["a", "b"], false), Next::Resume(_, first) if first == ["c".into()]));
+}
+
+#[test]
+fn only_another_change_of_the_lists_ends_a_repair() {
+    let removed = after(&three(2, 2), AcceptorStatus::default());
+    let mut step = removed.step_to_raise(Raise::IndexFloor(9)).unwrap();
+    assert!(removed.after(step.clone()).unwrap().patient().is_some());
+    step.accept.acceptors.push("d".into());
+    assert_eq!(removed.after(step).unwrap().patient(), None);
+}
