@@ -54,6 +54,11 @@ fn every_command_and_option_of_ac5bc9ee_exists() {
     assert_commands_exist(include_str!("command_line_ac5bc9ee.txt"), 30);
 }
 
+#[test]
+fn every_command_and_option_of_4fb07ad4_exists() {
+    assert_commands_exist(include_str!("command_line_4fb07ad4.txt"), 12);
+}
+
 fn assert_commands_exist(pinned: &str, count: usize) {
     let pinned: Vec<_> = pinned.lines().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(pinned.len(), count);

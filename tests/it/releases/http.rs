@@ -1,7 +1,7 @@
-//! Routes, JSON fields and metrics of earlier releases.
+//! Routes, JSON fields, metrics and JSON output of earlier releases.
 //!
-//! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916 and
-//! ac5bc9ee gave. A response may gain parts, but must not lose any. To add the shapes of another
+//! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916, ac5bc9ee
+//! and 4fb07ad4 gave. A response may gain parts, but must not lose any. To add the shapes of another
 //! release, set `GRYADKA_RECORD_FROM` to a directory with its binaries.
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
+use gryadka::perseus::cluster::ends_with_stdin;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -20,6 +21,7 @@ use crate::support::{
 on_both_protocols! {
     released_routes_and_fields_remain
     released_metrics_and_peer_fields_remain
+    released_tool_output_and_audit_fields_remain
     request_forms_of_900dea8_are_accepted
     every_earlier_upgrade_can_be_finished_again
 }
@@ -29,7 +31,8 @@ type Shape = BTreeSet<String>;
 
 #[derive(Serialize, Deserialize)]
 struct Exchange {
-    /// `LISTENER METHOD PATH [BODY]`. `HOST` stands for the address of the cluster.
+    /// `LISTENER METHOD PATH [BODY]`, `gryadkactl ARGUMENTS`, or `audit log`. `HOST` stands for the
+    /// address of the cluster.
     request: String,
     response: Shape,
 }
@@ -38,18 +41,30 @@ fn recording_from() -> Option<PathBuf> {
     std::env::var_os("GRYADKA_RECORD_FROM").map(PathBuf::from)
 }
 
+/// The program to record or to check.
+fn subject(name: &str) -> PathBuf {
+    recording_from().map_or_else(|| program(name), |dir| dir.join(name))
+}
+
 fn start(protocol: Protocol, count: usize) -> Cluster {
     let address = own_address();
     let mut file = file_at(&address, protocol, count);
     (1..=count).for_each(|i| file["nodes"][format!("p{i}")]["chaos"] = true.into());
-    let binary = recording_from().map_or_else(|| program("gryadka"), |dir| dir.join("gryadka"));
-    Cluster::with_command(protocol, &file, address, || Command::new(&binary)).started()
+    let command = || {
+        let mut command = Command::new(subject("gryadka"));
+        command.env("GRYADKA_AUDIT_LOG", "audit.log");
+        command
+    };
+    Cluster::with_command(protocol, &file, address, command).started()
 }
 
 fn send(cluster: &Cluster, node: usize, line: &str) -> Answer {
-    let line = line.replace("HOST", &cluster.address);
+    let base = if line.starts_with("admin") { cluster.admin_url(node) } else { cluster.url(node) };
+    send_to(&base, &line.replace("HOST", &cluster.address))
+}
+
+fn send_to(base: &str, line: &str) -> Answer {
     let words: Vec<&str> = line.splitn(4, ' ').collect();
-    let base = if words[0] == "admin" { cluster.admin_url(node) } else { cluster.url(node) };
     let content_type = |body: &str| if body.starts_with('{') { "application/json" } else { FORM };
     let body = words.get(3).map(|body| (content_type(body), body.as_bytes()));
     request(words[1], &format!("{base}{}", words[2]), body).unwrap()
@@ -114,18 +129,47 @@ fn missing(expected: &Shape, found: &Shape) -> Shape {
     missing.filter(|part| !part.strip_suffix(" any").is_some_and(has_any)).cloned().collect()
 }
 
-/// Sends each request of a fixture to every node, and checks the union of the responses.
+/// The fields of a sequence of JSON values. The last one may be incomplete.
+fn json_shape(text: &[u8]) -> Shape {
+    let mut shape = Shape::new();
+    for json in serde_json::Deserializer::from_slice(text).into_iter().map_while(Result::ok) {
+        add_fields(&mut shape, "", &json);
+    }
+    shape
+}
+
+/// The shape of what a request yields. For HTTP, it is the union over all nodes.
+fn observe(cluster: &Cluster, request: &str) -> Shape {
+    if let Some(arguments) = request.strip_prefix("gryadkactl ") {
+        let mut tool = Command::new(subject("gryadkactl"));
+        tool.args(arguments.split(' ')).env("GRYADKA_CLUSTER", "cluster.json");
+        let output = tool.current_dir(cluster.dir.path()).output().unwrap();
+        json_shape(&output.stdout).into_iter().chain([output.status.to_string()]).collect()
+    } else if request == "audit log" {
+        json_shape(&std::fs::read(cluster.dir.path().join("audit.log")).unwrap())
+    } else {
+        (0..cluster.size()).flat_map(|node| shape(&send(cluster, node, request))).collect()
+    }
+}
+
+fn is_read(request: &str) -> bool {
+    let signs = [" GET ", "audit log", "gryadkactl status", "gryadkactl clients", " dump "];
+    signs.iter().any(|sign| request.contains(sign))
+}
+
 fn replay(cluster: &Cluster, fixture: &str) {
-    let name = format!("tests/it/releases/http/{:?}-{fixture}.jsonl", cluster.protocol);
+    replay_with(&format!("{:?}-{fixture}", cluster.protocol), |request| observe(cluster, request));
+}
+
+/// Checks or records each request of a fixture.
+fn replay_with(fixture: &str, observe: impl Fn(&str) -> Shape) {
+    let name = format!("tests/it/releases/http/{fixture}.jsonl");
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name.to_lowercase());
     let mut recorded = String::new();
     for line in std::fs::read_to_string(&path).unwrap().lines() {
         let Exchange { request, response } = serde_json::from_str(line).unwrap();
-        let observe = || -> Shape {
-            (0..cluster.size()).flat_map(|node| shape(&send(cluster, node, &request))).collect()
-        };
         if recording_from().is_some() {
-            let exchange = Exchange { response: &response | &observe(), request };
+            let exchange = Exchange { response: &response | &observe(&request), request };
             recorded += &(serde_json::to_string(&exchange).unwrap() + "\n");
             continue;
         }
@@ -133,8 +177,8 @@ fn replay(cluster: &Cluster, fixture: &str) {
         // Some fields appear only after background work, so reads are repeated.
         let started = Instant::now();
         wait_until(&request, || {
-            let missing = missing(&response, &observe());
-            let may_retry = request.contains(" GET ") && started.elapsed() < TIMEOUT / 2;
+            let missing = missing(&response, &observe(&request));
+            let may_retry = is_read(&request) && started.elapsed() < TIMEOUT / 2;
             assert!(missing.is_empty() || may_retry, "{request} lacks {missing:#?}");
             missing.is_empty()
         });
@@ -154,6 +198,31 @@ fn released_metrics_and_peer_fields_remain(protocol: Protocol) {
         write(&format!("{url}/k"), b"v");
     }
     replay(&cluster, "three-nodes");
+}
+
+fn released_tool_output_and_audit_fields_remain(protocol: Protocol) {
+    replay(&start(protocol, 1), "tools");
+}
+
+#[test]
+fn released_routes_and_metrics_of_gryadka_etcd_remain() {
+    let dir = crate::support::directory();
+    let host = own_address();
+    let listeners = ["client", "peer", "metrics", "dashboard"];
+    let url = |line: &str| {
+        let number = listeners.iter().position(|name| line.starts_with(name)).unwrap();
+        format!("http://{host}:{}", 12379 + number)
+    };
+    let mut member = ends_with_stdin(subject("gryadka-etcd"));
+    member.current_dir(dir.path());
+    member.args(listeners.map(|name| format!("--listen-{name}-urls={}", url(name))));
+    member.arg(format!("--advertise-client-urls={}", url("client")));
+    member.arg(format!("--initial-advertise-peer-urls={}", url("peer")));
+    member.arg(format!("--initial-cluster=default={}", url("peer")));
+    let _member = crate::support::start(member, &dir.path().join("member.log"));
+    let ready = url("client") + "/readyz";
+    wait_until("it is ready", || request("GET", &ready, None).is_ok_and(|it| it.status == 200));
+    replay_with("etcd", |line| shape(&send_to(&url(line), &line.replace("HOST", &host))));
 }
 
 fn request_forms_of_900dea8_are_accepted(protocol: Protocol) {
