@@ -31,6 +31,9 @@ const GUARDED_SOURCES: [&str; 8] = [
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        if crate::client::is_panic_expected() {
+            return;
+        }
         let file = panic.location().map_or("", |location| location.file());
         let is_guarded = GUARDED_SOURCES.iter().any(|source| file.contains(source));
         let end = move || if is_guarded { exit(BROKEN_STATUS) } else { abort() };

@@ -32,6 +32,7 @@ mod operator;
 mod progress;
 mod retries;
 mod security;
+mod tcp_info;
 pub mod v3;
 
 pub use ::tls::{Files as TlsFiles, Tls, TlsError};
@@ -54,6 +55,7 @@ pub use {
     destination::Destination,
     progress::Progress,
     security::{http_client_to, keep_peer_schemes, unix_client},
+    tcp_info::is_panic_expected,
 };
 
 /// The longest answer that is read, in bytes. One to a change shows a value of a megabyte

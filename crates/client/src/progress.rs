@@ -2,6 +2,7 @@
 //!
 //! The system takes megabytes of a request at once, so only it knows how much of them the other
 //! host has acknowledged. It is asked when a deadline is reached, which quick requests never do.
+//! Where it does not tell, only the bytes that were read count as progress.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -13,6 +14,8 @@ use std::time::Duration;
 use actix_rt::net::{ActixStream, Ready, TcpStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, timeout_at};
+
+use super::tcp_info::{Activity, activity};
 
 /// TCP may need this many round trips to recover from a loss.
 const RECOVERY_ROUND_TRIPS: u32 = 4;
@@ -68,6 +71,12 @@ impl Progress {
             })
     }
 
+    /// Whether sent bytes are known to be unacknowledged, or the response has begun.
+    pub fn is_in_transit(&self) -> bool {
+        let socket = self.0.socket.borrow().upgrade();
+        socket.and_then(|socket| socket.borrow().activity()).is_some_and(|it| it.is_in_transit)
+    }
+
     /// Whether both follow the same request.
     pub fn is_same(&self, other: &Progress) -> bool {
         Rc::ptr_eq(&self.0, &other.0)
@@ -96,59 +105,23 @@ struct Socket {
     stream: TcpStream,
     /// The size of the request and of its response so far.
     exchanged_bytes: usize,
-    /// Whether the response has begun.
-    is_receiving: bool,
+    /// When the latest part of the response was read, once that has begun.
+    read_at: Option<Instant>,
 }
 
 impl Socket {
     fn activity(&self) -> Option<Activity> {
-        let activity = activity(&self.stream)?;
-        Some(Activity { is_in_transit: activity.is_in_transit || self.is_receiving, ..activity })
+        // Some sandboxes leave the counters at zero.
+        let reported = activity(&self.stream).filter(|it| it.bytes > 0);
+        let Some(read_at) = self.read_at else { return reported };
+        let observed = Activity {
+            bytes: self.exchanged_bytes as u64,
+            idle: read_at.elapsed(),
+            round_trip: Duration::ZERO,
+            is_in_transit: true,
+        };
+        Some(reported.map_or(observed, |it| Activity { is_in_transit: true, ..it }))
     }
-}
-
-/// What the system knows about a connection.
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-struct Activity {
-    /// The bytes that the other host has acknowledged or sent.
-    bytes: u64,
-    /// How long ago the latest acknowledgement or data arrived.
-    idle: Duration,
-    round_trip: Duration,
-    /// Whether sent bytes are unacknowledged, or a response is incomplete.
-    is_in_transit: bool,
-}
-
-#[cfg(target_os = "linux")]
-fn activity(socket: &TcpStream) -> Option<Activity> {
-    use nix::{getsockopt_impl, libc, sockopt_impl};
-
-    // The start of `struct tcp_info`, in words. See tcp(7).
-    sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, [u32; 34]);
-    const UNACKED: usize = 6;
-    const LAST_DATA_RECEIVED_MS: usize = 13;
-    const LAST_ACK_RECEIVED_MS: usize = 14;
-    const ROUND_TRIP_US: usize = 17;
-    const BYTES_ACKED: usize = 30;
-    const BYTES_RECEIVED: usize = 32;
-
-    let info = nix::sys::socket::getsockopt(socket, TcpInfo).ok()?;
-    let wide = |at: usize| {
-        let [low, high] = if cfg!(target_endian = "little") { [at, at + 1] } else { [at + 1, at] };
-        u64::from(info[high]) << 32 | u64::from(info[low])
-    };
-    let idle_ms = info[LAST_DATA_RECEIVED_MS].min(info[LAST_ACK_RECEIVED_MS]);
-    Some(Activity {
-        bytes: wide(BYTES_ACKED) + wide(BYTES_RECEIVED),
-        idle: Duration::from_millis(idle_ms.into()),
-        round_trip: Duration::from_micros(info[ROUND_TRIP_US].into()),
-        is_in_transit: info[UNACKED] > 0,
-    })
-}
-
-#[cfg(not(target_os = "linux"))]
-fn activity(_: &TcpStream) -> Option<Activity> {
-    None
 }
 
 /// A socket that makes itself known to the [`Progress`] of the request that writes to it.
@@ -157,7 +130,7 @@ pub(crate) struct WatchedSocket(Rc<RefCell<Socket>>);
 
 impl WatchedSocket {
     pub fn new(stream: TcpStream) -> WatchedSocket {
-        let socket = Socket { stream, exchanged_bytes: 0, is_receiving: false };
+        let socket = Socket { stream, exchanged_bytes: 0, read_at: None };
         WatchedSocket(Rc::new(RefCell::new(socket)))
     }
 }
@@ -171,7 +144,7 @@ impl AsyncRead for WatchedSocket {
         let (mut socket, before) = (self.0.borrow_mut(), buffer.filled().len());
         ready!(Pin::new(&mut socket.stream).poll_read(context, buffer))?;
         socket.exchanged_bytes += buffer.filled().len() - before;
-        socket.is_receiving = true;
+        socket.read_at = Some(Instant::now());
         Poll::Ready(Ok(()))
     }
 }
@@ -185,7 +158,7 @@ impl AsyncWrite for WatchedSocket {
         // Most callers do not follow their requests.
         let _ = CURRENT.try_with(|progress| progress.0.socket.replace(Rc::downgrade(&self.0)));
         let mut socket = self.0.borrow_mut();
-        if std::mem::take(&mut socket.is_receiving) {
+        if socket.read_at.take().is_some() {
             socket.exchanged_bytes = 0;
         }
         let written = ready!(Pin::new(&mut socket.stream).poll_write(context, bytes))?;
