@@ -1,13 +1,15 @@
 //! Proposers on virtual time, where messages and disks take as long as they do:
 //! who works on the same keys gets its turn, and an outage leaves nothing behind.
 
+mod large_values;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
 use caspaxos::{
     AcceptorId, Call, CommandId, Configuration, Effect, Epoch, Event, Failure, Lifetime,
-    MemoryAcceptor, ObserverSettings, Proposer, Settings, Token,
+    MemoryAcceptor, ObserverSettings, Proposer, RegisterRequest, Request, Settings, Token,
 };
 use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use kv::{Command, Key, Outcome};
@@ -57,6 +59,9 @@ struct World {
     /// When each command was asked.
     asked: BTreeMap<CommandId, Duration>,
     answers: VecDeque<TimedAnswer>,
+    wires: large_values::Wires,
+    /// Whether proposers hear what others ask of the acceptor on their node.
+    overhears: bool,
 }
 
 impl World {
@@ -84,6 +89,8 @@ impl World {
             silent: Vec::new(),
             asked: BTreeMap::new(),
             answers: VecDeque::new(),
+            wires: large_values::Wires::default(),
+            overhears: true,
         }
     }
 
@@ -117,6 +124,11 @@ impl World {
         let ((now, _), (proposer, happening)) = self.queue.pop_first()?;
         match happening {
             Happening::At(event) => {
+                if let Event::TimerFired { token } = &event {
+                    let busy = self.wires.transferring(now, proposer);
+                    let busy = Vec::from_iter(busy.map(|it| self.acceptors[it].0.clone()));
+                    self.proposers[proposer].prolong(now, token, &busy);
+                }
                 let mut effects = Vec::new();
                 self.proposers[proposer].handle(now, event, &mut effects);
                 effects.into_iter().for_each(|effect| self.perform(now, proposer, effect));
@@ -131,9 +143,11 @@ impl World {
                 let after = self.draw(self.times.serving.clone()) + self.way(proposer, acceptor);
                 let (from, store) = &mut self.acceptors[acceptor];
                 let Ok(served) = store.serve(&call);
+                let bytes = served.reply.size_bytes();
+                let at = self.wires.carry(now + after, proposer, [acceptor, proposer], bytes);
                 let reply = Some(served.reply);
                 let event = Event::Replied { token, from: from.clone(), reply };
-                self.schedule(now + after, proposer, Happening::At(event));
+                self.schedule(at, proposer, Happening::At(event));
             }
         }
         Some(now)
@@ -142,10 +156,15 @@ impl World {
     /// The proposer on an acceptor's node hears what others ask it for.
     fn tell_neighbour(&mut self, now: Duration, asker: usize, acceptor: usize, call: &Call) {
         let Some((key, by)) = call.request.promise().filter(|_| asker != acceptor) else { return };
-        if let Some(neighbour) = self.proposers.get_mut(acceptor) {
-            let event = Event::Preempted { key: key.clone(), by };
+        if let Some(neighbour) = self.proposers.get_mut(acceptor).filter(|_| self.overhears) {
+            let bytes = match &call.request {
+                Request::Register(_, RegisterRequest::Accept { value, .. }) => {
+                    Some(value.size_bytes())
+                }
+                _ => None,
+            };
             let mut effects = Vec::new();
-            neighbour.handle(now, event, &mut effects);
+            neighbour.overhear(now, key.clone(), by, bytes, &mut effects);
             effects.into_iter().for_each(|effect| self.perform(now, acceptor, effect));
         }
     }
@@ -180,6 +199,8 @@ impl World {
                 if !self.silent.iter().any(is_silent) {
                     let waiting = if may_wait { self.times.waiting } else { Duration::ZERO };
                     let at = now + waiting + self.way(proposer, acceptor);
+                    let bytes = call.request.size_bytes();
+                    let at = self.wires.carry(at, proposer, [proposer, acceptor], bytes);
                     self.schedule(at, proposer, Happening::Request { acceptor, token, call });
                 }
             }

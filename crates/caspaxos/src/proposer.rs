@@ -11,7 +11,8 @@
 //! refused, or too late: BackingOff ─▶ begins anew
 //! ```
 //!
-//! Proposers that keep writing one key take [`turns`].
+//! Proposers that keep writing one key take [`turns`]. If its value is large and slow to
+//! send, they let each other finish ([`yielding`]).
 //!
 //! Safety rests on the acceptor's step and on three rules here: a ballot is
 //! used for one value only (the counter never returns, a cached ballot is taken
@@ -38,6 +39,7 @@ mod context;
 mod coordination;
 mod finding;
 mod identification;
+mod large_keys;
 mod observer;
 mod prolonging;
 mod reconfiguration;
@@ -51,6 +53,7 @@ mod timing_tests;
 mod turns;
 mod waiting;
 mod work;
+mod yielding;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -151,6 +154,7 @@ impl Proposer {
             skips_ballots: false,
             cached: Cache::new(settings.cached_bytes),
             contests: Cache::new(contest::CONTESTS_BYTES),
+            large_keys: large_keys::LargeKeys::new(),
             rounds: 0,
             counts: Counts::default(),
             round_trip: settings.round_trip,
@@ -301,6 +305,7 @@ impl Proposer {
             let deletes = observer.expiry.start_overdue(&key, deadline, &mut self.context);
             deletes.into_iter().for_each(|delete| work.waiting.push(delete));
         }
+        self.context.large_keys.note_value(&key, pending.size_bytes());
         work.waiting.push(pending);
         if matches!(work.phase, Phase::Idle) {
             Round { key: &key, work, context: &mut self.context }.begin();

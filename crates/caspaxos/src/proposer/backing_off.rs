@@ -55,12 +55,10 @@ impl Round<'_> {
     pub(super) fn back_off(&mut self) {
         self.context.counts.given_up += 1;
         if self.work.is_contended {
-            // Only an accept that follows its own prepare shows that the rival is at work now.
-            match self.work.phase {
-                Phase::Accepting { .. } if !self.work.is_on_cached_promise => {
-                    self.context.note_contest(self.key);
-                }
-                _ => self.context.note_rival(self.key),
+            self.note_phase_time(false);
+            match self.work.is_accepting_after_prepare() {
+                true => self.context.note_contest(self.key),
+                false => self.context.note_rival(self.key),
             }
         }
         self.work.waiting.sweep(self.context);
@@ -86,6 +84,10 @@ impl Round<'_> {
 
     /// Leaves the key alone for a while.
     pub(super) fn pause(&mut self, time: Duration) {
+        // The commands' time does not allow for lost transfers, or for those of rivals.
+        if self.work.is_contended && self.context.large_keys.slow(self.key).is_some() {
+            self.postpone_deadlines(self.context.now + time);
+        }
         self.work.phase = Phase::BackingOff;
         self.work.round = self.context.next_round();
         self.work.gives_up_at = self.context.now + time;

@@ -12,6 +12,7 @@ use super::super::{
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
 use super::contest::Contest;
+use super::large_keys::LargeKeys;
 use super::settings::Counts;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
@@ -72,6 +73,7 @@ pub struct Context {
     pub skips_ballots: bool,
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contest>,
+    pub large_keys: LargeKeys,
     /// The last round that was named.
     pub rounds: u64,
     /// For people alone: nothing is decided by it.

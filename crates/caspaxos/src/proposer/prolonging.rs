@@ -28,7 +28,7 @@ impl Proposer {
 
 impl Round<'_> {
     fn prolong(&mut self, transferring: &[AcceptorId]) {
-        let Round { work, context, .. } = self;
+        let Round { key, work, context } = self;
         let (now, timeout) = (context.now, context.round_timeout(0, 0));
         let answered: &[AcceptorId] = match &work.phase {
             Phase::Reading(reading) => &reading.answered,
@@ -40,12 +40,24 @@ impl Round<'_> {
         let is_due = work.gives_up_at <= now
             || work.waiting.until_first_deadline(now).is_some_and(|left| left.is_zero());
         if is_due
-            && !work.is_contended
+            && (!work.is_contended || context.large_keys.contains(key))
             && transferring.iter().any(is_awaited)
-            && now - *work.prolonged_since.get_or_insert(now) <= MAX_PROLONGATION
+            && self.postpone_deadlines(now)
         {
-            work.waiting.postpone_deadlines(now + PHASES * timeout);
-            work.gives_up_at = work.gives_up_at.max(now + timeout);
+            self.work.gives_up_at = self.work.gives_up_at.max(now + timeout);
         }
+    }
+
+    /// Lets the commands outlast a transfer that goes on until then. Returns false if the work has
+    /// been prolonged for too long.
+    pub(super) fn postpone_deadlines(&mut self, until: Instant) -> bool {
+        let Round { work, context, .. } = self;
+        let limit = *work.prolonged_since.get_or_insert(context.now) + MAX_PROLONGATION;
+        let is_allowed = context.now <= limit;
+        if is_allowed {
+            work.waiting
+                .postpone_deadlines(until.min(limit) + PHASES * context.round_timeout(0, 0));
+        }
+        is_allowed
     }
 }

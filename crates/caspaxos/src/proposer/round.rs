@@ -10,7 +10,7 @@ use super::super::{
 };
 use super::context::{CachedPromise, Context};
 use super::work::{Phase, Reading, Work, note};
-use kv::{Key, Outcome, Verdict};
+use kv::{Key, Outcome, Verdict, Weighed};
 
 /// How often a command looks whether the cluster is known.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -31,11 +31,13 @@ impl Round<'_> {
             self.work.waiting.refuse_changes(self.context);
         }
         self.work.waiting.sweep(self.context);
+        // The rival that it has waited for may have made a write-back unnecessary.
+        let may_read = self.work.failures == 0 || is_full || self.work.yielding_since.is_some();
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;
         } else if self.context.cluster.is_none() {
             self.pause(PAUSE);
-        } else if (self.work.failures == 0 || is_full) && self.work.waiting.are_reads() {
+        } else if may_read && self.work.waiting.are_reads() {
             let asking = self.work.waiting.len();
             self.work.phase = Phase::Reading(Reading { asking, ..Reading::default() });
             self.start(RegisterRequest::Read);
@@ -57,6 +59,10 @@ impl Round<'_> {
         if let Some(CachedPromise { ballot, value }) = cached {
             return self.propose(ballot, value);
         }
+        if self.yield_to_rival() {
+            return;
+        }
+        self.work.yielding_since = None;
         self.leap();
         let ballot = self.context.next_ballot();
         let (promised, highest, value) = (Vec::new(), Ballot::ZERO, RegisterValue::default());
@@ -77,6 +83,7 @@ impl Round<'_> {
         let (value, outcomes) = self.work.waiting.apply(base, ballot, self.context);
         let next = self.context.next_ballot();
         assert!(ballot.same_author(&next) && ballot < next, "rule 5: ballots only rise");
+        self.context.large_keys.note_value(self.key, value.size_bytes());
         let accepted = Vec::new();
         self.work.phase = Phase::Accepting { next, value: value.clone(), accepted, outcomes };
         self.start(RegisterRequest::Accept { ballot, value, next });
@@ -86,9 +93,11 @@ impl Round<'_> {
     fn start(&mut self, request: RegisterRequest) {
         let Round { key, work, context } = self;
         let accepts = matches!(request, RegisterRequest::Accept { .. });
+        let is_read = matches!(request, RegisterRequest::Read);
         context.has_written |= accepts;
         // Rivals must hear of the round immediately.
-        let asks_all = context.is_contested(key);
+        let asks_all =
+            context.is_contested(key) || (!is_read && context.large_keys.slow(key).is_some());
         let (asked, left_out) = context.ask_first(accepts, asks_all);
         // What a prepare brings back is mostly as large as what will replace it, and
         // waits behind other such values.
@@ -182,7 +191,11 @@ impl Round<'_> {
             Some(Reply::Observed(Observed::WasRead(accepted, record, annotation))) => {
                 self.on_was_read(from, accepted, Version::new(record, Some(annotation)));
             }
-            Some(Reply::Conflict { .. }) => {
+            Some(Reply::Conflict { seen }) => {
+                if self.work.is_accepting_after_prepare() {
+                    let now = self.context.now;
+                    self.context.large_keys.update(self.key, |it| it.note_rival(now, seen));
+                }
                 self.context.counts.conflicts += 1;
                 self.context.cached.take(self.key);
                 self.work.is_contended = true;
@@ -200,11 +213,15 @@ impl Round<'_> {
     fn on_was_read(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
         let Round { key, work, context } = self;
         let Phase::Reading(reading) = &mut work.phase else { return };
+        context.large_keys.note_value(key, version.record.size_bytes());
         let Configuration { prepare, accept, .. } = &context.configuration;
         // Full acceptors reject the write-back of a value that only a minority has. Rule 10 holds
         // for any subset of the replies, so those that agree on the previous value can decide.
         let is_full = context.full_quorum().is_some();
         let lower = (is_full && accepted < reading.highest).then(|| version.clone());
+        if context.large_keys.contains(key) {
+            reading.note_caught_up(&from, accepted);
+        }
         reading.note(from, accepted, version);
         if let Some(lower) = lower.map(|version| reading.only(accepted, version))
             && prepare.is_met_by(&lower.holders)
@@ -213,6 +230,9 @@ impl Round<'_> {
             *reading = lower;
         }
         let is_newest_seen = prepare.is_met_by(&reading.answered);
+        if is_newest_seen && reading.read_deadline.is_none() {
+            context.large_keys.update(key, |it| it.phase_time = context.now - work.began_at);
+        }
         let is_chosen = accept.is_met_by(&reading.holders);
         if (is_newest_seen && is_chosen) || context.is_planted(Bug::ReadsFromOne) {
             let Version { record, annotation } = match reading.highest.is_zero() {
@@ -237,14 +257,35 @@ impl Round<'_> {
         // The newest value may be on its way to the others, who get time for a round trip. A
         // write-back would take the key from its writer and make other readers disagree too.
         let timeout = context.settings.read_timeout.max((context.now - work.began_at) * 3 / 2);
-        reading.read_deadline.get_or_insert(context.now + timeout);
+        if reading.read_deadline.is_none() {
+            reading.read_deadline = Some(context.now + timeout);
+            if context.large_keys.slow(key).is_some() {
+                let until = context.now + timeout;
+                work.gives_up_at = work.gives_up_at.max(until);
+                self.postpone_deadlines(until);
+            }
+            self.read_nearest_again();
+        }
         self.ask_the_rest();
         let token = self.token();
         self.context.set_timer(token, timeout);
     }
 
+    /// A large value may have reached the nearest acceptor since that one replied to the read. Asking
+    /// it again is much cheaper than a write-back.
+    pub(super) fn read_nearest_again(&mut self) {
+        if let Phase::Reading(Reading { read_deadline: Some(_), outdated, .. }) = &self.work.phase
+            && self.context.large_keys.contains(self.key)
+            && let Some(nearest) = self.context.settings.nearest.clone()
+            && outdated.iter().any(|(_, id)| *id == nearest)
+        {
+            self.send(&[nearest], &RegisterRequest::Read, false);
+        }
+    }
+
     fn on_prepared(&mut self, from: AcceptorId, accepted: Ballot, reported: RegisterValue) {
-        let Round { work, context, .. } = self;
+        let Round { key, work, context } = self;
+        context.large_keys.note_value(key, reported.size_bytes());
         let asked_at = work.asked_at(&from);
         let Phase::Preparing { ballot, promised, holders, highest, value } = &mut work.phase else {
             return;
@@ -269,6 +310,11 @@ impl Round<'_> {
                 true => context.floor.value(),
                 false => std::mem::take(value),
             };
+            self.note_phase_time(true);
+            if self.is_outbid(ballot) {
+                self.work.is_contended = true;
+                return self.back_off();
+            }
             self.propose(ballot, base);
         }
     }
@@ -284,6 +330,8 @@ impl Round<'_> {
         if work.prolonged_since.is_none() {
             context.note_round_trip(asked_at);
         }
+        context.large_keys.note_newest(key, value.size_bytes());
+        context.large_keys.update(key, |it| it.note_accept(*next));
         context.counts.accepts += 1;
         context.counts.one_round_accepts += u64::from(work.is_on_cached_promise);
         context.report_chosen(key, &value.record, value.lineage.annotation());
@@ -293,12 +341,14 @@ impl Round<'_> {
             context.cached.insert(key.clone(), cached);
         }
         work.waiting.answer_first(outcomes.drain(..), context);
+        self.note_phase_time(true);
         self.succeed();
     }
 
     fn succeed(&mut self) {
         (self.work.failures, self.work.timeouts, self.work.turn_at) = (0, 0, None);
         self.work.prolonged_since = None;
+        self.work.yielding_since = None;
         self.begin();
     }
 

@@ -106,6 +106,11 @@ impl Pending {
         matches!(self.asker, Asker::Client(_)).then_some(self.deadline)
     }
 
+    /// The size of the values that it brings.
+    pub fn size_bytes(&self) -> usize {
+        self.submission.size_bytes()
+    }
+
     /// Whether it is subject to the restore mark.
     fn writes_a_key(&self) -> bool {
         match self.asker {
@@ -257,7 +262,7 @@ impl Waiting {
 
     /// What the values take that they bring.
     pub fn size_bytes(&self) -> usize {
-        self.0.iter().map(|pending| pending.submission.size_bytes()).sum()
+        self.0.iter().map(Pending::size_bytes).sum()
     }
 
     /// True when none of them may change the record.

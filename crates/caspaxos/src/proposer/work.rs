@@ -59,6 +59,8 @@ pub struct Work {
     pub is_contended: bool,
     /// When it stops leaving the key to a rival, once it has begun to.
     pub turn_at: Option<Instant>,
+    /// Since when it has been [yielding](super::yielding) instead of preparing.
+    pub yielding_since: Option<Instant>,
     /// An acceptor waits to be confirmed.
     pub awaits_confirmation: bool,
     /// The round began with a cached promise.
@@ -77,6 +79,12 @@ impl Work {
     /// When `id` was asked in this round.
     pub fn asked_at(&self, id: &AcceptorId) -> Instant {
         self.asked_rest_at.filter(|_| self.left_out.contains(id)).unwrap_or(self.began_at)
+    }
+
+    /// Whether it has sent an accept that follows its own prepare. Only a conflict of such an accept
+    /// shows that the rival is at work now.
+    pub fn is_accepting_after_prepare(&self) -> bool {
+        matches!(self.phase, Phase::Accepting { .. }) && !self.is_on_cached_promise
     }
 
     /// Whether it has left somebody out until now.
@@ -119,6 +127,16 @@ impl Reading {
             false => self.outdated.push((accepted, from.clone())),
         }
         self.answered.push(from);
+    }
+
+    /// Counts an acceptor as a holder if its second reply shows the highest ballot. Rule 10 holds for
+    /// any replies that were given during the read.
+    pub fn note_caught_up(&mut self, from: &AcceptorId, accepted: Ballot) {
+        if accepted == self.highest
+            && let Some(at) = self.outdated.iter().position(|(_, id)| id == from)
+        {
+            self.holders.push(self.outdated.remove(at).1);
+        }
     }
 
     /// The read as if only the acceptors that reported this lower ballot had replied.

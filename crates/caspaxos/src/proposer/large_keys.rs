@@ -1,0 +1,96 @@
+//! What a proposer remembers of keys with large values.
+
+use std::time::Duration;
+
+use super::super::{Ballot, Instant};
+use kv::{Cache, Key, Weighed};
+
+/// A value of this size occupies a link of 1 Mbit/s for an eighth of a second.
+const LARGE_BYTES: usize = 16 << 10;
+/// The memory for such keys.
+const MEMORY_BYTES: usize = 4 << 20;
+/// A lost phase that is shorter than this costs little, and the ordinary back-off covers it.
+const SLOW_PHASE: Duration = Duration::from_millis(50);
+
+/// The latest that is known of a key with a large value.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LargeKey {
+    /// How long this proposer's latest phase took.
+    pub phase_time: Duration,
+    /// The highest ballot that is known to be promised.
+    pub promise: Ballot,
+    /// Since when a rival has been at work under that ballot, unless its accept has arrived.
+    pub rival_since: Option<Instant>,
+}
+
+impl LargeKey {
+    /// A rival has prepared this ballot.
+    pub fn note_rival(&mut self, now: Instant, ballot: Ballot) {
+        if ballot > self.promise {
+            self.promise = ballot;
+            self.rival_since = Some(now);
+        }
+    }
+
+    /// An accept has arrived that promises `next`. No round under a lower ballot is worth a wait.
+    pub fn note_accept(&mut self, next: Ballot) {
+        if next >= self.promise {
+            self.promise = next;
+            self.rival_since = None;
+        }
+    }
+}
+
+impl Weighed for LargeKey {
+    fn size_bytes(&self) -> usize {
+        0
+    }
+}
+
+/// The large keys that were used most recently.
+#[derive(Clone)]
+pub struct LargeKeys(Cache<LargeKey>);
+
+impl LargeKeys {
+    pub fn new() -> LargeKeys {
+        LargeKeys(Cache::new(MEMORY_BYTES))
+    }
+
+    pub fn contains(&self, key: &Key) -> bool {
+        !self.0.is_empty() && self.0.contains(key)
+    }
+
+    /// What is known of the key, if it is large and its phases take long.
+    pub fn slow(&mut self, key: &Key) -> Option<LargeKey> {
+        if self.0.is_empty() {
+            return None;
+        }
+        self.0.get(key).copied().filter(|it| it.phase_time >= SLOW_PHASE)
+    }
+
+    /// Some acceptor has a value of this size, or is about to get one.
+    pub fn note_value(&mut self, key: &Key, bytes: usize) {
+        // Several tasks at a time make their calls under a reserved key.
+        if bytes >= LARGE_BYTES && !key.is_reserved() && !self.contains(key) {
+            self.0.insert(key.clone(), LargeKey::default());
+        }
+    }
+
+    /// The key's newest value has this size.
+    pub fn note_newest(&mut self, key: &Key, bytes: usize) {
+        self.note_value(key, bytes);
+        if bytes < LARGE_BYTES && self.contains(key) {
+            self.0.take(key);
+        }
+    }
+
+    /// Changes what is known of the key, if it is large.
+    pub fn update(&mut self, key: &Key, change: impl FnOnce(&mut LargeKey)) {
+        if !self.0.is_empty()
+            && let Some(mut known) = self.0.take(key)
+        {
+            change(&mut known);
+            self.0.insert(key.clone(), known);
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! Leaving a key to a rival whose large value is crossing a slow link.
+//!
+//! Promises and accepts carry the whole value, but a prepare is small. It overtakes a transfer that
+//! has run for seconds, and makes it useless. So a proposer that knows of a higher ballot sends
+//! neither its value nor another prepare. It waits until the rival's accept reaches its local
+//! acceptor. The highest ballot waits for nobody, so one round always finishes.
+//!
+//! The rival may crash, or this proposer may have no local acceptor. The wait is therefore limited to
+//! a multiple of this proposer's own latest phase on the key, which grows with each lost round. A
+//! proposer with fast links is thus never held up by one with slow links. None of this affects safety.
+
+use std::time::Duration;
+
+use rand::Rng;
+
+use super::super::{Ballot, Effect, Event, Instant};
+use super::Proposer;
+use super::round::Round;
+use super::work::Phase;
+use kv::Key;
+
+/// A rival needs two phases, and may share a link with what is left of a lost round.
+const RIVAL_PHASES: u32 = 3;
+/// Each lost round adds a phase to that, up to this many.
+const MAX_ADDED_PHASES: u32 = 3;
+
+impl Proposer {
+    /// Whether the key is known to have a large value.
+    #[doc(hidden)]
+    pub fn is_large(&self, key: &Key) -> bool {
+        self.context.large_keys.contains(key)
+    }
+
+    /// Like [`Event::Preempted`]. For an accept, `value_bytes` is the size of its value.
+    #[doc(hidden)]
+    pub fn overhear(
+        &mut self,
+        now: Instant,
+        key: Key,
+        by: Ballot,
+        value_bytes: Option<usize>,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |proposer| {
+            let large_keys = &mut proposer.context.large_keys;
+            if let Some(bytes) = value_bytes {
+                let awaited = large_keys.slow(&key).filter(|it| it.promise <= by);
+                large_keys.note_newest(&key, bytes);
+                large_keys.update(&key, |it| it.note_accept(by));
+                if let Some(known) = awaited {
+                    proposer.at_work(&key, |round| {
+                        round.stop_yielding(known.phase_time);
+                        round.read_nearest_again();
+                    });
+                }
+            } else {
+                large_keys.update(&key, |it| it.note_rival(now, by));
+            }
+            proposer.take(Event::Preempted { key, by });
+        });
+    }
+}
+
+impl Round<'_> {
+    /// Records how long the current phase has taken. One that was lost may have ended early.
+    pub(super) fn note_phase_time(&mut self, is_complete: bool) {
+        let took = self.context.now - self.work.began_at;
+        self.context.large_keys.update(self.key, |it| {
+            it.phase_time = if is_complete { took } else { took.max(it.phase_time) };
+        });
+    }
+
+    /// Whether a value under this ballot would cross slow links only to be rejected.
+    pub(super) fn is_outbid(&mut self, ballot: Ballot) -> bool {
+        self.context.large_keys.slow(self.key).is_some_and(|it| it.promise > ballot)
+    }
+
+    /// Pauses instead of preparing if a rival is at work. Returns whether it did.
+    pub(super) fn yield_to_rival(&mut self) -> bool {
+        let Round { key, work, context } = self;
+        let Some(known) = context.large_keys.slow(key) else { return false };
+        let Some(rival_since) = known.rival_since else { return false };
+        let patience = known.phase_time * (RIVAL_PHASES + work.failures.min(MAX_ADDED_PHASES));
+        // Rivals that hear of each other's accepts sooner must not pass the key around forever.
+        let rivals = context.configuration.accept.acceptors.len().max(2) as u32 - 1;
+        let turn_at = *work.yielding_since.get_or_insert(context.now) + patience * rivals;
+        let left = turn_at.min(rival_since + patience).saturating_sub(context.now);
+        if left.is_zero() {
+            return false;
+        }
+        // The jitter keeps two that wait in vain from starting together.
+        let time = left + known.phase_time.mul_f64(context.random.random());
+        work.is_contended = true;
+        self.pause(time);
+        true
+    }
+
+    /// The rival's value has reached the local acceptor.
+    fn stop_yielding(&mut self, phase_time: Duration) {
+        if matches!(self.work.phase, Phase::BackingOff) {
+            // Unless this acceptor and the rival's are a quorum, the value is still on its way.
+            let is_chosen = self.context.configuration.accept.size <= 2;
+            self.pause(if is_chosen { Duration::ZERO } else { phase_time / 2 });
+        }
+    }
+}
