@@ -65,12 +65,7 @@ impl Batch {
             Some((_, Ok(Evaluation { write: Some(Write::Set(value, _)), .. }))) => value.len(),
             _ => 0,
         };
-        let steps = self.requests().iter().flat_map(Request::all_steps);
-        let sizes = steps.map(|step| match step {
-            Step::Command(command) => command.value_bytes(),
-            Step::Eval(_) | Step::Load(_) => 0,
-        });
-        sizes.fold(scripted, usize::max)
+        self.requests().iter().map(Request::value_bytes).fold(scripted, usize::max)
     }
 
     /// The size of the largest value on which it has been evaluated.

@@ -221,6 +221,15 @@ impl Request {
         self.size_bytes + self.follower_bytes
     }
 
+    /// The size of the largest new value that it may store, apart from what its scripts store.
+    pub(crate) fn value_bytes(&self) -> usize {
+        let sizes = self.all_steps().map(|step| match step {
+            Step::Command(command) => command.value_bytes(),
+            Step::Eval(_) | Step::Load(_) => 0,
+        });
+        sizes.max().unwrap_or(0)
+    }
+
     /// Whether it cannot write. Any script may.
     pub fn is_read_only(&self) -> bool {
         !self.all_steps().any(Step::may_write)

@@ -6,7 +6,8 @@
 //!
 //! 1. A write that gives its key the first TTL runs, because the key would otherwise stay forever.
 //! 2. A stale write is withdrawn. A write is stale if its time is up, if the process was paused
-//!    after it may have been sent, or if it waited behind a command that timed out.
+//!    after it may have been sent, or if it waited behind a command that timed out. A large value
+//!    gets more time while its client waits, unless the write is a release.
 //! 3. A release, which deletes its key or shortens its TTL, is withdrawn if its client has gone.
 //! 4. A deletion waits for the earlier writes of its connection.
 //! 5. A release is withdrawn if one of those has an unknown outcome, since it may yet take effect
@@ -24,6 +25,10 @@ use crate::{Effect, Reply, Request, Verdict, WITHDRAWN};
 
 /// A client has this part of the timeout to learn of an unknown outcome.
 const LEARNING_FRACTION: u32 = 3;
+/// On a slow link, a value of this size waits for the key's previous value, and for the values of
+/// rivals. It gets as much time as a proposer allows for that.
+const LARGE_BYTES: usize = 16 << 10;
+const TRANSFER_TIME: Duration = Duration::from_secs(60);
 
 /// What the writes in flight need to know about their connection.
 struct Shared {
@@ -38,6 +43,7 @@ struct Write {
     /// It was sent after this time. `None` if it is stale from the start.
     fresh_since: Option<Duration>,
     deadline: Duration,
+    is_large: bool,
     /// See [`Rules::learned`].
     learned: u64,
     turn: Option<Arc<Turn>>,
@@ -48,7 +54,7 @@ impl Write {
         if effect == Effect::AddsTtl {
             return Verdict::Run;
         }
-        if self.is_stale() {
+        if self.is_stale(effect) {
             return Verdict::Withdraw;
         }
         if !effect.is_release() {
@@ -69,11 +75,14 @@ impl Write {
         }
     }
 
-    fn is_stale(&self) -> bool {
+    fn is_stale(&self, effect: Effect) -> bool {
         let Some(since) = self.fresh_since else { return true };
         let clock = &self.shared.node.clock;
         let now = clock.now();
-        now > self.deadline || clock.latest_pause(now).is_some_and(|it| it.resumed_at > since)
+        let may_wait =
+            self.is_large && !effect.is_release() && !self.shared.has_client_gone.load(Relaxed);
+        let deadline = if may_wait { self.deadline + TRANSFER_TIME } else { self.deadline };
+        now > deadline || clock.latest_pause(now).is_some_and(|it| it.resumed_at > since)
     }
 }
 
@@ -116,6 +125,7 @@ impl Rules {
             shared: self.shared.clone(),
             fresh_since: self.fresh_since(now),
             deadline: now + node.clock.timeout_for(request.size_bytes()),
+            is_large: request.value_bytes() >= LARGE_BYTES,
             learned: self.learned,
             turn: turn.clone(),
         };

@@ -102,6 +102,27 @@ impl Connection {
 }
 
 #[test]
+fn a_large_value_may_wait_for_a_slow_link_while_its_client_does() {
+    let large = format!("SET k {}", "v".repeat(20_000));
+    let release = format!("{large} PX 5");
+    for (line, seconds, has_gone, runs) in [
+        (large.as_str(), 20, false, true),
+        (&large, 70, false, false),
+        (&large, 20, true, false),
+        (&release, 20, false, false),
+        ("SET k small", 20, false, false),
+    ] {
+        let mut connection = Connection::new(false);
+        let (_, request) = connection.start(line).unwrap();
+        connection.clock.advance(Duration::from_secs(seconds));
+        if has_gone {
+            connection.pipeline.on_client_gone();
+        }
+        assert_eq!(evaluate(&request, &key(Some(1000))) != Some(WITHDRAWN), runs);
+    }
+}
+
+#[test]
 fn a_first_ttl_runs_when_everything_else_is_withdrawn() {
     let troubles: [fn(&mut Connection); 3] = [
         |it| it.pipeline.on_client_gone(),
