@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 
 use super::batch::{Batch, BatchCalls, BatchReplies, Held};
 use super::client::PeerClient;
+use super::clocks;
 use super::link::{Destination, Ended, Link};
 use super::pool::raised;
 use crate::caspaxos::{AcceptorId, Call, Reply, Token};
@@ -107,12 +108,16 @@ impl AcceptorDestination {
         };
         Link::new(name, self, chaos)
     }
+
+    pub(super) fn is_transferring(&self) -> bool {
+        matches!(&self.route, AcceptorRoute::Remote(client) if client.is_transferring())
+    }
 }
 
 impl AcceptorLink {
     /// Whether a large batch, or a large response, is on the wire and advancing.
     pub(crate) fn is_transferring(&self) -> bool {
-        matches!(&self.destination().route, AcceptorRoute::Remote(it) if it.is_transferring())
+        self.destination().is_transferring()
     }
 }
 
@@ -163,7 +168,11 @@ impl Destination for AcceptorDestination {
             timeout_ms: timeout.as_millis() as u32,
             calls: BatchCalls::Acceptor { to: self.acceptor.clone(), calls },
         };
-        match client.exchange(&batch).await? {
+        let result = client.exchange(&batch).await;
+        if matches!(result, Err(RpcError::NotSent(_))) {
+            clocks::forget_acceptor(&self.acceptor);
+        }
+        match result? {
             BatchReplies::Acceptor(replies) => Ok(replies),
             BatchReplies::Replica(_) => Err(RpcError::MaybeDelivered(
                 "unexpected response from a replica instead of an acceptor".into(),

@@ -22,6 +22,9 @@ const TOLERANCE_MS: i64 = 1000;
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// A difference is reported for this long after it was measured.
 const REPORTED_FOR: Duration = Duration::from_secs(60);
+/// An acceptor's clock counts towards a majority for this long after it was read. Otherwise two
+/// clocks that were ahead at different times would add up. Proposers read them every second or two.
+const COUNTS_FOR: Duration = Duration::from_secs(5);
 /// A clock is forgotten after this long, as its member may have left.
 const KEPT_FOR: Duration = Duration::from_secs(3600);
 const MAX_CLOCKS: usize = 64;
@@ -60,6 +63,13 @@ impl Reading {
         self.unix_ms + now.saturating_duration_since(self.received).as_millis() as i64
     }
 
+    /// The time since 1970 that the clock has reached, unless the reading is too old to count.
+    fn reached(&self, now: Instant) -> Option<Duration> {
+        let age = now.saturating_duration_since(self.received);
+        let shown = Duration::from_millis(self.unix_ms as u64);
+        (age < COUNTS_FOR).then(|| shown + age.div_f64(raft::Clock::MAX_RATE))
+    }
+
     /// How far the clock is certainly ahead of `own_ms`, or behind it if negative.
     fn certain_lead(&self, own_ms: i64, now: Instant) -> i64 {
         let at_most = |requested: Instant| self.unix_ms + (now - requested).as_millis() as i64;
@@ -94,9 +104,12 @@ pub fn acceptor_name(id: &AcceptorId) -> String {
 
 /// The time since 1970 that an acceptor's clock has reached, unless it was set back just now.
 pub fn of_acceptor(id: &AcceptorId) -> Option<Duration> {
-    let reading = lock(&CLOCKS).get(&acceptor_name(id))?.readings[1];
-    let age = reading.received.elapsed().div_f64(raft::Clock::MAX_RATE);
-    Some(Duration::from_millis(reading.unix_ms as u64) + age)
+    lock(&CLOCKS).get(&acceptor_name(id))?.readings[1].reached(Instant::now())
+}
+
+/// Forgets the clock of an acceptor that cannot be reached.
+pub(super) fn forget_acceptor(id: &AcceptorId) {
+    lock(&CLOCKS).remove(&acceptor_name(id));
 }
 
 fn replica_id(name: &str) -> Option<ReplicaId> {
@@ -149,6 +162,18 @@ pub fn leads(is_etcd: bool) -> BTreeMap<String, i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_clock_of_an_acceptor_that_has_stopped_does_not_count() {
+        let reading = Reading::new(7000, None).unwrap();
+        assert_eq!(reading.reached(reading.received), Some(Duration::from_secs(7)));
+        assert_eq!(reading.reached(reading.received + COUNTS_FOR), None);
+
+        let id = AcceptorId::from("stopped");
+        note(acceptor_name(&id), reading);
+        forget_acceptor(&id);
+        assert_eq!(of_acceptor(&id), None);
+    }
 
     #[test]
     fn a_slow_response_is_not_mistaken_for_a_clock_difference() {
