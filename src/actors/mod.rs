@@ -76,6 +76,7 @@ pub(crate) use load::start_load;
 pub use location::Location;
 pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
+pub(crate) use proposer::overhearing::overhear;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use quorum_monitor::{OutageWatch, QuorumMonitor};
 pub(crate) use redis::{Delivery, RedisQueues};

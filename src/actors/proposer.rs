@@ -8,6 +8,7 @@ mod failures;
 pub(super) mod keyspace;
 mod listings;
 mod messages;
+pub(super) mod overhearing;
 pub(super) mod shards;
 mod slow_links;
 mod stalls;
@@ -36,7 +37,7 @@ use crate::caspaxos::{
 };
 use crate::kv::{Answer, Key, Outcome, Refusal};
 use crate::raft::Clock;
-use crate::rpc::{AcceptorLink, CallId, RepeatedWarning, Replies};
+use crate::rpc::{AcceptorLink, CallId, LargeValueLink, RepeatedWarning, Replies};
 
 /// How often acceptors that were written to are marked. Of a copy of a store that
 /// is older than that it is noticed that it is one.
@@ -84,6 +85,8 @@ struct ListingUnderWay {
 pub struct Proposer {
     core: caspaxos::Proposer,
     links: BTreeMap<AcceptorId, AcceptorLink>,
+    /// The second links to the acceptors on other nodes.
+    large_value_links: BTreeMap<AcceptorId, LargeValueLink>,
     /// Where the links lead, as far as anybody said.
     linked_addresses: HashMap<AcceptorId, AcceptorAddress>,
     link_to: LinkTo,
@@ -151,6 +154,7 @@ impl Proposer {
             core.skip_ballots();
             let mut proposer = Proposer {
                 links: BTreeMap::new(),
+                large_value_links: BTreeMap::new(),
                 linked_addresses: HashMap::new(),
                 link_to,
                 core,
@@ -204,6 +208,10 @@ impl Proposer {
         let is_elsewhere = address.is_some() && self.linked_addresses.get(acceptor) != address;
         if is_elsewhere || !self.links.contains_key(acceptor) {
             let link = (self.link_to)(acceptor, address, ctx.address());
+            match LargeValueLink::beside(&link) {
+                Some(second) => self.large_value_links.insert(acceptor.clone(), second),
+                None => self.large_value_links.remove(acceptor),
+            };
             self.links.insert(acceptor.clone(), link);
             self.linked_addresses
                 .extend(address.map(|address| (acceptor.clone(), address.clone())));
@@ -242,7 +250,7 @@ impl Proposer {
                     // Watchers here suggest watchers at the other nodes, which wait for this accept.
                     let may_wait = may_wait && self.watchers.is_empty();
                     self.stalls.note_call(now, &to, &call);
-                    self.links[&to].send(CallId::Round(token), call, may_wait);
+                    self.send(&to, token, call, may_wait);
                 }
                 Effect::SetTimer { token, after } if token.key.is_reserved() => {
                     self.task_timers.set(now + after, token);
@@ -309,10 +317,12 @@ impl Proposer {
         let now = self.now();
         let due = std::iter::from_fn(|| self.task_timers.take_due(now));
         let mut events: Vec<Event> = due.map(|token| Event::TimerFired { token }).collect();
-        // It takes system calls, so it is asked at most once.
-        let mut transferring = None;
+        // It takes system calls, so it is asked at most once for small keys and once for large ones.
+        let mut transferring = [None, None];
         while let Some(call_id) = self.timers.take_due(now) {
-            let transferring = transferring.get_or_insert_with(|| self.transferring_acceptors());
+            let is_large = matches!(&call_id, CallId::Round(it) if self.core.is_large(&it.key));
+            let transferring = transferring[usize::from(is_large)]
+                .get_or_insert_with(|| self.transferring_acceptors(is_large));
             match call_id {
                 CallId::Round(token) => {
                     self.core.prolong(now, &token, transferring);

@@ -20,7 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use super::request::body;
 use crate::actors::memory::PEERS;
-use crate::actors::{Preempted, shard_of};
+use crate::actors::{AcceptorAdmin, Preempted, overhear, shard_of};
 use crate::caspaxos::{AcceptorId, Call};
 use crate::chaos::Chaos;
 use crate::identity::FeatureLevel;
@@ -131,7 +131,7 @@ async fn process(
     let answer = async {
         silent_if_dead(&state.chaos).await;
         state.chaos.note_received(&batch.sender, batch.calls.count());
-        let answer = serve(batch, held, &state).await;
+        let answer = serve(batch, held, &state, request.app_data()).await;
         silent_if_dead(&state.chaos).await;
         // The level may have risen meanwhile, and the sender must not act on what it would learn.
         check_release(&request, version).map_err(|why| (StatusCode::CONFLICT, why))?;
@@ -216,6 +216,7 @@ async fn serve(
     batch: Batch,
     held: Held,
     state: &PeerState,
+    acceptors: Option<&AcceptorAdmin>,
 ) -> Result<Option<BatchReplies>, String> {
     let Batch { cluster, sender, calls, .. } = batch;
     if cluster != state.cluster {
@@ -228,7 +229,11 @@ async fn serve(
     Ok(match calls {
         BatchCalls::Acceptor { to, calls } => {
             let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
-            announce_ballots(&calls, &state.proposers);
+            match acceptors {
+                Some(acceptors) => overhear(&calls, acceptors),
+                // A program that assembles its own node supplies only the public state.
+                None => announce_ballots(&calls, &state.proposers),
+            }
             ServeAcceptor::ask(acceptor, calls, held).await.map(BatchReplies::Acceptor)
         }
         BatchCalls::Replica { from, to, calls } => {

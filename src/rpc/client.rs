@@ -2,8 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
-use std::future::ready;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -23,11 +22,11 @@ use super::clocks::{self, Reading};
 use super::pool::Pool;
 use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender, STUCK_AFTER};
 use super::session::{SESSION_HEADER, Ticket};
-use super::stall::{Transfers, stalled};
+use super::stall::{Transfer, Transfers};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
 use super::{responder, schemes};
-use crate::client::{ErrorKind, Progress, peer_url};
+use crate::client::{ErrorKind, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
@@ -44,11 +43,11 @@ const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot sha
 /// which are enough for one link.
 ///
 /// A connection goes back to the pool only when the whole answer was read from
-/// it. One whose batch timed out is closed, so a connection that died silently
+/// it. One whose batch timed out is not used meanwhile, so a connection that died silently
 /// takes one batch with it and never a second.
 #[derive(Clone)]
 pub struct PeerClient {
-    url: String,
+    url: Rc<str>,
     pool: Rc<Pool>,
     /// The newest wire version that both nodes read, as its last answer told.
     version: Rc<Cell<u8>>,
@@ -104,13 +103,13 @@ impl PeerClient {
         let url = peer_url(url);
         let failures = TRAFFIC.failures.with_label_values(&[&url]);
         PeerClient {
-            url,
+            url: url.as_str().into(),
             pool: Rc::new(Pool::new()),
             version,
             copies,
             failures,
             clock: Rc::default(),
-            transfers: Rc::default(),
+            transfers: Rc::new(Transfers::to(&url)),
         }
     }
 
@@ -157,11 +156,13 @@ impl PeerClient {
                 if began.elapsed().as_millis() > u128::from(batch.timeout_ms / 2) {
                     self.transfers.note_slow_success();
                 }
+                self.pool.note_response(began.elapsed());
                 self.note_responder(&batch.calls, replies);
             }
             Err(Failure::NotSent(why)) if why.contains(BAD_CERTIFICATE) => {
                 self.pool.report(Responder::Other(why.clone()));
             }
+            Err(Failure::NotSent(_)) => self.pool.note_no_connection(began.elapsed()),
             Err(_) => {}
         }
         result.map_err(|failure| {
@@ -218,8 +219,8 @@ impl PeerClient {
             request = request.insert_header((SESSION_HEADER, "new"));
         }
         let began = Instant::now();
-        let transfer = self.transfers.begin();
-        let replies = self.send(request, body, timeout, &transfer.progress, None).await?;
+        let transfer = self.transfers.begin(body.len());
+        let replies = self.send(request, body, timeout, &transfer, None).await?;
         // The first batch with a ticket may already need copies.
         copies.iter().for_each(|it| it.resender.note_response(Some(began.elapsed())));
         Ok(replies)
@@ -244,19 +245,20 @@ impl PeerClient {
         timeout: Duration,
     ) -> Result<BatchReplies, Failure> {
         let (url, began, sent) = (self.batch_url(ticket), Instant::now(), Rc::new(Cell::new(0)));
-        let original = self.transfers.begin();
+        let original = self.transfers.begin(body.len());
         let copy = async || {
             // A copy would only take bandwidth from an original that is advancing.
-            if original.progress.silent_from().is_some_and(|at| at.elapsed() < STUCK_AFTER) {
+            if original.progress().silent_from().is_some_and(|at| at.elapsed() < STUCK_AFTER) {
                 return None;
             }
-            let (request, progress) = (pool.post(&url).force_close(), Progress::default());
-            let sending = self.send(request, body.clone(), timeout, &progress, Some(sent.clone()));
+            let request = pool.post(&url).force_close();
+            let transfer = self.transfers.begin_copy();
+            let sending = self.send(request, body.clone(), timeout, &transfer, Some(sent.clone()));
             Box::pin(sending).await.ok()
         };
         let (result, took) = tokio::select! {
             biased;
-            result = self.send(self.pool.post(&url), body.clone(), timeout, &original.progress, None) => {
+            result = self.send(self.pool.post(&url), body.clone(), timeout, &original, None) => {
                 (result, Some(began.elapsed()))
             }
             replies = resender.resend(&sent, copy) => (Ok(replies), None),
@@ -290,24 +292,23 @@ impl PeerClient {
         request: awc::ClientRequest,
         body: Bytes,
         timeout: Duration,
-        progress: &Progress,
+        transfer: &Transfer<'_>,
         sent: Option<Rc<Cell<u32>>>,
     ) -> Result<BatchReplies, Failure> {
         let (body, mut leaves) = BatchBody::new(body, sent);
-        let mut replies = pin!(progress.follow(self.post(request, body)));
+        let client = self.clone();
+        let posting = async move { client.post(request, body).await };
+        let mut replies = Box::pin(transfer.progress().follow(posting));
         tokio::select! {
             biased;
             result = &mut replies => result.map_err(|failure| match (failure, leaves.try_recv()) {
                 (Failure::MaybeServed(why), Err(_)) => Failure::NotSent(why),
                 (failure, _) => failure,
             }),
-            Ok(()) = &mut leaves => tokio::select! {
-                biased;
-                result = replies => result,
-                () = stalled(timeout, || ready(progress.silent_from())) => {
-                    Err(Failure::MaybeServed(NO_ANSWER.into()))
-                }
-            },
+            Ok(()) = &mut leaves => {
+                let result = transfer.wait(timeout, replies).await;
+                result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.into())))
+            }
         }
     }
 

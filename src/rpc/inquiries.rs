@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::batch::{BATCH_CONTENT_TYPE, decode, encode};
+use super::distances::distance_to;
 use super::pool::{Pool, raised};
 use crate::caspaxos::{AcceptorId, Countdown};
 use crate::chaos::{Chaos, Delivery};
@@ -50,7 +51,7 @@ pub struct InquiryClient {
 
 impl InquiryClient {
     pub fn new(cluster: &str, url: &str, chaos: Chaos) -> Self {
-        InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::new() }
+        InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::patient() }
     }
 
     /// The page is empty if the peer has no countdowns to offer.
@@ -74,7 +75,9 @@ impl InquiryClient {
         timeout: Duration,
     ) -> Result<Option<T>, String> {
         let exchange = self.exchange(path, encode(&(&self.cluster, request)).into());
-        let response = tokio::time::timeout(raised(timeout), exchange).await;
+        // It may have to connect first.
+        let timeout = raised(timeout) + 3 * distance_to(&self.url);
+        let response = tokio::time::timeout(timeout, exchange).await;
         response
             .unwrap_or_else(|_| Err("no response in time".into()))
             .map_err(|why| format!("{}: {why}", self.url))

@@ -183,6 +183,15 @@ impl<D: Destination> Link<D> {
         &self.0.destination
     }
 
+    pub(super) fn chaos(&self) -> &Chaos {
+        &self.0.chaos
+    }
+
+    /// Takes the distance from another link to the same node. Large batches do not show it.
+    pub(super) fn adopt_distance(&self, other: &Link<impl Destination>) {
+        self.0.state.borrow_mut().window.adopt_distance(&other.0.state.borrow().window);
+    }
+
     /// Sends a call. When it `may_wait`, nobody needs the reply soon: it goes when a
     /// batch is full, or with what is urgent, or after 3 ms; a congested link rejects it.
     pub fn send(&self, call_id: D::CallId, call: D::Call, may_wait: bool) {

@@ -27,6 +27,8 @@ pub(crate) mod clocks;
 mod discovery;
 pub(crate) mod distances;
 mod inquiries;
+mod large_values;
+mod latency;
 mod link;
 mod pool;
 mod replica;
@@ -54,6 +56,7 @@ pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
 pub(crate) use inquiries::{
     COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ReachRequest,
 };
+pub(crate) use large_values::LargeValueLink;
 pub use link::{Link, LinkLoad};
 pub(crate) use pool::raised;
 #[doc(hidden)]

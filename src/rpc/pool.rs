@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use awc::http::Method;
 use resolver::Responder;
 
+use super::latency::MAX_ALLOWANCE;
 use super::window::MAX_BATCHES;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
 
@@ -17,6 +18,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How long the other node may take for TLS on it: it is busy with other things too.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A node that responds within this time needs no more than that, even behind a proxy.
+const QUICK_RESPONSE: Duration = Duration::from_millis(100);
 
 /// How long a connection is kept without a batch, which is less than the other node keeps
 /// it.
@@ -46,13 +50,48 @@ pub struct Pool {
     destination: Destination,
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,
+    handshake_timeout: Cell<Duration>,
 }
 
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
         let (clients, destination, dropped) = Default::default();
-        Pool { generation: tls_generation().into(), clients, destination, dropped }
+        let handshake_timeout = Cell::new(HANDSHAKE_TIMEOUT);
+        Pool {
+            generation: tls_generation().into(),
+            clients,
+            destination,
+            dropped,
+            handshake_timeout,
+        }
+    }
+
+    /// For a caller whose own timeout includes the time to connect.
+    pub fn patient() -> Pool {
+        Pool { handshake_timeout: Cell::new(MAX_ALLOWANCE), ..Pool::new() }
+    }
+
+    /// Records that connecting failed after this time. Behind a proxy, TLS has to wait for the
+    /// proxy's own handshakes, so it gets more time after a timeout.
+    pub fn note_no_connection(&self, took: Duration) {
+        let timeout = self.handshake_timeout.get();
+        if self.generation.get().is_some() && took >= timeout {
+            self.set_handshake_timeout(MAX_ALLOWANCE.min(3 * timeout));
+        }
+    }
+
+    /// Records that a request got its response after this time.
+    pub fn note_response(&self, took: Duration) {
+        if took < QUICK_RESPONSE {
+            self.set_handshake_timeout(HANDSHAKE_TIMEOUT);
+        }
+    }
+
+    fn set_handshake_timeout(&self, timeout: Duration) {
+        if raised(self.handshake_timeout.replace(timeout)) != raised(timeout) {
+            self.clients.take();
+        }
     }
 
     /// Takes note of who responded. Unless that is the expected node, the next request connects
@@ -89,8 +128,10 @@ impl Pool {
         let unix = url.strip_prefix("unix").map(|rest| format!("http{rest}"));
         let mut clients = self.clients.borrow_mut();
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
-            let (connect, handshake) = (raised(CONNECT_TIMEOUT), raised(HANDSHAKE_TIMEOUT));
-            let bounds = Bounds { connections: MAX_BATCHES, connect, handshake, idle: IDLE };
+            let connect = raised(CONNECT_TIMEOUT);
+            let handshake = raised(self.handshake_timeout.get());
+            // One more connection listens to a batch that has timed out.
+            let bounds = Bounds { connections: MAX_BATCHES + 1, connect, handshake, idle: IDLE };
             if unix.is_some() {
                 unix_client(bounds)
             } else {
@@ -98,5 +139,22 @@ impl Pool {
             }
         });
         client.request(method, unix.as_deref().unwrap_or(url))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tls_gets_more_time_after_a_timeout_until_the_node_responds_quickly() {
+        let pool = Pool { generation: Cell::new(Some(1)), ..Pool::new() };
+        pool.note_no_connection(CONNECT_TIMEOUT);
+        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT, "the host is unreachable");
+        pool.note_no_connection(HANDSHAKE_TIMEOUT);
+        pool.note_response(Duration::from_millis(500));
+        assert_eq!(pool.handshake_timeout.get(), 3 * HANDSHAKE_TIMEOUT);
+        pool.note_response(Duration::from_millis(1));
+        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT);
     }
 }

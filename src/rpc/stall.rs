@@ -1,11 +1,23 @@
 //! Timeouts that count from the last progress, so that a slow link is not mistaken for a dead one.
 
 use std::cell::{Cell, RefCell};
+use std::future::ready;
+use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
+use super::latency::{Latency, MAX_ALLOWANCE};
 use crate::client::Progress;
+
+/// A proxy takes a request at once and passes it on unseen. From this size on, that may take long.
+const LARGE_BYTES: usize = 8 << 10;
+/// How long it may take: eight requests can share 1 Mbit/s.
+const UNSEEN_TIME_PER_BYTE: Duration = Duration::from_micros(64);
+const MAX_UNSEEN_TIME: Duration = Duration::from_secs(60);
+/// A node that works responds to something this often.
+const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Resolves once `timeout` has passed since this call, and since the time that `silent_from` gives.
 pub async fn stalled<F>(timeout: Duration, silent_from: impl Fn() -> F)
@@ -23,53 +35,213 @@ where
 }
 
 /// The requests that one link has in flight.
-#[derive(Default)]
 pub struct Transfers {
-    in_flight: RefCell<Vec<Progress>>,
+    in_flight: RefCell<Vec<Request>>,
     /// When a slow one last succeeded. The calls behind it have been waiting for a working link.
     slow_ended_at: Cell<Option<Instant>>,
+    latency: Arc<Latency>,
+    /// Whether the link still listens to a request that has timed out.
+    is_listening: Rc<Cell<bool>>,
+}
+
+#[derive(Clone)]
+struct Request {
+    progress: Progress,
+    began: Instant,
+    bytes: usize,
 }
 
 /// Counts a request as in flight until it is dropped.
 pub struct Transfer<'t> {
     transfers: &'t Transfers,
-    pub progress: Progress,
+    request: Request,
+}
+
+impl Request {
+    /// The last sign that a large request may be advancing where TCP does not show it: the node has
+    /// responded to another request. Had this one arrived, it would have got a response too.
+    fn advanced_unseen_at(&self, latency: &Latency) -> Option<Instant> {
+        if self.bytes < LARGE_BYTES || self.progress.is_in_transit() {
+            return None;
+        }
+        let limit = self.began + MAX_UNSEEN_TIME.min(UNSEEN_TIME_PER_BYTE * self.bytes as u32);
+        latency.responded_at().filter(|at| *at > self.began).map(|at| at.min(limit))
+    }
+
+    fn silent_from(&self, latency: &Latency) -> Option<Instant> {
+        self.progress.silent_from().max(self.advanced_unseen_at(latency))
+    }
+
+    fn is_transferring(&self, latency: &Latency) -> bool {
+        self.progress.is_transferring()
+            || self.advanced_unseen_at(latency).is_some_and(|at| at.elapsed() < RESPONSE_INTERVAL)
+    }
 }
 
 impl Transfers {
-    pub fn begin(&self) -> Transfer<'_> {
-        let progress = Progress::default();
-        self.in_flight.borrow_mut().push(progress.clone());
-        Transfer { transfers: self, progress }
+    /// For a link to the node with this peer URL.
+    pub fn to(url: &str) -> Transfers {
+        Transfers {
+            in_flight: RefCell::default(),
+            slow_ended_at: Cell::default(),
+            latency: Latency::of(url),
+            is_listening: Rc::default(),
+        }
+    }
+
+    pub fn begin(&self, bytes: usize) -> Transfer<'_> {
+        let request = Request { progress: Progress::default(), began: Instant::now(), bytes };
+        self.in_flight.borrow_mut().push(request.clone());
+        Transfer { transfers: self, request }
+    }
+
+    /// Like [`Self::begin`], for a copy of a request. Sending a copy is no progress of the link.
+    pub fn begin_copy(&self) -> Transfer<'_> {
+        let request = Request { progress: Progress::default(), began: Instant::now(), bytes: 0 };
+        Transfer { transfers: self, request }
     }
 
     pub fn note_slow_success(&self) {
         self.slow_ended_at.set(Some(Instant::now()));
     }
 
-    /// Whether [`Progress::is_transferring`] holds for any of them.
+    /// Whether a large request or response is on its way and advancing.
     pub fn is_any_transferring(&self) -> bool {
-        self.in_flight.borrow().iter().any(Progress::is_transferring)
+        self.in_flight.borrow().iter().any(|it| it.is_transferring(&self.latency))
     }
 
-    /// The latest [`Progress::silent_from`] of the link.
+    /// The time from which all of them count as silent.
     pub fn silent_from(&self) -> Option<Instant> {
         let in_flight = self.in_flight.borrow();
-        in_flight.iter().filter_map(Progress::silent_from).chain(self.slow_ended_at.get()).max()
+        let times = in_flight.iter().filter_map(|it| it.silent_from(&self.latency));
+        times.chain(self.slow_ended_at.get()).max()
+    }
+
+    /// Finds out whether a request that has timed out was [merely slow](super::latency).
+    fn listen<T, E>(
+        &self,
+        left_at: Instant,
+        response: impl Future<Output = Result<T, E>> + 'static,
+    ) {
+        if self.is_listening.replace(true) {
+            return;
+        }
+        let latency = self.latency.clone();
+        let is_listening = self.is_listening.clone();
+        tokio::task::spawn_local(async move {
+            if let Ok(Ok(_)) = timeout_at(left_at + MAX_ALLOWANCE, response).await {
+                latency.note_response(left_at.elapsed(), true);
+            }
+            is_listening.set(false);
+        });
+    }
+}
+
+impl Transfer<'_> {
+    pub fn progress(&self) -> &Progress {
+        &self.request.progress
+    }
+
+    /// Waits for the response to a request that has just left. Returns `None` once the request has
+    /// been silent for `timeout`, and has had its [allowance](Latency::allowance).
+    pub async fn wait<T, E>(
+        &self,
+        timeout: Duration,
+        mut response: impl Future<Output = Result<T, E>> + Unpin + 'static,
+    ) -> Option<Result<T, E>> {
+        let latency = &self.transfers.latency;
+        let left_at = Instant::now();
+        let mut is_overdue = false;
+        let silence = || stalled(timeout, || ready(self.request.silent_from(latency)));
+        let patience = async {
+            silence().await;
+            is_overdue = true;
+            sleep_until(left_at + latency.allowance()).await;
+            // A large response may have begun to arrive meanwhile.
+            if self.request.silent_from(latency).is_some_and(|at| at.elapsed() < timeout) {
+                silence().await;
+            }
+        };
+        let result = tokio::select! {
+            biased;
+            result = &mut response => Some(result),
+            () = patience => None,
+        };
+        match &result {
+            Some(Ok(_)) => latency.note_response(left_at.elapsed(), is_overdue),
+            Some(Err(_)) => {}
+            None => {
+                latency.note_silence(left_at);
+                self.transfers.listen(left_at, response);
+            }
+        }
+        result
     }
 }
 
 impl Drop for Transfer<'_> {
     fn drop(&mut self) {
-        self.transfers.in_flight.borrow_mut().retain(|it| !it.is_same(&self.progress));
+        self.transfers.in_flight.borrow_mut().retain(|it| !it.progress.is_same(self.progress()));
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::future::ready;
+    use std::future::pending;
+
+    use tokio::task::LocalSet;
+    use tokio::time::sleep;
 
     use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// Whether a response that takes so long is received, and after what time that is known.
+    async fn exchange(link: &Transfers, bytes: usize, takes: Duration) -> (bool, Duration) {
+        let began = Instant::now();
+        let response = Box::pin(async move {
+            sleep(takes).await;
+            Ok::<(), ()>(())
+        });
+        (link.begin(bytes).wait(SECOND, response).await.is_some(), began.elapsed())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_timeout_grows_on_a_slow_link_but_not_on_a_dead_one() {
+        let link = Transfers::to("http://slow.test");
+        let test = async {
+            for _ in 0..10 {
+                assert_eq!(exchange(&link, 0, 1000 * SECOND).await, (false, SECOND));
+            }
+            sleep(2 * MAX_ALLOWANCE).await;
+            let slow = SECOND * 3 / 2;
+            assert_eq!(exchange(&link, 0, slow).await, (false, SECOND));
+            assert_eq!(exchange(&link, 0, slow).await, (true, slow));
+            assert_eq!(exchange(&link, 0, SECOND / 10).await, (true, SECOND / 10));
+            assert_eq!(exchange(&link, 0, 1000 * SECOND).await, (false, SECOND));
+        };
+        LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_request_may_advance_unseen_while_the_node_responds_to_others() {
+        let [link, other] = ["http://unseen.test"; 2].map(Transfers::to);
+        let heartbeats = async {
+            for _ in 0..24 {
+                exchange(&other, 0, SECOND / 2).await;
+            }
+            pending().await
+        };
+        let test = async {
+            assert_eq!(exchange(&link, 1 << 20, 9 * SECOND).await, (true, 9 * SECOND));
+            assert_eq!(exchange(&link, 100, 9 * SECOND).await, (false, SECOND));
+            assert_eq!(exchange(&link, 1 << 20, 9 * SECOND).await, (false, 3 * SECOND));
+        };
+        let both = async {
+            tokio::select! { biased; () = heartbeats => {}, () = test => {} }
+        };
+        LocalSet::new().run_until(both).await;
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_timeout_counts_from_the_last_progress() {

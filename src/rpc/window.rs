@@ -114,6 +114,11 @@ impl Window {
         }
     }
 
+    /// Takes the shortest round trip from another window.
+    pub fn adopt_distance(&mut self, other: &Window) {
+        self.fastest = other.fastest;
+    }
+
     /// A batch has ended, with its round trip if it was answered.
     pub fn end(&mut self, round_trip: Option<Duration>) {
         self.in_flight -= 1;

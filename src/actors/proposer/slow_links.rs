@@ -7,16 +7,29 @@ use actix::{Context, Handler};
 use super::Proposer;
 use super::failures::MAX_SILENCE;
 use crate::actors::admin::IsTransferring;
-use crate::caspaxos::AcceptorId;
+use crate::caspaxos::{AcceptorId, Call, Token};
 use crate::raft::STALL_TIME;
+use crate::rpc::CallId;
 
 impl Proposer {
+    /// Sends a call over the link that suits the size of its key's value.
+    pub(super) fn send(&self, to: &AcceptorId, token: Token, call: Call, may_wait: bool) {
+        if self.core.is_large(&token.key)
+            && let Some(link) = self.large_value_links.get(to)
+        {
+            return link.send(token, call, may_wait);
+        }
+        self.links[to].send(CallId::Round(token), call, may_wait);
+    }
+
     /// The acceptors with a large transfer that is advancing. There are none unless a quorum can be
-    /// expected once those transfers have ended.
-    pub(super) fn transferring_acceptors(&self) -> Vec<AcceptorId> {
+    /// expected once those transfers have ended. The links for large values count only for a key that
+    /// `is_large`.
+    pub(super) fn transferring_acceptors(&self, is_large: bool) -> Vec<AcceptorId> {
         let (mut working, mut transferring) = (Vec::new(), Vec::new());
         for (id, link) in &self.links {
-            if link.is_transferring() {
+            let second = self.large_value_links.get(id).filter(|_| is_large);
+            if link.is_transferring() || second.is_some_and(|it| it.is_transferring()) {
                 transferring.push(id.clone());
             } else if link.load().silence < MAX_SILENCE {
                 working.push(id.clone());

@@ -15,6 +15,7 @@ use crate::http::ClientState;
 use crate::http::api::members;
 use crate::http::monitoring::figures;
 use crate::http::resources::{JSON, otherwise};
+use crate::rpc::distances;
 use charts::uplot;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
@@ -143,15 +144,22 @@ async fn own_metrics(state: web::Data<ClientState>) -> Result<String, String> {
 pub(super) fn node_client(nodes: usize) -> awc::Client {
     // The limit covers all nodes together, and a slow one must not make the rest time out.
     let connections = nodes.max(1);
-    http_client(Bounds { connections, connect: TIMEOUT, handshake: TIMEOUT, idle: TIMEOUT })
+    let timeout = fetch_timeout();
+    http_client(Bounds { connections, connect: timeout, handshake: timeout, idle: TIMEOUT })
+}
+
+/// A distant node gets round trips for TCP, for TLS, for the request and for its own probes.
+fn fetch_timeout() -> Duration {
+    TIMEOUT + 4 * distances::farthest()
 }
 
 /// The body of a node's successful response.
 pub(super) async fn fetch(request: awc::ClientRequest) -> Result<String, String> {
     let answer = request.send();
-    let answer = tokio::time::timeout(TIMEOUT, answer).await.map_err(|_| "no answer in time")?;
+    let answer =
+        tokio::time::timeout(fetch_timeout(), answer).await.map_err(|_| "no answer in time")?;
     let mut answer = answer.map_err(|error| ErrorKind::from(error).to_string())?;
-    let body = tokio::time::timeout(TIMEOUT, answer.body().limit(MAX_BYTES)).await;
+    let body = tokio::time::timeout(fetch_timeout(), answer.body().limit(MAX_BYTES)).await;
     let body = body.map_err(|_| "no answer in time")?.map_err(|error| error.to_string())?;
     match answer.status().is_success() {
         true => Ok(String::from_utf8_lossy(&body).into_owned()),

@@ -16,10 +16,12 @@ const MAX_REQUEST_BYTES: usize = 64 << 10;
 
 /// Adds the routes to a peer listener.
 pub fn add(config: &mut web::ServiceConfig, acceptors: AcceptorAdmin) {
+    // The route for batches uses it too.
+    config.app_data(acceptors);
     for (path, route) in
         [(COUNTDOWNS_PATH, web::post().to(page)), (REACH_PATH, web::post().to(reach))]
     {
-        let resource = web::resource(path).app_data(acceptors.clone()).route(route);
+        let resource = web::resource(path).route(route);
         config.service(resource.default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
     }
 }
