@@ -5,8 +5,8 @@
 #   bin/campaign links --scenes [NAME...]
 #
 # A round's number is its seed, and odd rounds use IPv6 and TLS. The scenes measure fixed set-ups:
-# reads, large-values, standby and handshakes. Our checker and Porcupine both judge each history.
-# It needs /dev/net/tun and Go 1.26.
+# reads, large-values, rivals, standby and handshakes. Our checker and Porcupine both judge each
+# history. It needs /dev/net/tun and Go 1.26.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

@@ -17,6 +17,8 @@ from wan_cluster import CLIENT, PEER, VOTERS, Cluster, Failed
 
 STANDBY = 3
 MEGABYTE = "v" * 1_000_000
+# The results of `rivals` by kind. etcd runs first, and sets the goal.
+RIVAL_SECONDS: dict[str, float] = {}
 
 
 def seconds(request: Callable[..., object], *arguments: object) -> float:
@@ -73,6 +75,27 @@ def large_values(kind: str, directory: Path) -> None:
                 failures += not cluster.succeeds(cluster.put, site, "small", "v")
             figure(f"{kind}: failures of 6 requests at {link}", failures, goal(kind, 0))
             figure(f"{kind}: time for them, s", time.monotonic() - began)
+
+
+def rivals(kind: str, directory: Path) -> None:
+    """Each member writes 300 KB to one key at 1 Mbit/s, and small values to other keys meanwhile."""
+    with Wan(len(VOTERS)) as wan, Cluster(kind, wan, directory) as cluster:
+        cluster.put(0, "large", "v" * 300_000)
+        wan.set_all(Link(0.005, 0, 1e6))
+
+        def write(site: int, key: str, size: int) -> None:
+            wait_for("a write", lambda: cluster.succeeds(cluster.put, site, key, str(site) * size))
+
+        waits: list[float] = []
+        with ThreadPoolExecutor(len(VOTERS)) as pool:
+            writes = [pool.submit(seconds, write, site, "large", 300_000) for site in VOTERS]
+            while not all(it.done() for it in writes):
+                waits += [seconds(write, site, f"small{site}", 1) for site in VOTERS]
+                time.sleep(0.2)
+        RIVAL_SECONDS[kind] = max(it.result() for it in writes)
+        limit = goal(kind, 3 * RIVAL_SECONDS["etcd"]) if "etcd" in RIVAL_SECONDS else None
+        figure(f"{kind}: time for three rival writes, s", RIVAL_SECONDS[kind], limit)
+        figure(f"{kind}: longest small write meanwhile, s", max(waits))
 
 
 def standby(kind: str, directory: Path) -> None:
@@ -140,4 +163,10 @@ def handshakes(kind: str, directory: Path) -> None:
         figure(f"{kind}: clients of 1,500 that did not get in", 1500 - results.count(True), goal(kind, 0))
 
 
-SCENES = {"reads": reads, "large-values": large_values, "standby": standby, "handshakes": handshakes}
+SCENES = {
+    "reads": reads,
+    "large-values": large_values,
+    "rivals": rivals,
+    "standby": standby,
+    "handshakes": handshakes,
+}

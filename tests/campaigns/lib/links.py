@@ -153,14 +153,21 @@ def is_linearizable(history: list[dict[str, object]], directory: Path, porcupine
     return all_exit_with(0, "history.jsonl", history)
 
 
-def report(kind: str, results: list[Result]) -> bool:
+def catch_up_goal(kind: str, of_all_kinds: list[Result]) -> float | None:
+    """CASPaxos may take twice as long as Raft does on the same links."""
+    on_raft = [it.catch_up_seconds for it in of_all_kinds if it.kind == "raft"]
+    return 2 * max(on_raft) if kind == "caspaxos" and on_raft else None
+
+
+def report(kind: str, of_all_kinds: list[Result]) -> bool:
+    results = [it for it in of_all_kinds if it.kind == kind]
     goal = None if kind == "etcd" else 0
     violations = sum(not it.is_linearizable for it in results)
     times = [it.catch_up_seconds for it in results]
     figure(f"{kind}: histories of {len(results)} that are not linearizable", violations, goal)
     figure(f"{kind}: rounds in which a member did not catch up", times.count(math.inf), goal)
     figure(f"{kind}: median time to catch up, s", statistics.median(times))
-    figure(f"{kind}: longest time to catch up, s", max(times))
+    figure(f"{kind}: longest time to catch up, s", max(times), catch_up_goal(kind, of_all_kinds))
     requests = sum((it.requests for it in results), Counter[tuple[str, bool]]())
     for size in ["small", "large"]:
         figure(f"{kind}: requests with {size} values that succeeded", requests[size, True])
@@ -188,7 +195,7 @@ def main() -> None:
             common = (directory, options.porcupine)
             running = [pool.submit(run_round, kind, seed, *common) for seed, kind in runs]
             results = [it.result() for it in running]
-        verdicts = [report(kind, [it for it in results if it.kind == kind]) for kind in options.kinds]
+        verdicts = [report(kind, results) for kind in options.kinds]
         assert all(verdicts), "a round has failed"
 
 
