@@ -151,3 +151,15 @@ fn a_read_needs_no_write_back_if_the_value_reaches_its_node_meanwhile() {
     );
     assert_eq!(world.proposers[2].load().counts.accepts, accepts);
 }
+
+#[test]
+fn a_read_waits_for_the_large_reply_that_agrees_with_its_node() {
+    let mut world = slowed(3, 20, 1);
+    world.silent = vec![(2, START..2 * START)];
+    write(&mut world, START, 0, 300_000);
+    world.next_answer().expect("it is answered").result.expect("it is done");
+    let accepts = world.proposers[1].load().counts.accepts;
+    world.ask(2 * START, 1, "large", Command::Get);
+    world.next_answer().expect("it is answered").result.expect("it is done");
+    assert_eq!(world.proposers[1].load().counts.accepts, accepts, "it has written back");
+}

@@ -9,11 +9,15 @@ use super::super::{AcceptorId, Instant, Token};
 use super::Proposer;
 use super::round::Round;
 use super::work::Phase;
+use kv::Weighed;
 
 /// The work on a key is prolonged for at most this long without a successful round.
 const MAX_PROLONGATION: Duration = Duration::from_secs(60);
 /// The commands get time for this many more phases once the transfer has ended.
 const PHASES: u32 = 3;
+/// How long a read waits for a reply that would save a write-back: at 1 Mbit/s, the reply may share
+/// its link with one other value.
+const READ_TIME_PER_BYTE: Duration = Duration::from_micros(20);
 
 impl Proposer {
     /// Tells that a round's timer is about to fire, and that large transfers to or from these
@@ -37,14 +41,31 @@ impl Round<'_> {
             Phase::BackingOff | Phase::Idle => return,
         };
         let is_awaited = |id| !answered.contains(id) && !work.lost.contains(id);
+        if !transferring.iter().any(is_awaited) {
+            return;
+        }
         let is_due = work.gives_up_at <= now
             || work.waiting.until_first_deadline(now).is_some_and(|left| left.is_zero());
         if is_due
             && (!work.is_contended || context.large_keys.contains(key))
-            && transferring.iter().any(is_awaited)
             && self.postpone_deadlines(now)
         {
             self.work.gives_up_at = self.work.gives_up_at.max(now + timeout);
+        }
+        self.prolong_read(now + timeout);
+    }
+
+    /// An outdated acceptor with a small value replies long before one that agrees with the nearest
+    /// acceptor on a large value. A write-back would discard that transfer, and need two more.
+    fn prolong_read(&mut self, until: Instant) {
+        let Round { key, work, context } = self;
+        if let Phase::Reading(reading) = &mut work.phase
+            && let Some(deadline) = &mut reading.read_deadline
+            && context.large_keys.contains(key)
+            && context.settings.nearest.as_ref().is_some_and(|id| reading.holders.contains(id))
+        {
+            let bytes = reading.version.record.size_bytes() as u32;
+            *deadline = until.min(work.began_at + READ_TIME_PER_BYTE * bytes).max(*deadline);
         }
     }
 
