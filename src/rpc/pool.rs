@@ -28,6 +28,10 @@ const IDLE: Duration = Duration::from_secs(15);
 
 /// Connections to an unexpected server are replaced at most this often.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+/// On a slow link they are kept for this many response times, up to a limit. Until a proposer knows
+/// its cluster, no server is the expected one, and replies on new connections would all be too late.
+const RECONNECT_RESPONSES: u32 = 10;
+const MAX_RECONNECT_PAUSE: Duration = Duration::from_secs(10);
 
 static LEAST_TIMEOUT: OnceLock<Duration> = OnceLock::new();
 
@@ -50,6 +54,7 @@ pub struct Pool {
     destination: Destination,
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,
+    reconnect_pause: Cell<Duration>,
     handshake_timeout: Cell<Duration>,
 }
 
@@ -63,6 +68,7 @@ impl Pool {
             clients,
             destination,
             dropped,
+            reconnect_pause: Cell::new(RECONNECT_PAUSE),
             handshake_timeout,
         }
     }
@@ -83,6 +89,8 @@ impl Pool {
 
     /// Records that a request got its response after this time.
     pub fn note_response(&self, took: Duration) {
+        let pause = RECONNECT_RESPONSES * took;
+        self.reconnect_pause.set(pause.clamp(RECONNECT_PAUSE, MAX_RECONNECT_PAUSE));
         if took < QUICK_RESPONSE {
             self.set_handshake_timeout(HANDSHAKE_TIMEOUT);
         }
@@ -98,7 +106,7 @@ impl Pool {
     /// again, because the name may have another address by now.
     pub fn report(&self, responder: Responder) {
         if responder != Responder::Expected
-            && self.dropped.get().is_none_or(|at| at.elapsed() >= RECONNECT_PAUSE)
+            && self.dropped.get().is_none_or(|at| at.elapsed() >= self.reconnect_pause.get())
         {
             self.dropped.set(Some(Instant::now()));
             self.clients.take();
@@ -145,6 +153,15 @@ impl Pool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn connections_to_an_unidentified_server_are_kept_longer_on_a_slow_link() {
+        let pool = Pool::new();
+        for (took_ms, pause_ms) in [(2000, 10_000), (500, 5000), (1, 250)] {
+            pool.note_response(Duration::from_millis(took_ms));
+            assert_eq!(pool.reconnect_pause.get(), Duration::from_millis(pause_ms));
+        }
+    }
 
     #[test]
     fn tls_gets_more_time_after_a_timeout_until_the_node_responds_quickly() {
