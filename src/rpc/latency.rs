@@ -16,7 +16,7 @@ use crate::raft::lock;
 
 /// A new connection needs one round trip for TCP, up to two for TLS, and one for the batch. One more
 /// is left for the node's work.
-const ROUND_TRIPS: u32 = 5;
+pub const ROUND_TRIPS: u32 = 5;
 /// The most time that a batch gets in this way, and for which a link listens to it.
 pub const MAX_ALLOWANCE: Duration = Duration::from_secs(5);
 

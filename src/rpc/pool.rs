@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use awc::http::Method;
 use resolver::Responder;
 
-use super::latency::MAX_ALLOWANCE;
+use super::distances::farthest;
+use super::latency::{MAX_ALLOWANCE, ROUND_TRIPS};
 use super::window::MAX_BATCHES;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
 
@@ -137,7 +138,8 @@ impl Pool {
         let mut clients = self.clients.borrow_mut();
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
             let connect = raised(CONNECT_TIMEOUT);
-            let handshake = raised(self.handshake_timeout.get());
+            // A new link need not fail first to learn what the other links have measured.
+            let handshake = raised(self.handshake_timeout.get()).max(ROUND_TRIPS * farthest());
             // One more connection listens to a batch that has timed out.
             let bounds = Bounds { connections: MAX_BATCHES + 1, connect, handshake, idle: IDLE };
             if unix.is_some() {

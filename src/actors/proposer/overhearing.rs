@@ -3,7 +3,8 @@
 use actix::{Context, Handler, Message};
 
 use super::Proposer;
-use crate::actors::{AcceptorAdmin, shard_of};
+use crate::actors::AcceptorAdmin;
+use crate::actors::service::shard_of;
 use crate::caspaxos::{Ballot, Call, RegisterRequest, Request};
 use crate::kv::Key;
 
