@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 use awc::http::Method;
 use resolver::Responder;
 
+use super::distances::farthest;
+use super::latency::{MAX_ALLOWANCE, ROUND_TRIPS};
 use super::window::MAX_BATCHES;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
 
@@ -18,12 +20,19 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long the other node may take for TLS on it: it is busy with other things too.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A node that responds within this time needs no more than that, even behind a proxy.
+const QUICK_RESPONSE: Duration = Duration::from_millis(100);
+
 /// How long a connection is kept without a batch, which is less than the other node keeps
 /// it.
 const IDLE: Duration = Duration::from_secs(15);
 
 /// Connections to an unexpected server are replaced at most this often.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
+/// On a slow link they are kept for this many response times, up to a limit. Until a proposer knows
+/// its cluster, no server is the expected one, and replies on new connections would all be too late.
+const RECONNECT_RESPONSES: u32 = 10;
+const MAX_RECONNECT_PAUSE: Duration = Duration::from_secs(10);
 
 static LEAST_TIMEOUT: OnceLock<Duration> = OnceLock::new();
 
@@ -46,20 +55,59 @@ pub struct Pool {
     destination: Destination,
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,
+    reconnect_pause: Cell<Duration>,
+    handshake_timeout: Cell<Duration>,
 }
 
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
         let (clients, destination, dropped) = Default::default();
-        Pool { generation: tls_generation().into(), clients, destination, dropped }
+        let handshake_timeout = Cell::new(HANDSHAKE_TIMEOUT);
+        Pool {
+            generation: tls_generation().into(),
+            clients,
+            destination,
+            dropped,
+            reconnect_pause: Cell::new(RECONNECT_PAUSE),
+            handshake_timeout,
+        }
+    }
+
+    /// For a caller whose own timeout includes the time to connect.
+    pub fn patient() -> Pool {
+        Pool { handshake_timeout: Cell::new(MAX_ALLOWANCE), ..Pool::new() }
+    }
+
+    /// Records that connecting failed after this time. Behind a proxy, TLS has to wait for the
+    /// proxy's own handshakes, so it gets more time after a timeout.
+    pub fn note_no_connection(&self, took: Duration) {
+        let timeout = self.handshake_timeout.get();
+        if self.generation.get().is_some() && took >= timeout {
+            self.set_handshake_timeout(MAX_ALLOWANCE.min(3 * timeout));
+        }
+    }
+
+    /// Records that a request got its response after this time.
+    pub fn note_response(&self, took: Duration) {
+        let pause = RECONNECT_RESPONSES * took;
+        self.reconnect_pause.set(pause.clamp(RECONNECT_PAUSE, MAX_RECONNECT_PAUSE));
+        if took < QUICK_RESPONSE {
+            self.set_handshake_timeout(HANDSHAKE_TIMEOUT);
+        }
+    }
+
+    fn set_handshake_timeout(&self, timeout: Duration) {
+        if raised(self.handshake_timeout.replace(timeout)) != raised(timeout) {
+            self.clients.take();
+        }
     }
 
     /// Takes note of who responded. Unless that is the expected node, the next request connects
     /// again, because the name may have another address by now.
     pub fn report(&self, responder: Responder) {
         if responder != Responder::Expected
-            && self.dropped.get().is_none_or(|at| at.elapsed() >= RECONNECT_PAUSE)
+            && self.dropped.get().is_none_or(|at| at.elapsed() >= self.reconnect_pause.get())
         {
             self.dropped.set(Some(Instant::now()));
             self.clients.take();
@@ -89,8 +137,11 @@ impl Pool {
         let unix = url.strip_prefix("unix").map(|rest| format!("http{rest}"));
         let mut clients = self.clients.borrow_mut();
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
-            let (connect, handshake) = (raised(CONNECT_TIMEOUT), raised(HANDSHAKE_TIMEOUT));
-            let bounds = Bounds { connections: MAX_BATCHES, connect, handshake, idle: IDLE };
+            let connect = raised(CONNECT_TIMEOUT);
+            // A new link need not fail first to learn what the other links have measured.
+            let handshake = raised(self.handshake_timeout.get()).max(ROUND_TRIPS * farthest());
+            // One more connection listens to a batch that has timed out.
+            let bounds = Bounds { connections: MAX_BATCHES + 1, connect, handshake, idle: IDLE };
             if unix.is_some() {
                 unix_client(bounds)
             } else {
@@ -98,5 +149,31 @@ impl Pool {
             }
         });
         client.request(method, unix.as_deref().unwrap_or(url))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_to_an_unidentified_server_are_kept_longer_on_a_slow_link() {
+        let pool = Pool::new();
+        for (took_ms, pause_ms) in [(2000, 10_000), (500, 5000), (1, 250)] {
+            pool.note_response(Duration::from_millis(took_ms));
+            assert_eq!(pool.reconnect_pause.get(), Duration::from_millis(pause_ms));
+        }
+    }
+
+    #[test]
+    fn tls_gets_more_time_after_a_timeout_until_the_node_responds_quickly() {
+        let pool = Pool { generation: Cell::new(Some(1)), ..Pool::new() };
+        pool.note_no_connection(CONNECT_TIMEOUT);
+        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT, "the host is unreachable");
+        pool.note_no_connection(HANDSHAKE_TIMEOUT);
+        pool.note_response(Duration::from_millis(500));
+        assert_eq!(pool.handshake_timeout.get(), 3 * HANDSHAKE_TIMEOUT);
+        pool.note_response(Duration::from_millis(1));
+        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT);
     }
 }

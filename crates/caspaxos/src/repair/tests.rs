@@ -1,4 +1,3 @@
-
 use super::*;
 use crate::{Epoch, StoreVersion};
 use identity::Raise;
