@@ -144,6 +144,11 @@ impl Consensus {
         self.leadership.subscribe().wait_until(|now| fits(now.leader)).await;
     }
 
+    /// Waits until the metrics fit, or the algorithm has stopped. Every message wakes the caller.
+    pub async fn until_metrics(&self, fit: impl Fn(&Metrics) -> bool) {
+        self.raft.metrics().wait_until(fit).await;
+    }
+
     pub async fn until_leading(&self) {
         self.leadership.subscribe().wait_until(|now| now.is_leading).await;
     }
@@ -249,8 +254,9 @@ impl Consensus {
         self.raft.trigger().heartbeat().await.map_err(stopped)
     }
 
-    pub async fn start_transfer(&self, to: ReplicaId) -> Result<(), Stopped> {
-        self.raft.trigger().transfer_leader(to).await.map_err(stopped)
+    /// openraft's own transfer, which only a planted bug uses.
+    pub async fn start_transfer(&self, to: ReplicaId) {
+        let _ = self.raft.trigger().transfer_leader(to).await;
     }
 
     /// Does nothing while a snapshot is being made.

@@ -4,7 +4,7 @@
 //! section. "The dissertation" is Ongaro's.
 //!
 //! openraft implements the algorithm: elections with pre-vote, log replication, commitment, joint
-//! membership and leadership transfer, with [seven exceptions](#where-we-depart-from-openraft).
+//! membership and leadership transfer, with [eight exceptions](#where-we-depart-from-openraft).
 //! This crate adds log storage, the state machine, snapshots, request handling, bootstrap and
 //! self-repair.
 //!
@@ -95,6 +95,9 @@
 //! 7. **A distant leader confirms reads with its own heartbeats** (`serving/reads.rs`). They name no
 //!    entry and no commit index, so a follower only compares the vote. A quorum that accepts it after
 //!    the read began shows that no later leader existed then. Bug: `CountsAnyReply`.
+//! 8. **A leader sends the request for a transfer itself** (`placement/handover.rs`). Its own openraft
+//!    goes on leading until it sees the successor's term, so a failed transfer needs no election.
+//!    No read relies on the lease that the successor overrides. Bug: `TransfersBlindly`.
 //!
 //! # Not implemented
 //!

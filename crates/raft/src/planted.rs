@@ -122,6 +122,20 @@ pub enum ShortcutBug {
     IgnoresRevocations,
     /// A leader expires leases although no member can call it.
     ExpiresUncalled,
+    /// A leader expires leases if one voter can call it, although no quorum can.
+    TrustsOneCaller,
+    /// A leader that no quorum can call appends the expiries that a follower proposes.
+    TrustsForwardedExpiries,
+    /// A leader starts a transfer however far its successor lags, and never gives it up.
+    TransfersBlindly,
+    /// A leader stays although another voter could serve members that are cut off from it.
+    StrandsFollowers,
+    /// A leader resumes however often it has lost its quorum.
+    AlwaysResumes,
+    /// A stale store is deleted after its repair, like a corrupt one.
+    DeletesStaleStores,
+    /// A stale member resumes from copies although that overwrites entries which only it holds.
+    ResumesOverOwnEntries,
 }
 
 thread_local! {

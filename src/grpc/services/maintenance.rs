@@ -132,7 +132,7 @@ pub async fn move_leader(
     if replica.leader() != Some(call.v3().member_id()) {
         return Err(Error::NotLeader);
     }
-    // A transfer to a member that is down would stop writes until the next election.
+    // A transfer to a member that is down could only time out.
     let silence = replica
         .contacts()
         .get(&target_id)

@@ -1,14 +1,18 @@
 //! Decides when a working leader should hand over, and to whom. No I/O.
 //!
-//! There are two reasons: its disk is much slower than those of a majority, or a fit voter has a
-//! higher priority. These rules keep a hand-over from making things worse:
+//! There are three reasons: a voter is in contact with more voters, the leader's disk is much slower
+//! than those of a majority, or a fit voter has a higher priority. The first decides which members
+//! serve at all, so it overrides the others, and an operator's choice too. These rules keep a
+//! hand-over from making things worse:
 //!
 //! - A reason must hold for some time. That time doubles each time that the leader's disk has been
-//!   slow again, or that the preferred voter has lost the leadership again.
+//!   slow again, that the preferred voter has lost the leadership again, or that a transfer to it
+//!   has failed.
 //! - The successor is in contact with as many voters as the leader.
 //! - A voter counts as unfit well before it is slow enough to hand over as a leader.
 //! - Disks are compared with one another, never with a fixed limit.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -22,6 +26,8 @@ pub const DEFAULT_PRIORITY: u32 = 1;
 
 /// How long a reason must hold at first.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// Members notice the loss of a voter within this many election timeouts of one another.
+const NOTICE_ELECTIONS: u32 = 3;
 const MAX_DOUBLINGS: u32 = 6;
 /// Earlier incidents are forgotten once there has been none for this long.
 const MEMORY: Duration = Duration::from_secs(600);
@@ -53,12 +59,16 @@ pub struct Voters<'a> {
     /// When the leader's `append_time` was last observed.
     pub observed_at: Option<Instant>,
     pub followers: Vec<Voter>,
+    /// Whether an operator has chosen this leader.
+    pub is_pinned: bool,
+    pub election_timeout: Duration,
     pub is_quorum: &'a dyn Fn(&BTreeSet<ReplicaId>) -> bool,
 }
 
 /// Why a leader hands over.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reason {
+    Reach,
     SlowDisk,
     Priority,
 }
@@ -123,6 +133,9 @@ impl Voters<'_> {
 #[derive(Default)]
 pub struct Policy {
     slow_since: Option<Instant>,
+    /// Since when some voter has been in contact with more voters than the leader.
+    outreached_since: Option<Instant>,
+    failed_transfers: BTreeMap<ReplicaId, Incidents>,
     /// A fit voter with a higher priority, and since when it is the best one.
     preferred: Option<(ReplicaId, Instant)>,
     /// Its own handovers because of its disk.
@@ -161,13 +174,48 @@ impl Policy {
         }
     }
 
+    pub fn note_failed_transfer(&mut self, now: Instant, to: ReplicaId) {
+        self.failed_transfers.retain(|_, failures| failures.count(now) > 0);
+        self.failed_transfers.entry(to).or_default().add(now);
+    }
+
+    fn failures(&self, id: ReplicaId) -> Incidents {
+        self.failed_transfers.get(&id).copied().unwrap_or_default()
+    }
+
     /// Forgets the current reasons, because this member does not lead or may not hand over.
     pub fn reset(&mut self) {
-        (self.slow_since, self.preferred) = (None, None);
+        (self.slow_since, self.outreached_since, self.preferred) = (None, None, None);
     }
 
     /// Looks at the voters. The caller does so several times a second.
     pub fn advise(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
+        match self.better_connected(now, voters) {
+            Some(id) => Advice::HandOver(id, Reason::Reach),
+            None if voters.is_pinned => Advice::Stay,
+            None => self.advise_by_fitness(now, voters),
+        }
+    }
+
+    /// A voter that could serve more members than the leader, once that has lasted.
+    fn better_connected(&mut self, now: Instant, voters: &Voters<'_>) -> Option<ReplicaId> {
+        let is_better = |it: &&Voter| {
+            it.unreached < voters.leader.unreached
+                && it.is_eligible
+                && it.is_caught_up
+                && it.priority > 0
+                && !ShortcutBug::StrandsFollowers.is_planted()
+        };
+        let rank =
+            |it: &&Voter| (self.failures(it.id).count(now), it.unreached, Reverse(it.priority));
+        let best = voters.followers.iter().filter(is_better).min_by_key(rank).map(|it| it.id);
+        self.outreached_since = best.map(|_| self.outreached_since.unwrap_or(now));
+        let lasted = now - self.outreached_since?;
+        let notice = NOTICE_ELECTIONS * voters.election_timeout;
+        best.filter(|id| lasted >= self.failures(*id).patience(now).max(notice))
+    }
+
+    fn advise_by_fitness(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
         let leader = &voters.leader;
         let successor = voters.successor().filter(|it| it.priority > 0 && voters.is_fit(it));
         let is_slow = voters.is_slow(leader, 1);
@@ -177,7 +225,10 @@ impl Policy {
         self.preferred = known.or(preferred.map(|id| (id, now)));
 
         let patience = self.slow_handovers.patience(now);
-        let probation = |id| self.losses.get(&id).map_or(PATIENCE, |it| it.patience(now));
+        let probation = |id| {
+            let after_losses = self.losses.get(&id).map_or(PATIENCE, |it| it.patience(now));
+            after_losses.max(self.failures(id).patience(now))
+        };
         // One slow sync before an idle period does not show a lasting problem.
         let stays_slow =
             self.slow_since.is_some_and(|it| voters.observed_at >= Some(it + patience));
@@ -224,6 +275,8 @@ mod tests {
             leader: all.remove(0),
             observed_at: None,
             followers: all,
+            is_pinned: false,
+            election_timeout: Duration::from_secs(1),
             is_quorum: &|it| it.len() > 1,
         }
     }
@@ -292,6 +345,18 @@ mod tests {
             advice(&mut policy, voters(&[(1, 1), (1, 1), (2, 1)])).1
         });
         assert_eq!(seconds, [4, 8, 16]);
+    }
+
+    #[test]
+    fn a_voter_that_reaches_more_members_takes_over_even_from_a_chosen_leader() {
+        let mut policy = Policy::default();
+        for (successor, seconds) in [(3, 3), (2, 3), (3, 4)] {
+            let mut voters = Voters { is_pinned: true, ..voters(&[(9, 1), (1, 1), (2, 100)]) };
+            voters.leader.unreached = 1;
+            let expected = Advice::HandOver(successor, Reason::Reach);
+            assert_eq!(advice(&mut policy, voters), (expected, seconds));
+            policy.note_failed_transfer(Instant::now(), successor);
+        }
     }
 
     #[test]

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::task::spawn_local;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
+use super::handover::{Handover, STEP_TIMEOUT};
 use super::policy::{Advice, DEFAULT_PRIORITY, Policy, Reason, Voter, Voters};
 use super::preferences::{Preferences, Standing};
 use crate::consensus::Consensus;
@@ -14,6 +14,7 @@ use crate::envelope::PeerRequest;
 use crate::machine::command::{Command, LeadershipCall};
 use crate::machine::state::State;
 use crate::message::{Call, Lane, Reply};
+use crate::planted::ShortcutBug;
 use crate::settings::Settings;
 use crate::storage::log::SharedLog;
 use crate::support::levels::{LEVEL_5, LEVEL_6};
@@ -25,8 +26,8 @@ use crate::transport::thrifty::Thrifty;
 use crate::types::Metrics;
 use identity::ReplicaId;
 
-/// How long a transfer waits for the entries in flight, and for each call to the successor.
-pub const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a successor that an operator has chosen is asked whether it can lead.
+const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Moves leadership away from this replica, and reports its priority while it follows.
 pub struct Placement {
@@ -41,8 +42,7 @@ pub struct Placement {
     thrifty: Arc<Thrifty>,
     /// The locks of `quorum` and `thrifty` may be taken while this one is held.
     preferences: Mutex<Preferences>,
-    /// Shared by the entries in flight. A transfer takes it to wait for them.
-    entries_in_flight: RwLock<()>,
+    pub handover: Handover,
 }
 
 impl Placement {
@@ -64,18 +64,8 @@ impl Placement {
             quorum: network.quorum.clone(),
             thrifty: network.thrifty.clone(),
             preferences: Mutex::default(),
-            entries_in_flight: RwLock::default(),
+            handover: Handover::new(settings.election.1, consensus.clone(), network.peers.clone()),
         }
-    }
-
-    /// The caller holds the result while its entry is in flight.
-    pub async fn delay_transfers(&self) -> RwLockReadGuard<'_, ()> {
-        self.entries_in_flight.read().await
-    }
-
-    /// Waits until the entries that are in flight now have an outcome.
-    pub async fn await_entries_in_flight(&self) {
-        drop(self.entries_in_flight.write().await);
     }
 
     /// Hands leadership to the best follower, if this replica leads, and waits for a new leader.
@@ -84,13 +74,7 @@ impl Placement {
         let me = self.id;
         let Some(to) = self.successor(&self.consensus.metrics()) else { return };
         log::info!("replica {me}: handing leadership to replica {}", to.id);
-        if self.consensus.start_transfer(to.id).await.is_err() {
-            return;
-        }
-        let changed = self.consensus.until_elected(|leader| leader.is_some_and(|it| it != me));
-        if timeout_at(deadline, changed).await.is_err() {
-            log::warn!("replica {} did not take leadership over in time", to.id);
-        }
+        self.transfer_to(to.id, deadline).await;
     }
 
     /// As [`Placement::transfer_to`], for an operator's choice, which then holds for a while.
@@ -98,30 +82,31 @@ impl Placement {
         let (me, term) = (self.id, self.consensus.term());
         if to == me {
             self.pin(term);
-        } else {
-            log::info!("replica {me}: handing leadership to replica {to} on request");
-            let _ = timeout_at(
-                deadline,
-                self.tell(to, PeerRequest::Pin(term + 1), LeadershipCall::Pin(term + 1)),
-            )
-            .await;
+            return timeout_at(deadline, self.consensus.until_leading()).await.is_ok();
+        }
+        log::info!("replica {me}: handing leadership to replica {to} on request");
+        let prepare = async {
+            while !ShortcutBug::TransfersBlindly.is_planted() && !self.can_take_over(to).await {
+                sleep(PROBE_INTERVAL).await;
+            }
+            self.tell(to, PeerRequest::Pin(term + 1), LeadershipCall::Pin(term + 1)).await;
+        };
+        if timeout_at(deadline, prepare).await.is_err() {
+            log::warn!(
+                "replica {me}: replica {to} cannot take leadership over; check its network and disk"
+            );
+            return false;
         }
         self.transfer_to(to, deadline).await
     }
 
-    /// Transfers leadership once the entries in flight are applied, so that no write is left in
-    /// doubt at any feature level. Returns whether `to` leads by the deadline.
+    /// Transfers leadership to a follower. Returns whether `to` leads by the deadline.
     pub async fn transfer_to(&self, to: ReplicaId, deadline: Instant) -> bool {
-        if to != self.id {
-            let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
-            let _drained = timeout(patience, self.entries_in_flight.write()).await;
-            if self.consensus.start_transfer(to).await.is_err() {
-                return false;
-            }
+        let has_moved = self.handover.run(to, deadline).await;
+        if !has_moved {
+            log::warn!("replica {to} did not take leadership over in time; it may be lagging");
         }
-        timeout_at(deadline, self.consensus.until_elected(|leader| leader == Some(to)))
-            .await
-            .is_ok()
+        has_moved
     }
 
     /// Whether the voter that would lead next has the whole log of this leader.
@@ -146,21 +131,18 @@ impl Placement {
         lock(&self.preferences).note_last_index(now, self.consensus.metrics().last_log_index);
     }
 
-    /// `None` unless this replica leads, and while an operator's choice holds.
+    /// `None` unless this replica leads.
     pub fn advice(&self, now: Instant, policy: &mut Policy) -> Option<Advice> {
         let metrics = self.consensus.metrics();
-        let is_pinned = lock(&self.preferences).is_pinned(now, metrics.current_term);
-        if is_pinned {
-            return None;
-        }
         self.with_voters(&metrics, |voters| policy.advise(now, voters))
     }
 
-    /// The successor must respond now, because a transfer to one that has just failed stops writes.
+    /// The successor must respond now, because a transfer to one that has just failed delays writes.
     pub async fn can_take_over(&self, to: ReplicaId) -> bool {
         let Some(url) = self.consensus.url_of(to) else { return false };
         let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
-        matches!(reply, Ok(Reply::Probed(said)) if said.is_eligible)
+        let Ok(Reply::Probed(said)) = reply else { return false };
+        said.is_eligible || said.is_full && self.state.is_disk_full()
     }
 
     /// Returns whether `to` has taken over.
@@ -176,11 +158,15 @@ impl Placement {
                      takes {took} ms for a write, much longer than those of a majority"
                 );
             }
+            Reason::Reach => log::warn!(
+                "replica {me}: transferring leadership to replica {to}, which is in contact with \
+                 more members; check the network between the members"
+            ),
             Reason::Priority => log::info!(
                 "replica {me}: transferring leadership to replica {to}, which has a higher priority"
             ),
         }
-        self.transfer_to(to, now + 2 * STEP_TIMEOUT + self.election_timeout).await
+        self.transfer_to(to, now + 2 * (STEP_TIMEOUT + self.election_timeout)).await
     }
 
     /// Tells the leader this follower's standing, if that is due. A damaged member has priority 0.
@@ -234,13 +220,16 @@ impl Placement {
         let (replication, membership) =
             (metrics.replication.as_ref()?, metrics.membership_config.membership());
         let (eligible, preferences) = (reachability.eligible(now), lock(&self.preferences));
+        let own_unreached = reachability.unreached(now, membership);
+        let cut_off = reachability.cut_off(now);
+        let can_report = |id| self.state.feature_level() >= LEVEL_6 && !cut_off.contains(&id);
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
             let Standing { priority, unreached } = preferences.standing_of(now, id);
             Voter {
                 id,
                 priority,
-                unreached,
+                unreached: if can_report(id) { unreached } else { unreached.max(own_unreached) },
                 append_time: self.thrifty.append_time(now, id, metrics.current_term),
                 distance: reachability.distance(id),
                 is_eligible: eligible.contains(&id) && reachability.is_responsive(now, id),
@@ -249,6 +238,7 @@ impl Placement {
             }
         };
         let followers = membership.voter_ids().filter(|id| *id != me).map(follower).collect();
+        let is_pinned = preferences.is_pinned(now, metrics.current_term);
         drop(preferences);
         let (append_time, observed_at) = self.own_append_time(now);
         // Below that level, it would take every follower for one with the default priority.
@@ -259,11 +249,18 @@ impl Placement {
             append_time,
             distance: Duration::ZERO,
             is_eligible: true,
-            unreached: reachability.unreached(now, membership),
+            unreached: own_unreached,
             is_caught_up: true,
             matched: metrics.last_log_index,
         };
         let is_quorum = |voters: &_| is_quorum(voters, membership);
-        Some(look(&Voters { leader, observed_at, followers, is_quorum: &is_quorum }))
+        Some(look(&Voters {
+            leader,
+            observed_at,
+            followers,
+            is_pinned,
+            election_timeout: self.election_timeout,
+            is_quorum: &is_quorum,
+        }))
     }
 }

@@ -21,7 +21,7 @@ use crate::transport::peers::{End, OwnPeers};
 use crate::types::StoredMembership;
 use identity::{ClusterId, ReplicaId};
 
-/// A handover that fails causes an election, so it is not tried more often.
+/// A handover that fails delays writes, so it is not tried more often.
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The condition of a replica's store, and the progress of its own and of others' repairs.

@@ -57,8 +57,13 @@ impl Replica {
 
     /// Whether entries wait for a disk that has not completed a write for a long time.
     fn is_log_stuck(&self) -> bool {
+        self.disk_hangs()
+            && self.appended.get() > self.leader_contact.acknowledged().and_then(|it| it.index)
+    }
+
+    /// Whether its disk has not completed a write for a long time.
+    pub(super) fn disk_hangs(&self) -> bool {
         let limit = UNREACHED_ELECTIONS * self.settings.election.1;
         lock(&self.log).waiting_since().is_some_and(|since| since.elapsed() > limit)
-            && self.appended.get() > self.leader_contact.acknowledged().and_then(|it| it.index)
     }
 }

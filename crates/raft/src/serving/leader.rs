@@ -185,7 +185,7 @@ impl Replica {
     /// Appends one entry and responds to its writers. Returns how many commands it has applied.
     async fn append(&self, mut group: Vec<WaitingWrite>) -> usize {
         self.thrifty.note_queued(false);
-        let _in_flight = self.placement.delay_transfers().await;
+        let _in_flight = self.placement.handover.admit_entry().await;
         // Until this replica has applied the feature level, it may not store receipts.
         let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
         for expired in

@@ -28,7 +28,7 @@ impl Replica {
         if !leads || !self.queues.revocations().revoke(last) {
             return Err("this replica cannot revoke the writes of that term");
         }
-        let drained = timeout_at(deadline, self.placement.await_entries_in_flight()).await;
+        let drained = timeout_at(deadline, self.placement.handover.await_entries_in_flight()).await;
         drained.map_err(|_| "earlier entries are not committed yet")?;
         let nothing = Request::of(vec![Command::Receipts(Receipts::default())]);
         match self.consensus.propose_in(last.term, nothing, deadline).await {

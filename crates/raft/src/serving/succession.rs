@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use crate::machine::command::Command;
 use crate::machine::receipts::Receipts;
+use crate::placement::handover::STEP_TIMEOUT;
 use crate::placement::policy::{Advice, Policy};
-use crate::placement::transfers::STEP_TIMEOUT;
 use crate::replica::Replica;
 use identity::ReplicaId;
 
@@ -16,8 +16,6 @@ use identity::ReplicaId;
 /// The interval is a tenth of the time for which that has lasted, within these bounds.
 const MIN_MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_MEASURE_INTERVAL: Duration = Duration::from_secs(30);
-/// A transfer that fails causes an election, so it is not repeated sooner.
-const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Replica {
     /// Hands leadership to another member, if this replica leads and there is
@@ -27,7 +25,8 @@ impl Replica {
     }
 
     /// Asks the voter `to` to take over from this leader. Returns whether it leads by the deadline.
-    /// It then stays for five minutes, whatever its priority and the speed of its disk.
+    /// This leader serves until `to` has caught up, and goes on if the transfer fails.
+    /// The new leader stays for five minutes, whatever its priority and the speed of its disk.
     pub fn transfer_leadership(
         &self,
         to: ReplicaId,
@@ -39,7 +38,7 @@ impl Replica {
     /// Reports its standing while it follows, and looks for a better leader while it leads.
     pub(crate) async fn keep_best_leader(self) {
         let mut policy = Policy::default();
-        let (mut retry_at, mut measured_at) = (Instant::now(), Instant::now());
+        let mut measured_at = Instant::now();
         let mut measuring_since = Instant::now();
         while !self.peers.has_ended() {
             self.tick(2 * self.settings.heartbeat).await;
@@ -50,7 +49,7 @@ impl Replica {
             if is_leading {
                 self.placement.note_last_index(now);
             }
-            let advice = match is_leading && now >= retry_at && !is_changing_members {
+            let advice = match is_leading && !is_changing_members {
                 true => self.placement.advice(now, &mut policy),
                 false => None,
             };
@@ -72,7 +71,7 @@ impl Replica {
                     if self.placement.can_take_over(to).await
                         && !self.placement.hand_over_because(to, reason).await
                     {
-                        retry_at = Instant::now() + RETRY_INTERVAL;
+                        policy.note_failed_transfer(Instant::now(), to);
                     }
                 }
             }

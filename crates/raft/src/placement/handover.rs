@@ -1,0 +1,124 @@
+//! The steps of one transfer of leadership (§3.10 of the dissertation).
+//!
+//! 1. The leader serves as usual until its successor keeps up with the commits.
+//! 2. It delays new entries, and finishes those in flight. Reads go on.
+//! 3. Once the successor has the whole log, the leader asks it to campaign.
+//!
+//! The leader gives up if the third step has not ended its term within an election timeout. It
+//! then appends the delayed entries, so a failed transfer costs no request and no election.
+//! openraft's own transfer cannot be cancelled, which is why the leader sends the request itself.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures::future::maybe_done;
+use tokio::sync::{Mutex, RwLock, RwLockReadGuard};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::consensus::Consensus;
+use crate::message::{Call, Lane, Reply};
+use crate::planted::ShortcutBug;
+use crate::transport::peers::{OwnPeers, RpcError};
+use crate::types::{LogId, Metrics, TransferRequest, Vote};
+use identity::ReplicaId;
+
+/// How long a transfer waits for the entries in flight, and for each call to the successor.
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Carries out the transfers of one replica.
+pub struct Handover {
+    election_timeout: Duration,
+    consensus: Consensus,
+    peers: OwnPeers,
+    /// Shared by the entries in flight. A transfer takes it to wait for them, and to delay others.
+    entries_in_flight: RwLock<()>,
+    /// Held from the second step on, because two successors would split the vote.
+    turn: Mutex<()>,
+}
+
+impl Handover {
+    pub fn new(election_timeout: Duration, consensus: Consensus, peers: OwnPeers) -> Handover {
+        Handover {
+            election_timeout,
+            consensus,
+            peers,
+            entries_in_flight: RwLock::default(),
+            turn: Mutex::default(),
+        }
+    }
+
+    /// The caller holds the result while its entry is in flight.
+    pub async fn admit_entry(&self) -> RwLockReadGuard<'_, ()> {
+        self.entries_in_flight.read().await
+    }
+
+    /// Waits until the entries that are in flight now have an outcome.
+    pub async fn await_entries_in_flight(&self) {
+        drop(self.entries_in_flight.write().await);
+    }
+
+    /// Transfers leadership, if this replica leads. Returns whether `to` leads by the deadline.
+    pub async fn run(&self, to: ReplicaId, deadline: Instant) -> bool {
+        let vote = self.consensus.vote();
+        let transfer = async {
+            tokio::select! {
+                biased;
+                () = self.consensus.until_metrics(|it| !it.state.is_leader() || it.vote != vote) => {}
+                () = self.attempt(vote, to, deadline) => return,
+            }
+            let former = vote.leader_id.voted_for;
+            let is_decided = |leader| leader == to || leader != former;
+            self.consensus.until_elected(|leader| leader.is_some_and(is_decided)).await;
+        };
+        let _ = timeout_at(deadline, transfer).await;
+        self.consensus.elected() == Some(to)
+    }
+
+    /// Resolves only if the transfer has failed. The caller drops it when the term ends.
+    async fn attempt(&self, vote: Vote, to: ReplicaId, deadline: Instant) {
+        if ShortcutBug::TransfersBlindly.is_planted() {
+            self.consensus.start_transfer(to).await;
+            return std::future::pending().await;
+        }
+        self.until_keeping_up(to).await;
+        let _turn = self.turn.lock().await;
+        // The lock is fair, so it delays new entries even while a slow one is still in flight.
+        let mut exclusive = pin!(maybe_done(self.entries_in_flight.write()));
+        let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
+        let _ = timeout(patience, exclusive.as_mut()).await;
+        let _ = timeout(self.election_timeout, self.request_campaign(vote, to)).await;
+    }
+
+    /// Waits for a round in which `to` fetches all that was committed at its start within an
+    /// election timeout, as a new member must (§4.2.1 of the dissertation).
+    async fn until_keeping_up(&self, to: ReplicaId) {
+        loop {
+            let committed = self.consensus.with_metrics(|it| it.cluster_committed);
+            let round = self.consensus.until_metrics(|it| matched(it, to) >= committed);
+            if timeout(self.election_timeout, round).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    /// Resolves only if `to` will certainly not campaign.
+    async fn request_campaign(&self, vote: Vote, to: ReplicaId) {
+        let has_all = |it: &Metrics| matched(it, to).map(|id| id.index) == it.last_log_index;
+        self.consensus.until_metrics(has_all).await;
+        let Some(url) = self.consensus.url_of(to) else { return };
+        let last = self.consensus.with_metrics(|it| matched(it, to));
+        let call = Call::TransferLeader(TransferRequest::new(vote, to, last));
+        match self.peers.call(to, &url, Lane::Control, call, self.election_timeout).await {
+            // A repeated request finds the successor in the next term, and gets an error.
+            Ok(Reply::Transferred(_)) | Err(RpcError::MaybeDelivered(_)) => {
+                std::future::pending().await
+            }
+            Ok(_) | Err(RpcError::NotSent(_)) => {}
+        }
+    }
+}
+
+/// The last entry that a follower is known to have.
+fn matched(metrics: &Metrics, id: ReplicaId) -> Option<LogId> {
+    metrics.replication.as_ref()?.get(&id).copied().flatten()
+}
