@@ -1,25 +1,30 @@
-//! Keeps leases and TTLs alive while no member can call the leader.
+//! Keeps leases and TTLs alive while no quorum can call the leader.
 //!
-//! Such a leader still commits, because its own calls arrive, but it gets no forwarded renewals. It
+//! Such a leader still commits, because its own calls arrive, but it misses forwarded renewals. It
 //! takes several election timeouts to notice that and hand over. So it asks before each expiry,
-//! and has the countdowns begin again before it hands over.
+//! and has the countdowns begin again before it hands over. Any two quorums share a member, so a
+//! client that renews through the members of a quorum keeps its lease.
 
-use futures::StreamExt;
+use std::collections::BTreeSet;
+
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
 use crate::envelope::{PeerRequest, PeerResponse};
+use crate::machine::command::Command;
 use crate::message::{Call, Lane};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_6;
+use crate::transport::reachability::is_quorum;
 use identity::ReplicaId;
 
 impl Replica {
-    /// False if some voters say that they cannot call this leader, and none says that it can. All
-    /// members then give each lease and TTL its stored time again.
+    /// False on a leader that no quorum calls back. If a voter has tried in vain, all members then
+    /// give each lease and TTL its stored time again.
     pub(super) async fn may_expire(&self) -> bool {
         let me = self.settings.id;
         if self.leader() != Some(me)
@@ -28,28 +33,41 @@ impl Replica {
         {
             return true;
         }
-        let (members, term) = (self.state.members(), self.term());
-        // An expiry that is forwarded to a new leader would cut its grace period short.
-        let still_leads = || self.term() == term && self.leader() == Some(me);
-        let voters = members.membership.voter_ids().filter(|id| *id != me);
-        let mut responses = FuturesUnordered::from_iter(
-            voters.map(|id| self.ask_member(id, PeerRequest::CallBack)),
-        );
+        let term = self.term();
+        let membership = self.consensus.with_membership(Clone::clone);
+        let ask = |id| self.ask_member(id, PeerRequest::CallBack).map(move |it| (id, it));
+        let mut responses =
+            FuturesUnordered::from_iter(membership.voter_ids().filter(|id| *id != me).map(ask));
+        let is_enough = |callers: &BTreeSet<ReplicaId>| {
+            is_quorum(callers, &membership)
+                || callers.len() > 1 && ShortcutBug::TrustsOneCaller.is_planted()
+        };
+        let mut callers = BTreeSet::from([me]);
         let mut has_failed = false;
-        while let Some(response) = responses.next().await {
-            match response {
-                Some(PeerResponse::CalledBack(true)) => return still_leads(),
-                Some(_) => has_failed = true,
-                None => {}
+        while !is_enough(&callers) {
+            match responses.next().await {
+                Some((id, Some(PeerResponse::CalledBack(true)))) => _ = callers.insert(id),
+                Some((_, response)) => has_failed |= response.is_some(),
+                None => break,
             }
         }
-        if has_failed {
+        // A deposed leader must neither cut its successor's grace period short, nor prolong leases.
+        let still_leads = self.term() == term && self.leader() == Some(me);
+        if still_leads && has_failed && !is_enough(&callers) {
             log::warn!(
-                "replica {me}: no member can call this leader, so it expires no lease or TTL"
+                "replica {me}: no majority can call this leader, so it expires no lease or TTL"
             );
             self.restart_all_countdowns().await;
         }
-        !has_failed && still_leads()
+        still_leads && is_enough(&callers)
+    }
+
+    /// As [`Replica::may_expire`], if a follower has sent the expiry of a TTL among these commands.
+    pub(super) async fn may_append_forwarded(&self, commands: &[Command]) -> bool {
+        let is_expiry = |it: &Command| matches!(it, Command::CountDown(it) if it.remaining_ms == 0);
+        !commands.iter().any(is_expiry)
+            || ShortcutBug::TrustsForwardedExpiries.is_planted()
+            || Box::pin(self.may_expire()).await
     }
 
     /// Has all members give each lease and TTL its stored time again. It waits only briefly for them.

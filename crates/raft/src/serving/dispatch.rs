@@ -13,6 +13,9 @@ use crate::machine::receipts::WriteId;
 use crate::message::{Call, Message, Reply};
 use crate::replica::Replica;
 use identity::ReplicaId;
+use kv::Refusal;
+
+const UNCALLED: &str = "no majority of the members can call the leader";
 
 impl Replica {
     /// Answers another replica. A caller that is refused changes nothing.
@@ -66,7 +69,10 @@ impl Replica {
             let write = async |batch: CommandBatch<(usize, bool, Option<WriteId>)>| {
                 let ids = batch.tags.iter().map(|(.., id)| *id).collect();
                 let deadline = Instant::now() + batch.timeout;
-                let written = self.write_all(batch.commands, ids, deadline).await;
+                let written = match self.may_append_forwarded(&batch.commands).await {
+                    true => self.write_all(batch.commands, ids, deadline).await,
+                    false => vec![Ok(Err(Refusal::Failed(UNCALLED.into()))); batch.tags.len()],
+                };
                 batch.tags.into_iter().zip(written)
             };
             let (written, others) =

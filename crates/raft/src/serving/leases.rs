@@ -105,6 +105,7 @@ impl LeaseTimers {
             let leads = may_expire && !has_failed && replica.leader() == Some(replica.settings.id);
             let due = self.with(|lessor, now| lessor.round(leads, now));
             if due.iter().any(|it| it.remaining_ms == 0) && !replica.may_expire().await {
+                sleep(Lessor::ROUND_INTERVAL).await;
                 continue;
             }
             let pause = match due.is_empty() {
