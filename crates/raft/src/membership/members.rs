@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::admission::{Admission, MAX_LEARNERS, MemberRequest};
 use crate::machine::rows::TREE_LEVEL;
 use crate::machine::state::Members;
-use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader};
+use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader, Reply};
 use crate::replica::Replica;
 use crate::support::levels::LEARNER_LEVEL;
 use crate::transport::peers::RpcError;
@@ -274,7 +274,12 @@ impl Replica {
             Some(_) | None => {}
         }
         let must_learn_it = !self.options.ignores_address && members.nonces.contains_key(&id);
-        if must_learn_it && self.count_alive(&[id].into(), deadline).await == 0 {
+        // After a mistyped URL, the member gets no entries, but runs at the corrected one.
+        let probe = || self.peers.call(id, peer_url, Lane::Control, Call::Probe, NEWCOMER_TIMEOUT);
+        if must_learn_it
+            && self.count_alive(&[id].into(), deadline).await == 0
+            && !matches!(probe().await, Ok(Reply::Probed(_)))
+        {
             return conflict(&format!(
                 "member {id} must be running to learn its new address; start it at {member}, or \
                  remove it and add a new member"
@@ -283,7 +288,7 @@ impl Replica {
         let voters = membership.voter_ids().count();
         let rest: BTreeSet<ReplicaId> = membership.voter_ids().filter(|it| *it != id).collect();
         // Of two voters neither can move with a quorum, so etcd's procedure accepts a pause.
-        // The change itself commits, because the leader keeps an address until a call fails.
+        // The change itself commits, because their leader keeps an address until a call fails.
         let is_pair = self.options.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };
         if !needed.is_empty() && self.count_alive(&needed, deadline).await <= voters / 2 {

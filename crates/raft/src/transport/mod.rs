@@ -2,6 +2,7 @@
 
 pub mod connections;
 pub mod lag;
+mod moves;
 pub mod network;
 pub mod peers;
 pub mod pipeline;

@@ -14,6 +14,7 @@ use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::moves::Moves;
 use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
 use super::reachability::{DISTANT, QuorumCheck};
@@ -59,13 +60,14 @@ pub struct Network {
     pub told_of_snapshot: Arc<Throttle>,
     /// The last entry of the snapshot that each follower was last sent.
     sent_snapshots: Arc<Mutex<BTreeMap<ReplicaId, u64>>>,
+    moves: Arc<Mutex<Moves>>,
 }
 
 /// The way to one replica, on one lane.
 pub struct Way {
     network: Network,
     to: ReplicaId,
-    /// openraft keeps a way when its member moves, so this is looked up again after a failure.
+    /// openraft keeps a way when its member moves, so this changes after a failure, or by [`Moves`].
     url: Mutex<Arc<str>>,
     lane: Lane,
     sizing: Mutex<Sizing>,
@@ -102,6 +104,7 @@ impl Network {
             appended: log.appended.clone(),
             told_of_snapshot: Arc::default(),
             sent_snapshots: Arc::default(),
+            moves: Arc::default(),
         }
     }
 
@@ -128,6 +131,18 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 impl Way {
+    fn url(&self) -> Arc<str> {
+        let members = self.network.state.members();
+        let mut url = lock(&self.url);
+        if let Some(listed) = members.url(self.to).filter(|listed| *listed != &**url) {
+            let is_voter = members.membership.voter_ids().any(|id| id == self.to);
+            if lock(&self.network.moves).is_due(Instant::now(), &members.membership, is_voter) {
+                *url = listed.into();
+            }
+        }
+        url.clone()
+    }
+
     async fn call(&self, lane: Lane, call: Call, timeout: Duration) -> Result<Reply, SendError> {
         let Network { peers, quorum, .. } = &self.network;
         if quorum.is_silent() && matches!(call, Call::Append(_) | Call::Snapshot(_)) {
@@ -136,7 +151,7 @@ impl Way {
                  heartbeats",
             ));
         }
-        let url = lock(&self.url).clone();
+        let url = self.url();
         let reply = peers.call(self.to, &url, lane, call, timeout).await;
         if reply.is_err()
             && let Some(url) = self.network.state.members().url(self.to)
