@@ -76,6 +76,7 @@ impl Repair {
                     return Ok((None, Mode::StandIn));
                 }
                 Ok(Some(Action::Run(mode))) => {
+                    self.warn_of_kept_stores();
                     disk.opened()
                         .into_iter()
                         .filter(|_| self.flags.self_repair)
@@ -95,6 +96,17 @@ impl Repair {
                 store = Err(error);
                 Response::Unusable { is_damaged }
             });
+        }
+    }
+
+    fn warn_of_kept_stores(&self) {
+        for name in read_facts(&self.data_dir).kept() {
+            log::warn!(
+                "{}: an earlier store is kept in {}. Delete it if the cluster has the right data; \
+                 otherwise see docs/run/data-copies.md",
+                self.name,
+                self.data_dir.join("store").join(name).display()
+            );
         }
     }
 
@@ -194,7 +206,7 @@ impl Repair {
         });
     }
 
-    /// Keeps the record current, and deletes what was set aside once the replica is whole.
+    /// Keeps the record current, and deletes a corrupt store once the replica is whole.
     pub async fn follow(self, id: ReplicaId, replica: Replica, cluster: OwnCluster) {
         let (mut was_admitted, mut recorded) = (false, BTreeMap::new());
         loop {

@@ -50,6 +50,15 @@ fn has_set_aside(cluster: &Cluster, node: usize) -> bool {
     entries.into_iter().any(|entry| entry.path().is_dir())
 }
 
+/// Deletes the stale and forked stores that repairs have kept, as an operator does. Counts them.
+fn delete_kept_stores(cluster: &Cluster, node: usize) -> usize {
+    let entries = fs::read_dir(data(cluster, node).join("store")).into_iter().flatten().flatten();
+    let kept =
+        Vec::from_iter(entries.filter(|it| it.file_name().to_string_lossy().starts_with("kept-")));
+    kept.iter().for_each(|entry| fs::remove_dir_all(entry.path()).unwrap());
+    kept.len()
+}
+
 fn replace(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
@@ -145,6 +154,10 @@ fn heals(
             let damaged = Instant::now();
             wait_until("it is repaired", || repairs(&cluster) > before);
             times.push(damaged.elapsed());
+            if cluster.protocol == Protocol::Raft {
+                let was_stale = round % 4 == 2;
+                assert_eq!(delete_kept_stores(&cluster, node), usize::from(was_stale));
+            }
             wait_until("the damaged store is deleted", || !has_set_aside(&cluster, node));
             load.expect_service(&cluster, &[0, 1, 2]);
             let gaps = [1, 2].map(|other| load.gap((node + other) % 3, round_began));

@@ -8,7 +8,9 @@
 //! 2. **A lost store is never replaced silently.** The member may have voted with it. It returns
 //!    through a repair, which a quorum of the others admits, or it exits.
 //! 3. **A store is set aside only after a quorum has confirmed that it can do without it.** It is
-//!    deleted only after the repair, and only if it is known to be of the same cluster.
+//!    deleted only after the repair, and only if it is corrupt and known to be of the same cluster.
+//! 4. **A store that can be read is never deleted.** If the quorum runs on old copies, the store that
+//!    looks stale or forked is the only one with the latest writes.
 
 mod choice;
 mod record;
@@ -24,6 +26,8 @@ use crate::{ClusterId, ReplicaId};
 
 /// With a cluster's ID, it holds a store of that cluster until the repair is done.
 const DAMAGED: &str = "damaged-";
+/// With a cluster's ID, it holds a stale or diverged store of that cluster. It is never deleted.
+const KEPT: &str = "kept-";
 /// Holds a store whose cluster is not known. It is never deleted.
 const UNIDENTIFIED: &str = "unidentified-";
 
@@ -36,6 +40,13 @@ pub struct Facts {
     pub set_aside: BTreeSet<String>,
     /// In seconds since 1970.
     pub now: u64,
+}
+
+impl Facts {
+    /// The stores that were set aside, and that only an operator deletes.
+    pub fn kept(&self) -> impl Iterator<Item = &String> {
+        self.set_aside.iter().filter(|it| it.starts_with(KEPT) || it.starts_with(UNIDENTIFIED))
+    }
 }
 
 /// What the operator has set.
@@ -70,7 +81,7 @@ pub enum Response {
     Diverged,
     /// A store that had failed can be read again.
     Readable,
-    /// The others have a quorum without the store, which may have told its cluster.
+    /// The others have a quorum without the store, which has told its cluster if it can be read.
     QuorumConfirmed(Option<ClusterId>),
     /// The member counts in this cluster, perhaps after a new store `was_admitted`.
     Whole { cluster: ClusterId, members: BTreeMap<ReplicaId, String>, was_admitted: bool },
@@ -185,7 +196,8 @@ fn set_aside(
 ) -> Vec<Action> {
     let is_recorded = store_id.is_some() && *store_id == record.store_id;
     let owner = told.or(record.cluster.filter(|_| is_recorded));
-    let prefix = owner.map_or(UNIDENTIFIED.into(), |it| format!("{DAMAGED}{it}-"));
+    let kind = if told.is_some() || record.stage == Stage::Diverged { KEPT } else { DAMAGED };
+    let prefix = owner.map_or(UNIDENTIFIED.into(), |it| format!("{kind}{it}-"));
     let mut free = (1..).map(|number: u64| format!("{prefix}{number}"));
     let name = match &record.stage {
         Stage::SettingAside(name) => name.clone(),

@@ -98,6 +98,7 @@ fn under_load(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster, &Load)) {
 
 fn wait_until_whole(cluster: &Cluster) {
     wait_until("every store counts", || ctl(cluster, "status").status.success());
+    (0..3).for_each(|node| _ = super::delete_kept_stores(cluster, node));
     wait_until("damaged stores are deleted", || (0..3).all(|node| !has_set_aside(cluster, node)));
 }
 

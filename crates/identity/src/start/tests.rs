@@ -44,7 +44,7 @@ fn only_a_member_with_self_repair_and_peers_runs_without_its_store() {
 }
 
 #[test]
-fn only_a_store_of_this_cluster_is_ever_deleted() {
+fn only_a_corrupt_store_of_this_cluster_is_ever_deleted() {
     let mut facts = facts(Record::default());
     for cluster in [0, 1, 1, 2, 0] {
         execute(&mut facts, Response::QuorumConfirmed(ClusterId::new(cluster)));
@@ -52,10 +52,17 @@ fn only_a_store_of_this_cluster_is_ever_deleted() {
     assert!(facts.set_aside.contains("unidentified-2"), "the record is of another store");
     let cluster = ClusterId::new(1).unwrap();
     let whole = Response::Whole { cluster, members: BTreeMap::new(), was_admitted: false };
+    facts.set_aside.insert(format!("damaged-{}-1", ClusterId::new(2).unwrap()));
+    assert!(execute(&mut facts, whole.clone()).is_empty(), "stale stores are kept");
+    execute(&mut facts, Response::Diverged);
+    for _ in 0..3 {
+        execute(&mut facts, Response::QuorumConfirmed(None));
+    }
     assert_eq!(
         execute(&mut facts, whole.clone()),
         [1, 2].map(|it| format!("damaged-{cluster}-{it}"))
     );
+    assert!(facts.kept().any(|it| *it == format!("kept-{cluster}-3")), "so is the diverged one");
     assert_eq!(plan(&facts, REPAIRS, whole), Ok(Vec::new()));
 }
 

@@ -54,7 +54,13 @@ impl Cause {
     /// The cause with its remedy. `replacement` says how an operator replaces this member.
     pub fn explain(&self, replacement: &str) -> String {
         match self {
-            Cause::DataLost { .. } | Cause::OlderCopy { .. } | Cause::Untrusted(_) => {
+            // A peer that has recorded a copy rejects the newest data too.
+            Cause::OlderCopy { .. } | Cause::Untrusted(Doubt::Stale) => format!(
+                "{self}; if this member has a newer data directory, put that back. If this is its \
+                 newest, a copy has run in its place: keep the directory, and start it with \
+                 --self-repair, or {replacement}"
+            ),
+            Cause::DataLost { .. } | Cause::Untrusted(_) => {
                 format!(
                     "{self}; restore its newest data, start it with --self-repair, or {replacement}"
                 )
@@ -76,4 +82,19 @@ pub fn replacement(id: ReplicaId) -> String {
         "remove the member (curl -X DELETE http://ANOTHER-MEMBER/{id}) and add a new member with \
          an id that was never used"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_that_may_be_the_newest_gets_a_remedy_that_needs_no_newer_one() {
+        let ambiguous = Cause::OlderCopy { witness: 4, known: 7, own: 7 };
+        for cause in [ambiguous, Cause::Untrusted(Doubt::Stale)] {
+            let advice = cause.explain("replace it");
+            assert!(advice.contains("If this is its newest"), "{advice}");
+            assert!(!advice.contains("restore its newest data"), "{advice}");
+        }
+    }
 }

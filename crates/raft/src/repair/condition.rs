@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
 use super::reports::{Doubt, Position, SelfRepair};
+use crate::planted::ShortcutBug;
 use identity::ClusterId;
 use identity::start::Response;
 
@@ -36,6 +37,9 @@ impl Remedy {
     pub fn response(self, cluster: Option<ClusterId>) -> Response {
         match self {
             Remedy::Distrust => Response::Diverged,
+            Remedy::SetAside if ShortcutBug::DeletesStaleStores.is_planted() => {
+                Response::QuorumConfirmed(None)
+            }
             Remedy::SetAside => Response::QuorumConfirmed(cluster),
         }
     }

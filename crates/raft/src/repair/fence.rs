@@ -8,9 +8,10 @@ use tokio::time::{Instant, sleep};
 
 use super::cause::Cause;
 use super::condition::{Condition, Event, Remedy, StoredDoubt};
+use super::history::unused_term;
 use super::reports::{
-    Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster, SelfRepair,
-    resumption,
+    Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster,
+    SKIPPED_GENERATIONS, SelfRepair, resumption, would_overwrite,
 };
 use crate::machine::command::{Command, Output};
 use crate::message::{Call, Lane, Reply, VoteRequest};
@@ -32,10 +33,10 @@ pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a member that has not reached its floor asks whether the others still have.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
-/// A new life skips so many generations, for members that know later ones than those who respond.
-const SKIPPED_GENERATIONS: u64 = 1 << 20;
 /// A vote for this ID spends the vote of a term.
 const NOBODY: ReplicaId = ReplicaId::MAX;
+const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks; see \
+                           docs/run/data-copies.md for how to choose between them";
 
 impl Replica {
     /// Why its store is not trusted, if it is not, and what it waits for before it can fetch data.
@@ -93,6 +94,11 @@ impl Replica {
         }
         let mut reasons = Vec::new();
         match keeps_store.then(|| resumption(self.settings.id, &roster, &reports)) {
+            Some(Ok(_))
+                if would_overwrite(self.settings.id, self.generations().own.count, &reports) =>
+            {
+                reasons.push(OWN_ENTRIES.into());
+            }
             Some(Ok(Resumption { term, floor, is_from_copies })) => {
                 if is_from_copies {
                     log::warn!(
@@ -103,6 +109,9 @@ impl Replica {
                     self.repair.note_resumption(&reports);
                 }
                 let count = (doubt == Doubt::Stale).then_some(count);
+                // The stores that the copies stand in for may have used the next terms.
+                let skips = is_from_copies && reports.values().all(|it| !it.has_served);
+                let term = if skips { unused_term(term, self.settings.seed) } else { term };
                 return self.open_fence(cluster, Doubt::Torn, (term, floor), count).await;
             }
             Some(Err(why)) => reasons.push(why),

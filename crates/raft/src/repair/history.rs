@@ -9,8 +9,8 @@
 //!    elects nobody whose log ends before an entry that a peer has applied. In plain Raft such a
 //!    candidate cannot win anyway.
 //! 2. **No term is used twice.** If a quorum responds, all of it has just started, and a voter is
-//!    absent or in a later term, the first candidate skips a random number of terms. So different
-//!    entries have different positions.
+//!    absent or in a later term, the first candidate skips a random number of terms. So does a
+//!    member that resumes from copies. Thus different entries have different positions.
 //! 3. **A fork serves nothing.** A member takes nothing from a leader, not even a read index, whose
 //!    position contradicts its own applied entry. A peer with another history does not count towards
 //!    the quorum that acknowledges its start.
@@ -31,6 +31,11 @@ use identity::{ClusterId, Nonce, ReplicaId};
 
 /// The fewest terms that rule 2 skips, and the range of the random part.
 const SKIPPED_TERMS: u64 = 1000;
+
+/// A term that no lost history is likely to have used. `life` is random.
+pub fn unused_term(highest: u64, life: u64) -> u64 {
+    highest.saturating_add(SKIPPED_TERMS + life % SKIPPED_TERMS)
+}
 
 /// Whether no log can have both entries. Within a log, terms never fall.
 fn excludes(one: Position, other: Position) -> bool {
@@ -85,7 +90,7 @@ impl FirstElection {
             && reports.values().all(|other| !other.has_served);
         let has_all = roster.all_voters().iter().all(|id| reports.contains_key(id));
         let skips = is_cold_start && (!has_all || highest > own.term);
-        let term = highest.saturating_add(SKIPPED_TERMS + own.life % SKIPPED_TERMS);
+        let term = unused_term(highest, own.life);
         FirstElection { floor, term: skips.then_some(term) }
     }
 }

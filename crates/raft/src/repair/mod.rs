@@ -25,8 +25,9 @@
 //! 5. An admission names the nonce that it replaces, so a delayed one changes nothing.
 //!
 //! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
-//! member, and deleted only after the new store has A. The leader gives one such member at a time
-//! the [turn](turns). A member that cut a torn tail keeps its store.
+//! member. The leader gives one such member at a time the [turn](turns). A corrupt store is deleted
+//! once the new one has A. A stale or forked one is kept, because the quorum may itself run on
+//! copies. A member that cut a torn tail goes on with its store.
 //!
 //! # Resumption
 //!
@@ -42,7 +43,8 @@
 //! Stale members resume in the same way, but only if the others are no quorum or may lack what the
 //! stale ones hold, none has lost its store, none has appended an entry since it started, and the
 //! most complete log has all that they have applied. That is a cluster that has come back from
-//! copies. It loses what no copy has.
+//! copies. It loses what no copy has. A stale member that may hold entries which the most complete log
+//! lacks does not resume, because following that log would overwrite them.
 
 pub mod cause;
 pub mod condition;

@@ -5,8 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::planted::ShortcutBug;
 use identity::start::Mode;
 use identity::{Nonce, ReplicaId};
+
+/// A new life skips so many generations, for members that know later ones than those who respond.
+pub const SKIPPED_GENERATIONS: u64 = 1 << 20;
 
 /// The term and index of an entry. A log that ends at a higher one is more complete.
 pub type Position = (u64, u64);
@@ -209,6 +213,24 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
         return Ok(from_copies);
     };
     Err(why.into())
+}
+
+/// Whether a stale member, whose generation has this `count`, may lose entries by resuming.
+///
+/// If a copy has resumed in its place, the cluster may have gone on without its last entries. So it
+/// does not believe that these were merely purged.
+pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
+    let own = &reports[&me];
+    let fullest = reports.values().max_by_key(|it| it.last).unwrap_or(own);
+    let is_replaced = reports.values().any(|it| it.known_count >= count + SKIPPED_GENERATIONS / 2);
+    let is_held = |last: Position| {
+        let has_term = fullest.term_ends.iter().any(|end| end.0 == last.0);
+        fullest.may_hold(last) && (has_term || !is_replaced)
+    };
+    own.doubt == Some(Doubt::Stale)
+        && own.last != fullest.last
+        && !own.last.is_none_or(is_held)
+        && !ShortcutBug::ResumesOverOwnEntries.is_planted()
 }
 
 /// What the digests of the voters say about that of one member.
