@@ -240,7 +240,10 @@ impl Replica {
             if is_uncalled {
                 self.restart_all_countdowns().await;
             }
-            self.hand_over(Instant::now() + longest).await;
+            // The checks go on while the successor catches up.
+            let replica = self.clone();
+            let deadline = looks.hands_over_at;
+            tokio::task::spawn_local(async move { replica.hand_over(deadline).await });
         }
     }
 }
