@@ -5,7 +5,6 @@ use std::rc::Rc;
 
 use identity::start::{Flags, Response, Stage};
 use raft::{Remedy, ReplicaId};
-use store::SimulatedDirectory;
 
 use super::machine::{Machine, cluster_of, crash};
 use super::world::World;
@@ -23,9 +22,13 @@ fn handle(world: &World, id: ReplicaId, response: Response) {
         world.fail(format!("replica {id}: {why}"));
     }
     if machine.volume.store_id != before {
-        machine.files = SimulatedDirectory::default();
+        let name = machine.volume.set_aside().find(|it| !machine.set_aside.contains_key(*it));
+        machine
+            .set_aside
+            .insert(name.expect("it has moved").clone(), std::mem::take(&mut machine.files));
         world.count(|counts| counts.stores_set_aside += 1);
     }
+    machine.set_aside.retain(|name, _| machine.volume.set_aside().any(|it| it == name));
 }
 
 /// Does what a process does for a replica that has ended in order to be repaired.

@@ -52,8 +52,7 @@ fn others(world: &World, id: ReplicaId) -> Vec<ReplicaId> {
 }
 
 fn leader(world: &World) -> ReplicaId {
-    let leaders = members(world).into_iter().filter(|id| world.leads(*id));
-    leaders.max_by_key(|id| replica(world, *id).term()).expect("one leads")
+    world.leader().expect("one leads")
 }
 
 fn term(world: &World) -> u64 {
@@ -229,8 +228,9 @@ fn leadership_does_not_go_to_a_member_that_another_cannot_reach() {
         sleep(5 * SECOND).await;
         separate(world, &[1], &[3]);
         start(world, 3);
+        let before = term(world);
         sleep(8 * SECOND).await;
-        if !ask(world, 1, Command::Add(1), LONG).await {
+        if term(world) != before || !ask(world, 1, Command::Add(1), LONG).await {
             world.fail("member 1 is cut off".into());
         }
         world.network.cuts.take();

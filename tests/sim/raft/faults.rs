@@ -14,7 +14,6 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::{crash, start, url};
 use super::network::Cut;
-use super::other_disks::wait_out_ambiguous_copy;
 use super::parameters::Span;
 use super::world::World;
 
@@ -177,12 +176,10 @@ pub async fn change_members(world: Rc<World>, directory: PathBuf) {
         if kind == 0 && members.len() < MAX_MEMBERS && next <= LAST_ID {
             // It may be started before or after it is added, or not at all yet.
             if world.random().random_bool(0.7) {
-                wait_out_ambiguous_copy(&world).await;
                 world.add_machine(next, &directory, None);
                 add(&world, asked, next).await;
             } else {
                 add(&world, asked, next).await;
-                wait_out_ambiguous_copy(&world).await;
                 world.add_machine(next, &directory, None);
             }
             next += 1;
@@ -203,6 +200,9 @@ pub async fn change_members(world: Rc<World>, directory: PathBuf) {
             };
             let is_done = change(&world, asked, format!("promote {id}"), promote).await;
             world.count(|counts| counts.learners_promoted += u64::from(is_done));
+        } else if let Some(to) = members.get(world.random().random_range(0..MAX_MEMBERS)).copied() {
+            let world = world.clone();
+            spawn_local(async move { move_leader(&world, to).await });
         } else {
             hand_over(&world);
         }
@@ -248,6 +248,18 @@ async fn change(
     let answer = answered.await;
     world.note(|| format!("{asked} was asked to {what}: {answer:?}"));
     matches!(answer, Ok(Ok(())))
+}
+
+/// Asks the leader to transfer leadership to a voter. Returns whether that has taken over.
+pub async fn move_leader(world: &World, to: ReplicaId) -> bool {
+    let Some(leader) = world.leader() else { return false };
+    world.note(|| format!("{leader} is asked to transfer to {to}"));
+    world.count(|counts| counts.requested_transfers += 1);
+    let transfer = async move |replica: Replica, _| {
+        let is_voter = replica.state().members().membership.voter_ids().any(|id| id == to);
+        is_voter && replica.transfer_leadership(to, Instant::now() + TIMEOUT).await
+    };
+    world.within(leader, transfer).await == Some(true)
 }
 
 /// Has the leader hand over.

@@ -53,13 +53,15 @@ pub enum Focus {
     LeaderWithoutQuorum,
     /// In the end, nobody can call the leader.
     DeafLeader,
+    /// In the end, only a quorum of this many members is healthy.
+    Liveness(u64),
     /// In the end, all disks are full.
     FullDisks,
 }
 
 impl Focus {
     /// Every focus that a test uses, besides [`Focus::Anything`].
-    pub const NARROW: [Focus; 18] = [
+    pub const NARROW: [Focus; 20] = [
         Focus::Only(Workload::Keys, Scenario::Any),
         Focus::Only(Workload::Keys, Scenario::Blinking),
         Focus::Only(Workload::Keys, Scenario::Parted),
@@ -77,6 +79,8 @@ impl Focus {
         Focus::LateSnapshots,
         Focus::LeaderWithoutQuorum,
         Focus::DeafLeader,
+        Focus::Liveness(3),
+        Focus::Liveness(5),
         Focus::FullDisks,
     ];
 
@@ -87,9 +91,10 @@ impl Focus {
             Focus::Only(_, scenario) => Some(scenario),
             Focus::OtherDisks(_) => Some(Scenario::Restored),
             Focus::LateSnapshots => Some(Scenario::Behind),
-            Focus::LeaderWithoutQuorum | Focus::DeafLeader | Focus::FullDisks => {
-                Some(Scenario::Any)
-            }
+            Focus::LeaderWithoutQuorum
+            | Focus::DeafLeader
+            | Focus::Liveness(_)
+            | Focus::FullDisks => Some(Scenario::Any),
         }
     }
 

@@ -1,133 +1,153 @@
-//! Cuts that last: as long as a majority is connected, a majority must serve.
-//!
-//! Cuts that heal by themselves hide a cluster that waits for that. So once all
-//! have come together, the network is cut into a shape that stays until the
-//! members that can do so have served through.
+//! The permanent faults of the [liveness phase](super::liveness). They spare only one quorum.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::time::Duration;
 
-use kv::{Command, Key};
+use futures::future::join_all;
 use raft::ReplicaId;
 use rand::Rng;
 use rand::seq::SliceRandom;
-use tokio::time::{Instant, sleep};
+use seeds::pick;
 
-use super::clients::submit;
-use super::machine::LONGEST_ELECTION;
+use super::coordination::pause;
+use super::faults::kill;
+use super::machine::{crash, start};
 use super::network::Cut;
-use super::parameters::LastingCut;
+use super::parameters::{LastingCut, Span};
+use super::replies::hang_at;
 use super::world::World;
 
-/// After so many election times a majority must serve.
-const ELECTIONS: u32 = 12;
-/// For so many election times more it must go on doing so.
-const ELECTIONS_LATER: u32 = 8;
-const TIMEOUT: Duration = Duration::from_millis(500);
-const PAUSE: Duration = Duration::from_millis(10);
-/// Its clients are those that ask here, one for each replica.
-const CLIENTS: u64 = 900;
+/// What a slow link carries in a second. Heartbeats alone almost fill the first.
+const SLOW_BYTES: [u32; 3] = [8_000, 16_000, 40_000];
+const UPTIME: Span = Span(200, 3_000);
+const DOWNTIME: Span = Span(10, 1_500);
 
-/// Cuts the network between the voters so that a majority stays connected, and
-/// checks that writes through a majority succeed, soon and then again.
-pub async fn endure(world: &Rc<World>, voters: &[ReplicaId]) {
-    let Some(cuts) = draw_cuts(world, voters) else { return };
-    world.note(|| format!("for good: {cuts:?}"));
-    world.count(|counts| counts.lasting_cuts += 1);
-    world.network.cuts.borrow_mut().extend(cuts);
-    world.network.parameters.borrow_mut().told = f64::from(world.random().random_range(0..=1_u32));
-    let began = Instant::now();
-    let mut round = 0;
-    let mut serving = async || {
-        round += 1;
-        let served = write_through(world, voters, round).await;
-        world.note(|| format!("round {round}: served by {served:?}"));
-        served.len() > voters.len() / 2
-    };
-    while !serving().await {
-        sleep(PAUSE).await;
-        if !are_voters(world, voters) {
-            return;
-        }
-        if began.elapsed() > ELECTIONS * LONGEST_ELECTION {
-            return world.fail(format!("a majority is connected, but none serves: {round} rounds"));
-        }
-    }
-    world.count(|counts| counts.recovery_milliseconds += began.elapsed().as_millis() as u64);
-    sleep(ELECTIONS_LATER * LONGEST_ELECTION).await;
-    if !serving().await && are_voters(world, voters) {
-        world.fail("a majority is connected and serves no longer".into());
-    }
+/// What is wrong with a member outside the quorum.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum MemberFault {
+    Down,
+    HungDisk,
+    Flapping,
 }
 
-/// Whether all of them vote by what each of them has in its log: a change of members
-/// that was under way may have gone on, and then the cuts are none that leave a
-/// majority connected.
-fn are_voters(world: &World, voters: &[ReplicaId]) -> bool {
-    let machines = world.machines.borrow();
-    let replicas = voters.iter().filter_map(|id| machines[id].replica());
-    replicas.map(|replica| replica.metrics().membership_config).all(|effective| {
-        let membership = effective.membership();
-        membership.get_joint_config().len() == 1
-            && membership.voter_ids().eq(voters.iter().copied())
-    })
+/// The faults of one phase.
+#[derive(Debug, Default)]
+pub struct Faults {
+    /// The healthy members. The links between them are healthy too.
+    pub quorum: Vec<ReplicaId>,
+    pub others: Vec<ReplicaId>,
+    cuts: BTreeSet<Cut>,
+    pub slow_links: BTreeMap<(ReplicaId, ReplicaId), u32>,
+    members: BTreeMap<ReplicaId, MemberFault>,
 }
 
-/// Writes through each of these replicas at once; gives those that did it.
-async fn write_through(world: &Rc<World>, voters: &[ReplicaId], round: u64) -> Vec<ReplicaId> {
-    // A key for each round: what is unknown in one is not searched in the next.
-    let key = Key::try_from(format!("round-{round}").as_str()).expect("a good key");
-    let writes = voters.iter().map(async |id| {
-        let command = Command::Set((round * 100 + id).to_string().into());
-        submit(world, CLIENTS + id, *id, key.clone(), command.into(), TIMEOUT).await.map(|_| *id)
-    });
-    futures::future::join_all(writes).await.into_iter().flatten().collect()
-}
-
-/// Draws what is cut between the voters for good; nothing when they are too few.
-fn draw_cuts(world: &World, voters: &[ReplicaId]) -> Option<Vec<Cut>> {
-    let lasting_cut = world.parameters.lasting_cut.filter(|_| voters.len() >= 3)?;
-    let leader = voters.iter().copied().find(|id| world.leads(*id))?;
-    let mut others: Vec<ReplicaId> = voters.iter().copied().filter(|id| *id != leader).collect();
-    others.shuffle(&mut *world.random());
-    let majority = voters.len() / 2 + 1;
-    let mut cuts = Vec::new();
-    match lasting_cut {
-        LastingCut::Bridge => {
-            let (connected, lost) = others.split_at(majority.min(others.len()));
-            let between = |ones: &[ReplicaId], others: &[ReplicaId]| {
-                let pairs =
-                    ones.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
-                pairs
-                    .flat_map(|(one, other)| [Cut::all(one, other), Cut::all(other, one)])
-                    .collect()
-            };
-            let parts: [Vec<Cut>; 3] = [
-                between(&[leader], &connected[1..]),
-                between(lost, &[leader]),
-                between(lost, connected),
-            ];
-            cuts.extend(parts.concat());
+impl Faults {
+    /// `None` if the seed has no such phase, or a quorum needs all voters.
+    pub fn draw(world: &World, voters: &[ReplicaId]) -> Option<Faults> {
+        use MemberFault::{Down, Flapping, HungDisk};
+        let shape = world.parameters.lasting_cut.filter(|_| voters.len() >= 3)?;
+        let leader = world.leader()?;
+        let mut quorum = voters.to_vec();
+        quorum.shuffle(&mut *world.random());
+        if !matches!(shape, LastingCut::Any | LastingCut::Slow) {
+            quorum.sort_by_key(|id| *id == leader);
         }
-        LastingCut::Deaf => cuts.extend(others.iter().map(|other| Cut::calls(*other, leader))),
-        LastingCut::Mute => cuts.extend(others.iter().map(|other| Cut::all(*other, leader))),
-        LastingCut::Any => {
-            let mut all = voters.to_vec();
-            all.shuffle(&mut *world.random());
-            let connected = &all[..majority];
-            for from in voters {
-                for to in voters.iter().filter(|to| *to != from) {
-                    let kind = world.random().random_range(0..3);
-                    let is_connected = connected.contains(from) && connected.contains(to);
-                    match kind {
-                        _ if is_connected => {}
-                        0 => cuts.push(Cut::all(*from, *to)),
-                        1 => cuts.push(Cut::calls(*from, *to)),
-                        _ => {}
-                    }
-                }
+        let others = quorum.split_off(voters.len() / 2 + 1);
+        let mut faults = Faults { quorum, others, ..Faults::default() };
+        for (from, to) in voters.iter().flat_map(|from| voters.iter().map(|to| (*from, *to))) {
+            if from != to && (faults.others.contains(&from) || faults.others.contains(&to)) {
+                faults.draw_link(world, shape, leader, (from, to));
             }
         }
+        for id in faults.others.iter().filter(|_| shape == LastingCut::Any) {
+            let kinds = [None, None, Some(Down), Some(HungDisk), Some(Flapping)];
+            faults.members.extend(pick(&mut world.random(), &kinds).map(|kind| (*id, kind)));
+        }
+        Some(faults)
     }
-    Some(cuts)
+
+    fn draw_link(
+        &mut self,
+        world: &World,
+        shape: LastingCut,
+        leader: ReplicaId,
+        link @ (from, to): (ReplicaId, ReplicaId),
+    ) {
+        let is_bridge = [(leader, self.quorum[0]), (self.quorum[0], leader)].contains(&link);
+        let kind = world.random().random_range(0..6);
+        let cut = match (shape, kind) {
+            (LastingCut::Bridge, _) if !is_bridge => Cut::all(from, to),
+            (LastingCut::Deaf, _) if to == leader => Cut::calls(from, to),
+            (LastingCut::Mute, _) if to == leader => Cut::all(from, to),
+            (LastingCut::Firewall, _) if self.quorum.contains(&from) => Cut::calls(from, to),
+            (LastingCut::Any, 0) => Cut::all(from, to),
+            (LastingCut::Any, 1) => Cut::calls(from, to),
+            (LastingCut::Any, 2) | (LastingCut::Slow, _) => {
+                self.slow_links.insert(link, *pick(&mut world.random(), &SLOW_BYTES));
+                return;
+            }
+            _ => return,
+        };
+        self.cuts.insert(cut);
+    }
+
+    /// Injects the faults, and keeps members flapping. It never ends.
+    pub async fn inject(&self, world: &Rc<World>) {
+        world.note(|| format!("permanently: {self:?}"));
+        world.network.lasting_cuts.replace(self.cuts.clone());
+        world.network.slow_links.replace(self.slow_links.clone());
+        world.network.parameters.borrow_mut().told = *pick(&mut world.random(), &[0.0, 1.0]);
+        let afflict = async |(id, fault): (&ReplicaId, &MemberFault)| match fault {
+            MemberFault::Down => stop(world, *id),
+            MemberFault::HungDisk => hang_at(world, *id, Some(|_| true)),
+            MemberFault::Flapping => loop {
+                stop(world, *id);
+                pause(world, DOWNTIME).await;
+                start(world, *id);
+                pause(world, UPTIME).await;
+            },
+        };
+        join_all(self.members.iter().map(afflict)).await;
+        std::future::pending().await
+    }
+
+    /// Ends the faults. Members that are down start with the next healing.
+    pub fn remove(&self, world: &World) {
+        world.network.lasting_cuts.take();
+        world.network.slow_links.take();
+        self.others.iter().for_each(|id| hang_at(world, *id, None));
+    }
+
+    pub fn voters(&self) -> Vec<ReplicaId> {
+        [&self.quorum[..], &self.others].concat()
+    }
+
+    pub fn are_only_cuts(&self) -> bool {
+        self.slow_links.is_empty() && self.members.is_empty()
+    }
+
+    /// Whether `one` is always in contact with more voters than `other` ever is.
+    pub fn is_better_connected(&self, one: ReplicaId, other: ReplicaId) -> bool {
+        let is_cut = |from, to| self.cuts.iter().any(|it| (it.from, it.to) == (from, to));
+        let ever = |from, to| {
+            !is_cut(from, to)
+                && !is_cut(to, from)
+                && self.members.get(&to) != Some(&MemberFault::Down)
+        };
+        let always = |from, to| {
+            ever(from, to)
+                && [(from, to), (to, from)].iter().all(|it| !self.slow_links.contains_key(it))
+                && self.members.get(&to) != Some(&MemberFault::Flapping)
+        };
+        let voters = self.voters();
+        always(one, other)
+            && voters.iter().filter(|id| always(one, **id)).count()
+                > voters.iter().filter(|id| ever(other, **id)).count()
+    }
+}
+
+/// Crashes a member, with or without closing its connections.
+pub fn stop(world: &World, id: ReplicaId) {
+    let is_killed = world.random().random_bool(0.5);
+    if is_killed { kill(world, id) } else { crash(world, id) }
 }

@@ -9,6 +9,7 @@ use raft::{Call, Message, ReplicaId, Reply, ShortcutBug, TransferRequest};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
+use super::network::Cut;
 use super::parameters::Span;
 use super::replies::{LONG, ask, check_after, check_clean, check_with, replica, separate, until};
 use super::world::World;
@@ -33,6 +34,23 @@ fn a_large_entry_does_not_stop_the_writes_on_a_slow_link() {
     };
     let prepare = |world: &World| world.segment_bytes.set(2 << 20);
     check_after(prepare, ShortcutBug::IgnoresBandwidth, "writes have stopped", script);
+}
+
+#[test]
+fn a_leader_that_keeps_losing_its_quorum_makes_way() {
+    let script = async |world: &Rc<World>, [leader, a, b]: [ReplicaId; 3]| {
+        // Its heartbeats arrive, and its silences are too short for an election.
+        for _ in 0..4 {
+            world.network.cuts.replace([a, b].map(|from| Cut::all(from, leader)).into());
+            until("it has lost its quorum", || !world.leads(leader)).await;
+            world.network.cuts.take();
+            sleep(LONG / 2).await;
+        }
+        if world.leads(leader) {
+            world.fail("it still leads".into());
+        }
+    };
+    check_with(false, ShortcutBug::AlwaysResumes, "it still leads", script);
 }
 
 /// Makes each message take this many milliseconds, and waits until the members have measured that.

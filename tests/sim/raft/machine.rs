@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use identity::generation::Generation;
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
     Blocking, Clock, Doubt, End, Job, Jobs, Options, Profile, ReplicaGenerations, ReplicaId,
@@ -22,6 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use super::directories;
 use super::inbox::Inbox;
+use super::limits::{Limit, is_mistaken_for_copy};
 use super::network::{Caller, Line};
 use super::v3::Services;
 use super::watcher::Watcher;
@@ -43,6 +45,10 @@ pub struct Machine {
     pub generations: ReplicaGenerations,
     /// The files and the directory that others were put in place of.
     pub newest: Option<(SimulatedDirectory, PathBuf)>,
+    /// The generations under which those others have started.
+    pub other_generations: Vec<Generation>,
+    /// The stores that repairs have set aside, by the names of their directories.
+    pub set_aside: BTreeMap<String, SimulatedDirectory>,
     /// It was told that it is no member any more, and has ended.
     pub has_left: bool,
     /// What its directory says about its store.
@@ -64,7 +70,7 @@ pub struct Life {
     cluster: OwnCluster,
     pub watcher: Watcher,
     pub inbox: Inbox,
-    /// Only in seeds that use etcd v3.
+    /// Only in seeds that use etcd v3, or have a liveness phase.
     pub v3: Option<Services>,
     pauses: mpsc::UnboundedSender<Duration>,
     /// All that the replica does: what is not here has stopped.
@@ -97,6 +103,8 @@ impl Machine {
             crashed_at: None,
             generations: ReplicaGenerations::default(),
             newest: None,
+            other_generations: Vec::new(),
+            set_aside: BTreeMap::new(),
             has_left: false,
             volume: Volume::default(),
             accepts_torn_tail: false,
@@ -175,7 +183,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
         Some(machine.volume.record.clone()).filter(|_| options.doubt.is_some()).unwrap_or_default();
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     store.observe(watcher.clone());
-    let v3 = world.parameters.uses_v3.then(|| Services::attach(world, &mut store, clock));
+    let has_leases = world.parameters.uses_v3 || world.parameters.lasting_cut.is_some();
+    let v3 = has_leases.then(|| Services::attach(world, &mut store, clock));
     check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
     let inbox = Inbox::default();
@@ -193,6 +202,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
         replica,
     });
     machine.generations = store.log().lock().expect("no panic").generations.clone();
+    machine.other_generations.extend(machine.newest.as_ref().map(|_| machine.generations.own));
     let directory = &machine.directory;
     let snapshots = Snapshots::open(directory, cluster.clone(), Blocking::AtOnce);
     let snapshots = snapshots.expect("the directory can be used");
@@ -428,6 +438,10 @@ pub fn crash(world: &World, id: ReplicaId) {
 /// Ends the replica of a machine that must have another disk than its newest one.
 fn refuse(world: &World, id: ReplicaId, why: &str) {
     if world.machines.borrow()[&id].newest.is_none() {
+        if is_mistaken_for_copy(world, id) {
+            Limit::AmbiguousCopy.note(world);
+            return world.end();
+        }
         return world.fail(format!("replica {id} is refused: {why}"));
     }
     world.note(|| format!("{id} is refused: {why}"));

@@ -11,6 +11,8 @@
 //! directories on clocks that drift. Another fifth uses etcd v3, and also pauses replicas. Most
 //! of a third fifth run restores and merges.
 //!
+//! Half of the seeds end with a [`liveness`] phase, in which only a quorum is healthy.
+//!
 //! ```text
 //! cargo test --workspace --test sim raft::  # 64 seeds
 //! SIM_SEEDS=20000 cargo test --release --workspace --test sim raft::
@@ -31,11 +33,15 @@ mod inbox;
 mod invariants;
 mod lasting;
 mod leases;
+mod limits;
 mod links;
+mod liveness;
 mod machine;
 mod network;
+mod only_copy;
 mod other_disks;
 mod parameters;
+mod renewals;
 mod repairs;
 mod replies;
 mod restoring;
@@ -44,6 +50,7 @@ mod stability;
 mod stale_copies;
 mod statistics;
 mod timing;
+mod transfers;
 mod v3;
 mod watcher;
 mod world;
@@ -83,6 +90,8 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("implicit writes", seen.implicit_writes),
         ("v3 commands that users or alarms rejected", seen.v3_rejections),
         ("hand-overs", seen.hand_overs),
+        ("liveness phases", seen.liveness_phases),
+        ("requested transfers", seen.requested_transfers),
         ("full disks", seen.filled_disks),
         ("unknown", seen.unknown),
         ("failed", seen.failed),

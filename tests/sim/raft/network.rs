@@ -37,6 +37,7 @@ pub struct Caller {
 pub struct Envelope {
     from: Caller,
     to: ReplicaId,
+    url: String,
     lane: Lane,
     call: Message,
     waiter: Waiter,
@@ -55,19 +56,20 @@ impl Peers for Line {
     fn call(
         &self,
         to: ReplicaId,
-        _: &str,
+        url: &str,
         lane: Lane,
         call: Message,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>> {
         let (from, network) = (self.from, self.network.clone());
+        let url = url.to_owned();
         Box::pin(async move {
             let is_large = call.call.size_bytes() >= LARGE_BYTES;
             let timeout = if is_large { timeout } else { timeout.min(CONNECTION_TIMEOUT) };
             let deadline = Instant::now() + timeout;
             let lost = Err(RpcError::MaybeDelivered(format!("replica {to} did not answer")));
             let (waiter, replied) = oneshot::channel();
-            if network.send(Envelope { from, to, lane, call, waiter }).is_err() {
+            if network.send(Envelope { from, to, url, lane, call, waiter }).is_err() {
                 return lost;
             }
             match timeout_at(deadline, replied).await {
@@ -105,10 +107,16 @@ impl Cut {
 pub struct Network {
     pub parameters: RefCell<NetworkParameters>,
     pub cuts: RefCell<BTreeSet<Cut>>,
+    /// Cuts that the delayed end of an earlier fault does not mend.
+    pub lasting_cuts: RefCell<BTreeSet<Cut>>,
     /// If set, every piece of a snapshot arrives again after this long.
     pub snapshot_echo: Cell<Option<Duration>>,
     /// If set, what each direction between two replicas carries in a second.
     pub bytes_per_second: Cell<Option<u32>>,
+    /// The same for single directions, by sender and receiver.
+    pub slow_links: RefCell<BTreeMap<(ReplicaId, ReplicaId), u32>>,
+    /// The URL at which each replica was last sent entries. It is reached at any.
+    pub log_urls: RefCell<BTreeMap<ReplicaId, String>>,
     /// Until when each direction is busy.
     busy_until: RefCell<BTreeMap<(ReplicaId, ReplicaId), Instant>>,
     /// The connections that their receivers take for open, by caller and receiver.
@@ -120,8 +128,11 @@ impl Network {
         Network {
             parameters: RefCell::new(parameters),
             cuts: RefCell::default(),
+            lasting_cuts: RefCell::default(),
             snapshot_echo: Cell::default(),
             bytes_per_second: Cell::default(),
+            slow_links: RefCell::default(),
+            log_urls: RefCell::default(),
             busy_until: RefCell::default(),
             connections: RefCell::default(),
         }
@@ -142,7 +153,8 @@ impl Network {
         bytes: usize,
         waiters: &[Waiter],
     ) -> bool {
-        let Some(bytes_per_second) = self.bytes_per_second.get() else { return true };
+        let limit = self.slow_links.borrow().get(&link).copied();
+        let Some(bytes_per_second) = limit.or(self.bytes_per_second.get()) else { return true };
         for sent in (0..bytes).step_by(PACKET_BYTES) {
             if waiters.iter().all(Waiter::is_closed) {
                 return false;
@@ -166,9 +178,9 @@ impl Network {
         let delay = span.draw(&mut random);
         let is_lost = random.random_bool(parameters.loss);
         let is_late = random.random_bool(parameters.late);
-        let cuts = self.cuts.borrow();
-        let is_cut =
-            cuts.contains(&Cut::all(from, to)) || is_call && cuts.contains(&Cut::calls(from, to));
+        let has =
+            |cut| self.cuts.borrow().contains(&cut) || self.lasting_cuts.borrow().contains(&cut);
+        let is_cut = has(Cut::all(from, to)) || is_call && has(Cut::calls(from, to));
         world.count(|counts| counts.messages += 1);
         if is_cut || is_lost {
             world.count(|counts| counts.messages_lost += 1);
@@ -195,7 +207,8 @@ pub async fn carry(world: Rc<World>, mut calls: mpsc::UnboundedReceiver<Envelope
     let mut turn = Vec::new();
     while calls.recv_many(&mut turn, usize::MAX).await > 0 {
         let mut envelopes = turn.drain(..).peekable();
-        while let Some(Envelope { from, to, lane, call, waiter }) = envelopes.next() {
+        while let Some(Envelope { from, to, url, lane, call, waiter }) = envelopes.next() {
+            world.network.log_urls.borrow_mut().extend((lane == Lane::Log).then_some((to, url)));
             let (mut calls, mut waiters) = (vec![call], vec![waiter]);
             while let Some(next) = envelopes.next_if(|next| {
                 (next.from, next.to, next.lane) == (from, to, lane)

@@ -64,24 +64,8 @@ pub async fn give_other_disks(world: Rc<World>) {
             OtherDisk::OldCopy | OtherDisk::Nothing | OtherDisk::Earlier => continue,
         };
         if can_be_replaced(&world, id) {
-            // Only a start changes the tag, and a write after it would have raised the count again.
-            let own = world.machines.borrow()[&id].generations.own;
-            let has_only_started = own.count == copied.count + 1 && own.tag != copied.tag;
-            world.has_ambiguous_copy.set(matches!(kind, OtherDisk::OldCopy) && has_only_started);
             give(&world, id, kind, files).await;
-            world.has_ambiguous_copy.set(false);
         }
-    }
-}
-
-/// Delays a new member while a copy runs that it could not tell from the newest store.
-///
-/// A copy is given only if each other member knows better, but a new one knows nothing yet. If it
-/// records a copy with the count of the newest store, it must refuse that store afterwards.
-/// [`stale_copies`](super::stale_copies) has a script for that case.
-pub async fn wait_out_ambiguous_copy(world: &World) {
-    while world.has_ambiguous_copy.get() {
-        sleep(MOMENT).await;
     }
 }
 

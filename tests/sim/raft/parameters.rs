@@ -68,13 +68,19 @@ pub enum LastingCut {
     Deaf,
     /// The others hear the leader, and it hears nothing of them.
     Mute,
-    /// A majority is connected, and all else by chance, in one direction or both.
+    /// The quorum's calls do not reach the other members.
+    Firewall,
+    /// The links to the other members are slow.
+    Slow,
+    /// A quorum is healthy, and each other member and link has a random fault, or none.
     Any,
 }
 
 impl LastingCut {
-    const ALL: [LastingCut; 4] =
-        [LastingCut::Bridge, LastingCut::Deaf, LastingCut::Mute, LastingCut::Any];
+    const ALL: [LastingCut; 8] = {
+        use LastingCut::{Any, Bridge, Deaf, Firewall, Mute, Slow};
+        [Bridge, Deaf, Mute, Firewall, Slow, Any, Any, Any]
+    };
 
     /// Half of the seeds end without.
     fn draw(random: &mut SmallRng, focus: Focus) -> Option<LastingCut> {
@@ -85,6 +91,7 @@ impl LastingCut {
                 Some(*pick(random, &[LastingCut::Bridge, LastingCut::Mute]))
             }
             Focus::DeafLeader => Some(LastingCut::Deaf),
+            Focus::Liveness(_) => Some(*pick(random, &Self::ALL)),
             _ => None,
         }
     }
@@ -247,6 +254,9 @@ impl Parameters {
                 drawn.think = Span(1, 20);
                 drawn.other_disk = Some(Span(400, 1_200));
             }
+        }
+        if let Focus::Liveness(members) = focus {
+            (drawn.founders, drawn.duration) = (members, Duration::ZERO);
         }
         if focus == Focus::LateSnapshots {
             (drawn.founders, drawn.crashes) = (3, 0.1);

@@ -64,7 +64,7 @@ async fn damage_in_turn(world: Rc<World>) {
     let mut last = None;
     loop {
         let pause = PAUSE.draw(&mut world.random());
-        let kind = world.random().random_range(0..6).min(4);
+        let kind = world.random().random_range(0..7).min(4);
         let any = world.machines.borrow().keys().copied().choose(&mut *world.random());
         let Some(id) = last.filter(|id| !is_whole(&world, *id)).or(any) else { return };
         let (old, count) = (copy(&world, id), world.machines.borrow()[&id].generations.own.count);

@@ -108,7 +108,7 @@ pub fn replica(world: &World, id: ReplicaId) -> Replica {
     world.machines.borrow()[&id].replica().expect("it runs").clone()
 }
 
-fn hang_at(world: &World, id: ReplicaId, job: Option<fn(&Job) -> bool>) {
+pub fn hang_at(world: &World, id: ReplicaId, job: Option<fn(&Job) -> bool>) {
     world.machines.borrow_mut().get_mut(&id).expect("it is a member").hangs_at = job;
 }
 

@@ -42,39 +42,49 @@ fn a_learner_that_has_no_quorum_yet_refuses_an_older_copy() {
 /// The learner cannot know which of two stores with the same count is the newer one.
 #[test]
 fn a_member_is_repaired_if_a_new_learner_has_recorded_an_older_copy_of_it() {
-    let script = async |world: &Rc<World>, directory: &Path| {
-        world.repairs.set(true);
-        let mut members = world.start_without_faults(directory, 3).await.expect("it starts");
-        sleep(LONG).await;
-        members.sort_by_key(|id| !world.leads(*id));
-        let [leader, other, copied] = members.try_into().expect("all are members");
-        add_learner(world, leader).await;
-        assert!(ask(world, copied, Command::Add(1), LONG).await);
-        sleep(LONG).await;
-        crash(world, copied);
-        let files = copy(world, copied);
-        // Without a write after this start, the copy will come to the same count with another tag.
-        start(world, copied);
-        sleep(LONG).await;
-        crash(world, copied);
-
-        start_learner(world);
-        until("the learner has joined", || cluster_of(world, LEARNER).is_some()).await;
-        separate(world, &[leader, other], &[copied, LEARNER]);
-        start_from_copy(world, copied, files);
-        sleep(2 * LONG).await;
-        assert!(!takes_part(world, copied) && !takes_part(world, LEARNER));
-
-        take_newest(world, copied);
-        world.network.cuts.borrow_mut().clear();
-        start(world, copied);
-        sleep(2 * LONG).await;
-        assert_eq!(world.counts().stores_set_aside, 1);
-        heal(world).await;
-    };
     for seed in 0..3 {
-        assert_eq!(run_script(seed, None, false, script).result, Ok(()), "seed {seed}");
+        let run = run_script(seed, None, false, async |world, directory| {
+            world.repairs.set(true);
+            mislead_new_learner(world, directory).await;
+            heal(world).await;
+        });
+        assert_eq!((run.result, run.statistics.stores_set_aside), (Ok(()), 1), "seed {seed}");
     }
+}
+
+#[test]
+fn without_self_repair_the_checker_names_that_limit() {
+    let run = run_script(0, None, false, mislead_new_learner);
+    assert_eq!((run.result, run.statistics.limit_ambiguous_copy), (Ok(()), 1));
+}
+
+/// Lets a new learner record a copy of a member, and then starts that member on its newest store.
+async fn mislead_new_learner(world: &Rc<World>, directory: &Path) {
+    let mut members = world.start_without_faults(directory, 3).await.expect("it starts");
+    sleep(LONG).await;
+    members.sort_by_key(|id| !world.leads(*id));
+    let [leader, other, copied] = members.try_into().expect("all are members");
+    add_learner(world, leader).await;
+    assert!(ask(world, copied, Command::Add(1), LONG).await);
+    sleep(LONG).await;
+    crash(world, copied);
+    let files = copy(world, copied);
+    // Without a write after this start, the copy will come to the same count with another tag.
+    start(world, copied);
+    sleep(LONG).await;
+    crash(world, copied);
+
+    start_learner(world);
+    until("the learner has joined", || cluster_of(world, LEARNER).is_some()).await;
+    separate(world, &[leader, other], &[copied, LEARNER]);
+    start_from_copy(world, copied, files);
+    sleep(2 * LONG).await;
+    assert!(!takes_part(world, copied) && !takes_part(world, LEARNER));
+
+    take_newest(world, copied);
+    world.network.cuts.borrow_mut().clear();
+    start(world, copied);
+    sleep(2 * LONG).await;
 }
 
 /// Lets `witness` hear of a member's newest generation only in an answer. Then starts an older copy

@@ -39,9 +39,9 @@ seeds::statistics! {
     closed_connections,
     /// Syncs during which the storage went on with other jobs.
     background_syncs,
-    /// Seeds whose network was cut for good at last.
-    lasting_cuts,
-    /// How long it took then until a majority served.
+    /// Seeds in which only a quorum was healthy at last.
+    liveness_phases,
+    /// How long it took then until the quorum served.
     recovery_milliseconds,
     /// Seeds in which all disks were full at last.
     filled_disks,
@@ -59,6 +59,16 @@ seeds::statistics! {
     learners_promoted,
     members_removed,
     hand_overs,
+    /// Transfers to a member of the operator's choice.
+    requested_transfers,
+    /// Requests to campaign that have reached a member with the whole log.
+    accepted_transfers,
+    /// How often each of the documented limits was met.
+    limit_ambiguous_copy,
+    limit_undetected_copy,
+    limit_torn_tail,
+    limit_no_better_leader,
+    limit_short_ttl,
     locks,
     refreshes,
     expiries,

@@ -21,6 +21,7 @@ use raft::ReplicaId;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
+pub use clients::propose;
 pub use model::Model;
 pub use services::Services;
 

@@ -22,10 +22,11 @@ use super::faults::{LAST_ID, blink, change_members, disturb};
 use super::filling::fill_disks;
 use super::focus::Focus;
 use super::healing::{READER, heal};
+use super::inbox::Inbox;
 use super::invariants::Invariants;
-use super::lasting::endure;
 use super::leases::Leases;
-use super::machine::{Machine, crash, start, url};
+use super::liveness::endure;
+use super::machine::{Machine, Replica, crash, start, url};
 use super::network::{Caller, Envelope, Network, carry};
 use super::other_disks::give_other_disks;
 use super::parameters::{Parameters, Span};
@@ -44,8 +45,6 @@ pub struct World {
     pub bug: Option<Bug>,
     /// Whether members repair themselves. The first three are then never removed.
     pub repairs: Cell<bool>,
-    /// A replica runs on a copy that opens at the same count as its newest store.
-    pub has_ambiguous_copy: Cell<bool>,
     /// The size of the disks' segments, which bounds a commit.
     pub segment_bytes: Cell<u32>,
     /// After a restore from copies, only what clients see is checked, and that the members agree.
@@ -74,7 +73,7 @@ pub struct World {
     statistics: RefCell<Statistics>,
     trace: RefCell<Trace>,
     failure: RefCell<Option<String>>,
-    has_failed: Notify,
+    has_ended: Notify,
 }
 
 /// What happened, as text and as a number, if asked for.
@@ -108,7 +107,6 @@ pub async fn run(
     let world = Rc::new(World {
         bug,
         repairs: Cell::default(),
-        has_ambiguous_copy: Cell::default(),
         segment_bytes: Cell::new(64 << 10),
         is_restored: Cell::default(),
         random: RefCell::new(random),
@@ -130,7 +128,7 @@ pub async fn run(
         statistics: RefCell::default(),
         trace: RefCell::new(Trace { is_printed, ..Trace::default() }),
         failure: RefCell::default(),
-        has_failed: Notify::new(),
+        has_ended: Notify::new(),
         parameters,
     });
     let carrier = spawn_local(carry(world.clone(), queue));
@@ -138,7 +136,7 @@ pub async fn run(
     world.note(|| format!("{:?}", world.parameters));
     tokio::select! {
         biased;
-        () = world.has_failed.notified() => {}
+        () = world.has_ended.notified() => {}
         () = script(&world) => {}
     }
     carrier.abort();
@@ -317,7 +315,12 @@ impl World {
     pub fn fail(&self, why: String) {
         self.note(|| format!("FAILED: {why}"));
         self.failure.borrow_mut().get_or_insert(why);
-        self.has_failed.notify_one();
+        self.end();
+    }
+
+    /// Ends the seed early. What the clients have seen is still checked.
+    pub fn end(&self) {
+        self.has_ended.notify_one();
     }
 
     /// Checks what must always be true.
@@ -411,6 +414,11 @@ impl World {
             commands += u32::from(matches!(call, Call::Submit { .. } | Call::Execute { .. }));
             match call {
                 Call::Vote(rpc) => candidates.push((at, rpc.vote)),
+                Call::TransferLeader(rpc) if *rpc.to_node_id() == to => {
+                    let has_all =
+                        replica.metrics().last_log_index >= rpc.last_log_id().map(|id| id.index);
+                    self.count(|counts| counts.accepted_transfers += u64::from(has_all));
+                }
                 Call::Execute { command: MachineCommand::CountDown(_), .. } => {
                     self.count(|counts| counts.forwarded_expiries += 1);
                 }
@@ -434,6 +442,29 @@ impl World {
             let _ = answer.send(replies);
         });
         Some(answered)
+    }
+
+    /// Runs a task of a replica. `None` if that is down, or crashes meanwhile.
+    pub async fn within<T: 'static>(
+        &self,
+        id: ReplicaId,
+        task: impl AsyncFnOnce(Replica, Inbox) -> T + 'static,
+    ) -> Option<T> {
+        let (response, result) = oneshot::channel();
+        {
+            let life = self.machines.borrow()[&id].life.clone()?;
+            let replica = life.replica.get()?.clone();
+            let inbox = life.inbox.clone();
+            life.spawn(async move { drop(response.send(task(replica, inbox).await)) });
+        }
+        result.await.ok()
+    }
+
+    /// The replica that believes that it leads, and has the highest term.
+    pub fn leader(&self) -> Option<ReplicaId> {
+        let machines = self.machines.borrow();
+        let leaders = machines.keys().copied().filter(|id| self.leads(*id));
+        leaders.max_by_key(|id| machines[id].replica().map(Replica::term))
     }
 
     /// Whether a replica runs and believes that it leads.

@@ -35,6 +35,11 @@ impl Volume {
         self.is_corrupt || self.record.stage == Stage::Diverged
     }
 
+    /// The directories that hold earlier stores.
+    pub fn set_aside(&self) -> impl Iterator<Item = &String> {
+        self.set_aside.keys()
+    }
+
     /// `open` opens the store, and says whether that belongs to a cluster.
     pub fn start(
         &mut self,

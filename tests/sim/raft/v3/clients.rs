@@ -15,7 +15,6 @@ use mvcc::{Command, Principal, Proposal};
 use raft::{MachineCommand, Replica, ReplicaId, to_v3_output};
 use rand::Rng;
 use seeds::pick;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
 use super::access::USER;
@@ -164,7 +163,7 @@ pub async fn execute(world: &World, command: Command) {
 
 /// As a node does, it signs a command only if its replica knows that authentication is enabled.
 /// The operator's commands are always signed, so that the model need not tell them apart.
-async fn propose(
+pub async fn propose(
     replica: &Replica,
     inbox: &Inbox,
     command: &Command,
@@ -192,13 +191,5 @@ async fn ask_replica<T: 'static>(
     id: ReplicaId,
     request: impl AsyncFnOnce(Replica, Inbox) -> Result<T, Refusal> + 'static,
 ) -> Option<Result<T, Refusal>> {
-    let (response, result) = oneshot::channel();
-    {
-        let machine = &world.machines.borrow()[&id];
-        let replica = machine.replica()?.clone();
-        let life = machine.life.as_ref()?;
-        let inbox = life.inbox.clone();
-        life.spawn(async move { drop(response.send(request(replica, inbox).await)) });
-    }
-    timeout(2 * TIMEOUT, result).await.ok()?.ok()
+    timeout(2 * TIMEOUT, world.within(id, request)).await.ok()?
 }

@@ -1,0 +1,60 @@
+//! An operator moves the leadership, or a member.
+
+use std::rc::Rc;
+
+use futures::future::join;
+use kv::Command;
+use raft::{MemberChange, ReplicaId, ShortcutBug};
+use tokio::time::{Instant, sleep};
+
+use super::faults::{hand_over, move_leader};
+use super::machine::{LONGEST_ELECTION, url};
+use super::network::Cut;
+use super::replies::{LONG, ask, check_clean, check_with, hang_at, replica, until};
+use super::world::World;
+
+#[test]
+fn a_transfer_waits_for_its_target_while_the_leader_serves() {
+    let script = async |world: &Rc<World>, [leader, target, other]: [ReplicaId; 3]| {
+        hang_at(world, target, Some(|_| true));
+        assert!(ask(world, leader, Command::Add(1), LONG).await);
+        let write = async {
+            for _ in 0..5 {
+                sleep(LONGEST_ELECTION / 2).await;
+                if !ask(world, other, Command::Add(1), LONGEST_ELECTION / 3).await {
+                    world.fail("writes have stopped".into());
+                }
+            }
+            hang_at(world, target, None);
+        };
+        assert!(join(move_leader(world, target), write).await.0);
+    };
+    check_with(false, ShortcutBug::TransfersBlindly, "writes have stopped", script);
+}
+
+#[test]
+fn a_transfer_whose_request_is_lost_ends_within_an_election_timeout() {
+    check_clean(async |world: &Rc<World>, [leader, target, other]: [ReplicaId; 3]| {
+        let term = replica(world, leader).term();
+        world.network.cuts.replace([target, other].map(|to| Cut::calls(leader, to)).into());
+        hand_over(world);
+        sleep(LONGEST_ELECTION / 30).await;
+        world.network.cuts.take();
+        assert!(ask(world, other, Command::Get, LONGEST_ELECTION / 3).await);
+        assert!(ask(world, other, Command::Add(1), LONGEST_ELECTION * 4 / 3).await);
+        assert!(world.leads(leader) && replica(world, leader).term() == term);
+    });
+}
+
+#[test]
+fn a_leader_leaves_the_previous_url_of_a_member_although_that_responds() {
+    check_clean(async |world: &Rc<World>, [leader, id, _]: [ReplicaId; 3]| {
+        for peer_url in ["http://elsewhere".to_owned(), url(id)] {
+            let update = MemberChange::Update { id, peer_url: peer_url.clone() };
+            replica(world, leader).change(update, Instant::now() + LONG).await.expect("it moves");
+            sleep(2 * LONG).await;
+            assert!(ask(world, leader, Command::Add(1), LONG).await);
+            until("entries go there", || world.network.log_urls.borrow()[&id] == peer_url).await;
+        }
+    });
+}
