@@ -419,6 +419,7 @@ fn a_state_that_differs_is_repaired_and_without_a_majority_raises_the_alarm() {
         ctl(&cluster, "scrub").status.code() == Some(1) && cluster.log(2).contains("differs")
     });
     wait_until("it is repaired", || cluster.log(2).contains("the store is repaired"));
+    assert_eq!(delete_kept_stores(&cluster, 2), 1, "a store that can be read is kept");
     diverge(&mut cluster, 1, "second");
     diverge(&mut cluster, 2, "third");
     wait_until("a scrub raises the alarm", || {
