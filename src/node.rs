@@ -58,8 +58,6 @@ use crate::raft::{self, Replica};
 
 /// How much longer than a request's timeout a node waits for requests once it is told to stop.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);
-/// How long another member may take to become the leader in place of this one.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The status of a process that has found an invariant broken (`EX_SOFTWARE` of sysexits).
 pub(crate) const BROKEN_STATUS: i32 = 70;
 
@@ -308,9 +306,9 @@ impl Node {
             Some(_) | None => match self.replica {
                 Some((replica, farewell)) => tokio::select! {
                     why = stop => {
-                        // First, because no leader is known while the hand-over lasts.
+                        // First, because the hand-over delays writes.
                         self.listeners.iter().for_each(Listener::drain);
-                        replica.hand_over(Instant::now() + HAND_OVER_TIMEOUT).await;
+                        replica.hand_over(Instant::now() + replica.transfer_time()).await;
                         why
                     }
                     end = replica.ended() => {

@@ -103,7 +103,7 @@ impl Repair {
         for name in read_facts(&self.data_dir).kept() {
             log::warn!(
                 "{}: an earlier store is kept in {}. Delete it if the cluster has the right data; \
-                 otherwise see docs/run/data-copies.md",
+                 otherwise see docs/run/safety-copies.md",
                 self.name,
                 self.data_dir.join("store").join(name).display()
             );

@@ -21,6 +21,8 @@ pub enum Limit {
     NoBetterLeader,
     /// A TTL is shorter than the replacement of a leader (`docs/internals/raft.md`).
     ShortTtl,
+    /// A change of members that was in flight has gone on, so the healthy ones may not be a quorum.
+    VotersChanged,
 }
 
 impl Limit {
@@ -31,6 +33,7 @@ impl Limit {
             Limit::UndetectedCopy => counts.limit_undetected_copy += 1,
             Limit::TornTail => counts.limit_torn_tail += 1,
             Limit::NoBetterLeader => counts.limit_no_better_leader += 1,
+            Limit::VotersChanged => counts.limit_voters_changed += 1,
             Limit::ShortTtl => counts.limit_short_ttl += 1,
         });
     }

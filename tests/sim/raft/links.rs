@@ -43,6 +43,7 @@ fn a_leader_that_keeps_losing_its_quorum_makes_way() {
         for _ in 0..4 {
             world.network.cuts.replace([a, b].map(|from| Cut::all(from, leader)).into());
             until("it has lost its quorum", || !world.leads(leader)).await;
+            sleep(super::machine::LONGEST_ELECTION / 2).await;
             world.network.cuts.take();
             sleep(LONG / 2).await;
         }

@@ -70,7 +70,8 @@ pub async fn endure(world: &Rc<World>, voters: &[ReplicaId]) {
     match result {
         Err(_) if phase.has_torn_tail() => Limit::TornTail.note(world),
         Err(why) if are_voters(world, voters) => world.fail(format!("{why}, with {faults:?}")),
-        Ok(()) | Err(_) => {}
+        Err(_) => Limit::VotersChanged.note(world),
+        Ok(()) => {}
     }
     faults.remove(world);
     renewals.release().await;

@@ -69,6 +69,7 @@ seeds::statistics! {
     limit_torn_tail,
     limit_no_better_leader,
     limit_short_ttl,
+    limit_voters_changed,
     locks,
     refreshes,
     expiries,

@@ -227,7 +227,7 @@ impl Replica {
         if id == self.settings.id {
             // Another one removes it, so that the cluster is not without a
             // leader afterwards.
-            self.hand_over(deadline.min(Instant::now() + NEWCOMER_TIMEOUT)).await;
+            self.hand_over(deadline.min(Instant::now() + self.transfer_time())).await;
             if let Some(leader) = self.leader().filter(|leader| *leader != id) {
                 return Err(NotLeader(Some(leader)));
             }
@@ -247,6 +247,24 @@ impl Replica {
             return Ok(Err(error));
         }
         self.commit_change(MembershipChange::RemoveVoters(BTreeSet::from([id])), deadline).await
+    }
+
+    async fn responds_at(&self, id: ReplicaId, url: &str) -> bool {
+        let reply = self.peers.call(id, url, Lane::Control, Call::Probe, NEWCOMER_TIMEOUT).await;
+        matches!(reply, Ok(Reply::Probed(_)))
+    }
+
+    /// How many of these members respond at the URLs that the member list has for them.
+    async fn count_at_their_urls(&self, ids: &BTreeSet<ReplicaId>) -> usize {
+        let responds = async |id: &ReplicaId| match self.consensus.url_of(*id) {
+            Some(url) => *id == self.settings.id || self.responds_at(*id, &url).await,
+            None => false,
+        };
+        futures::future::join_all(ids.iter().map(responds))
+            .await
+            .into_iter()
+            .filter(|it| *it)
+            .count()
     }
 
     /// Changes an address. A member that checks its address must be running to receive the entry,
@@ -275,10 +293,9 @@ impl Replica {
         }
         let must_learn_it = !self.options.ignores_address && members.nonces.contains_key(&id);
         // After a mistyped URL, the member gets no entries, but runs at the corrected one.
-        let probe = || self.peers.call(id, peer_url, Lane::Control, Call::Probe, NEWCOMER_TIMEOUT);
         if must_learn_it
             && self.count_alive(&[id].into(), deadline).await == 0
-            && !matches!(probe().await, Ok(Reply::Probed(_)))
+            && !self.responds_at(id, peer_url).await
         {
             return conflict(&format!(
                 "member {id} must be running to learn its new address; start it at {member}, or \
@@ -291,11 +308,15 @@ impl Replica {
         // The change itself commits, because their leader keeps an address until a call fails.
         let is_pair = self.options.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };
-        if !needed.is_empty() && self.count_alive(&needed, deadline).await <= voters / 2 {
+        // A member that has just been given a new URL still gets entries at the previous one.
+        if !needed.is_empty()
+            && (self.count_alive(&needed, deadline).await <= voters / 2
+                || voters > 2 && self.count_at_their_urls(&needed).await <= voters / 2)
+        {
             return conflict(&format!("the cluster would have no quorum while member {id} moves"));
         }
         if id == self.settings.id {
-            self.hand_over(deadline.min(Instant::now() + NEWCOMER_TIMEOUT)).await;
+            self.hand_over(deadline.min(Instant::now() + self.transfer_time())).await;
             if let Some(leader) = self.leader().filter(|leader| *leader != id) {
                 return Err(NotLeader(Some(leader)));
             }

@@ -4,7 +4,7 @@
 //! 2. It delays new entries, and finishes those in flight. Reads go on.
 //! 3. Once the successor has the whole log, the leader asks it to campaign.
 //!
-//! The leader gives up if the third step has not ended its term within an election timeout. It
+//! The leader gives up if the successor takes an election timeout for the log or for its campaign. It
 //! then appends the delayed entries, so a failed transfer costs no request and no election.
 //! openraft's own transfer cannot be cancelled, which is why the leader sends the request itself.
 
@@ -86,7 +86,11 @@ impl Handover {
         let mut exclusive = pin!(maybe_done(self.entries_in_flight.write()));
         let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
         let _ = timeout(patience, exclusive.as_mut()).await;
-        let _ = timeout(self.election_timeout, self.request_campaign(vote, to)).await;
+        let has_all = |it: &Metrics| matched(it, to).map(|id| id.index) == it.last_log_index;
+        if timeout(self.election_timeout, self.consensus.until_metrics(has_all)).await.is_ok() {
+            // Entries that overtook the request would make the successor lose its election.
+            let _ = timeout(self.election_timeout, self.request_campaign(vote, to)).await;
+        }
     }
 
     /// Waits for a round in which `to` fetches all that was committed at its start within an
@@ -103,8 +107,6 @@ impl Handover {
 
     /// Resolves only if `to` will certainly not campaign.
     async fn request_campaign(&self, vote: Vote, to: ReplicaId) {
-        let has_all = |it: &Metrics| matched(it, to).map(|id| id.index) == it.last_log_index;
-        self.consensus.until_metrics(has_all).await;
         let Some(url) = self.consensus.url_of(to) else { return };
         let last = self.consensus.with_metrics(|it| matched(it, to));
         let call = Call::TransferLeader(TransferRequest::new(vote, to, last));

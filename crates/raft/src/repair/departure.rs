@@ -72,7 +72,7 @@ impl Replica {
                 "replica {}: handing leadership to replica {to}, whose store is intact",
                 self.settings.id
             );
-            self.placement.transfer_to(*to, now + self.election_timeout()).await;
+            self.placement.transfer_to(*to, now + self.transfer_time()).await;
         }
     }
 }

@@ -51,6 +51,8 @@ impl<T> CommandBatch<T> {
                 (batch.timeout.min(timeout), batch.longest_timeout.max(timeout))
             && batch.commands.len() < MAX_COMMANDS
             && total <= MAX_BYTES
+            // A leader may reject an expiry, and with it the whole batch.
+            && is_countdown(&batch.commands[0]) == is_countdown(&command)
             && longest - shortest <= shortest / SLACK_DIVISOR
         {
             (batch.timeout, batch.longest_timeout, batch.bytes) = (shortest, longest, Some(total));
@@ -60,6 +62,10 @@ impl<T> CommandBatch<T> {
         let (commands, tags) = (vec![command], vec![tag]);
         batches.push(CommandBatch { commands, tags, timeout, longest_timeout: timeout, bytes });
     }
+}
+
+fn is_countdown(command: &Command) -> bool {
+    matches!(command, Command::CountDown(_))
 }
 
 /// Renewals have their own queue, rewrites their own limit, and the others their own entries.

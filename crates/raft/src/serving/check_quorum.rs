@@ -24,8 +24,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::outages::Outages;
 use crate::message::{Call, Lane, Probed, Reply};
-use crate::planted::{Bug, ShortcutBug, is_planted};
+use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
@@ -36,34 +37,11 @@ use identity::ReplicaId;
 /// Then it does: if the others' logs lack entries, only it can win (§5.4.1).
 const HOLD_ELECTIONS: u32 = 8;
 
-/// A leader makes way at this many losses of its quorum in a row.
-const MAX_LOSSES: u32 = 3;
-/// Losses are in a row if fewer election timeouts than this lie between them.
-const LOSS_ELECTIONS: u32 = 20;
-
-/// How often in a row a leader has lost its quorum, and when it last did.
-#[derive(Default)]
-struct Losses(Option<(u32, Instant)>);
-
-impl Losses {
-    fn add(&mut self, now: Instant, election_timeout: Duration) {
-        let recent = self.0.filter(|(_, at)| now - *at < LOSS_ELECTIONS * election_timeout);
-        self.0 = Some((recent.map_or(1, |(count, _)| count + 1), now));
-    }
-
-    /// Whether the leader stays silent even if a quorum responds.
-    fn makes_way(&self, now: Instant, election_timeout: Duration) -> bool {
-        let silence = UNREACHED_ELECTIONS * election_timeout;
-        self.0.is_some_and(|(count, at)| count >= MAX_LOSSES && now - at < silence)
-            && !ShortcutBug::AlwaysResumes.is_planted()
-    }
-}
-
 /// What the check remembers from one look to the next.
 struct Looks {
     /// The term in which this replica leads, and since when at the earliest.
     leads: Option<(u64, Instant)>,
-    losses: Losses,
+    outages: Outages,
     /// When it last probed, and its last log index then.
     probed: Option<(Instant, Option<u64>)>,
     hands_over_at: Instant,
@@ -80,7 +58,7 @@ impl Replica {
         let now = Instant::now();
         let mut looks = Looks {
             leads: None,
-            losses: Losses::default(),
+            outages: Outages::default(),
             probed: None,
             hands_over_at: now,
             yields_since: None,
@@ -181,12 +159,8 @@ impl Replica {
         let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
         let (is_lost, hangs) = (silence > longest, writing > UNREACHED_ELECTIONS * longest);
         let answers = || self.quorum.reachability.reaches_quorum(now - longest, membership);
-        if leads.is_none() {
-            looks.losses = Losses::default();
-        } else if is_lost && !self.quorum.is_lost() {
-            looks.losses.add(now, longest);
-        }
-        let is_silent = hangs || (is_lost && !answers()) || looks.losses.makes_way(now, longest);
+        let makes_way = looks.outages.makes_way(now, leads.map(|_| silence), longest);
+        let is_silent = hangs || (is_lost && !answers()) || makes_way;
         let was_silent = self.quorum.set(is_lost || is_silent, is_silent);
         if is_silent && !was_silent {
             let (why, time) = match hangs {

@@ -17,6 +17,7 @@ pub mod leader;
 pub mod leader_contact;
 pub mod leadership;
 pub mod leases;
+mod outages;
 pub mod progress;
 pub mod queues;
 pub mod raising;

@@ -24,6 +24,19 @@ impl Replica {
         Box::pin(self.placement.hand_over(deadline))
     }
 
+    /// How long to wait for a transfer of leadership to a member that keeps up.
+    #[doc(hidden)]
+    pub fn transfer_time(&self) -> std::time::Duration {
+        /// For catching up, the entries in flight, the request, the votes and the first heartbeat.
+        const ROUND_TRIPS: u32 = 6;
+        let reachability = &self.quorum.reachability;
+        let distance = self
+            .consensus
+            .with_membership(|it| reachability.quorum_distance(Instant::now(), it.voter_ids()));
+        let round_trip = distance.unwrap_or_default().min(self.election_timeout());
+        crate::placement::handover::STEP_TIMEOUT + ROUND_TRIPS * round_trip
+    }
+
     /// Asks the voter `to` to take over from this leader. Returns whether it leads by the deadline.
     /// This leader serves until `to` has caught up, and goes on if the transfer fails.
     /// The new leader stays for five minutes, whatever its priority and the speed of its disk.

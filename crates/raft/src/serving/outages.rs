@@ -1,0 +1,83 @@
+//! When a leader that keeps losing and regaining its quorum makes way for another. No I/O.
+//!
+//! Behind a congested link, its late heartbeats prevent an election, although it hardly commits. But
+//! all links may be as slow, and then no other leader is better. So brief gaps do not count, and a
+//! member that has made way tolerates twice as many outages the next time.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::planted::ShortcutBug;
+use crate::transport::reachability::UNREACHED_ELECTIONS;
+
+/// A leader first makes way after this many outages in a row.
+const TOLERATED: u32 = 3;
+/// Outages are in a row if fewer election timeouts than this lie between them.
+const ROW_ELECTIONS: u32 = 20;
+/// After this many election timeouts without an outage, it forgets that it has made way.
+const MEMORY_ELECTIONS: u32 = 2_000;
+
+/// The outages of a member's terms as the leader.
+#[derive(Default)]
+pub struct Outages {
+    is_ongoing: bool,
+    in_a_row: u32,
+    latest: Option<Instant>,
+    times_made_way: u32,
+    silent_until: Option<Instant>,
+}
+
+impl Outages {
+    /// Whether the leader stays silent even if a quorum responds. `silence` is the age of the latest
+    /// heartbeat that a quorum has acknowledged, and `None` on a member that does not lead.
+    pub fn makes_way(
+        &mut self,
+        now: Instant,
+        silence: Option<Duration>,
+        timeout: Duration,
+    ) -> bool {
+        let is_outage = silence > Some(timeout * 3 / 2);
+        if !std::mem::replace(&mut self.is_ongoing, is_outage) && is_outage {
+            self.add(now, timeout);
+        }
+        if silence.is_none() {
+            self.in_a_row = 0;
+            self.silent_until = None;
+        }
+        self.silent_until > Some(now) && !ShortcutBug::AlwaysResumes.is_planted()
+    }
+
+    fn add(&mut self, now: Instant, timeout: Duration) {
+        let quiet = self.latest.replace(now).map_or(Duration::MAX, |latest| now - latest);
+        if quiet >= MEMORY_ELECTIONS * timeout {
+            self.times_made_way = 0;
+        }
+        self.in_a_row = if quiet < ROW_ELECTIONS * timeout { self.in_a_row + 1 } else { 1 };
+        if self.in_a_row >> self.times_made_way >= TOLERATED {
+            self.in_a_row = 0;
+            self.times_made_way += 1;
+            self.silent_until = Some(now + UNREACHED_ELECTIONS * timeout);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_makes_way_ever_more_rarely_and_never_for_brief_gaps() {
+        let timeout = Duration::from_secs(1);
+        for (gap, expected) in [(timeout * 2, &[3, 9, 21][..]), (timeout * 5 / 4, &[])] {
+            let start = Instant::now();
+            let mut outages = Outages::default();
+            let makes_way = |number: &u32| {
+                let now = start + 10 * *number * timeout;
+                assert!(!outages.makes_way(now, Some(Duration::ZERO), timeout));
+                outages.makes_way(now + gap, Some(gap), timeout)
+            };
+            assert_eq!(Vec::from_iter((1..30).filter(makes_way)), expected);
+        }
+    }
+}
