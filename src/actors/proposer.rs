@@ -330,6 +330,9 @@ impl Proposer {
             match call_id {
                 CallId::Round(token) => {
                     self.core.prolong(now, &token, transferring);
+                    if is_large && self.hears_quorum(slow_links::MAX_CONGESTED_SILENCE) {
+                        self.core.prolong_wait(now, &token);
+                    }
                     events.push(Event::TimerFired { token });
                 }
                 CallId::Listing(id) => {

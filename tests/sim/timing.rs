@@ -128,6 +128,7 @@ impl World {
                     let busy = self.wires.transferring(now, proposer);
                     let busy = Vec::from_iter(busy.map(|it| self.acceptors[it].0.clone()));
                     self.proposers[proposer].prolong(now, token, &busy);
+                    self.proposers[proposer].prolong_wait(now, token);
                 }
                 let mut effects = Vec::new();
                 self.proposers[proposer].handle(now, event, &mut effects);

@@ -62,11 +62,12 @@ pub enum Next {
     Halt(String),
 }
 
-/// Decides from what acceptors say. It remembers only its previous survey.
+/// Decides from what acceptors say. It remembers their previous statuses, and why it has halted.
 #[derive(Default)]
 pub struct Repairer {
     previous: Statuses,
-    was_halted: bool,
+    /// While it is halted, the acceptor that has kept running, and what that knew at first.
+    witness: Option<(AcceptorId, AcceptorStatus)>,
     pub planted: Planted,
 }
 
@@ -74,12 +75,42 @@ impl Repairer {
     /// `statuses` are those of the acceptors and the patient, asked for since the previous call.
     pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
         let before = std::mem::replace(&mut self.previous, statuses);
+        let mut copies = self.previous.clone();
+        copies.retain(|id, it| it.cluster == Some(ours) && now.acceptors().any(|it| it == id));
+        // Within one survey, a witness may have been asked after the acceptor's next mark.
+        let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
+        let mut stale = refuted_by(copies.values(), &copies);
+        stale.retain(|id| earlier.contains(id));
+        self.halt(now, &copies, &stale)
+            .or_else(|| resume(now, copies, &stale))
+            .unwrap_or_else(|| self.repair_one(ours, now, &before))
+    }
+
+    /// Halts if an acceptor has kept running while half of all have started on old copies.
+    fn halt(
+        &mut self,
+        now: &Configuration,
+        copies: &Statuses,
+        stale: &[AcceptorId],
+    ) -> Option<Next> {
+        // The operator stops the copies one at a time, and the witness may miss a survey.
+        let remembered = self.witness.take().filter(|(id, status)| {
+            copies.get(id).is_none_or(|it| it.is_confirmed)
+                && refuted_by([status], copies).iter().any(|id| copies[id].is_confirmed)
+        });
+        let found = copies.iter().find(|(_, status)| {
+            is_half(now, stale)
+                && status.is_confirmed
+                && is_half(now, &refuted_by([*status], copies))
+                && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
+        });
+        self.witness = remembered.or(found.map(|(id, status)| (id.clone(), status.clone())));
+        let (running, status) = self.witness.as_ref()?;
+        Some(Next::Halt(operator_decides(&refuted_by([status], copies), running)))
+    }
+
+    fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
-        let resumption = self.resume(ours, now, &before);
-        self.was_halted = matches!(resumption, Some(Next::Halt(_)));
-        if let Some(next) = resumption {
-            return next;
-        }
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
         // One that is just starting, or being admitted, does not say the same twice.
         let is_damaged = |id: &&AcceptorId| {
@@ -133,57 +164,40 @@ impl Repairer {
         };
         Next::Step(patient.step(now, (prepare, accept), is_rescanned, false))
     }
+}
 
-    /// What follows if at least half of the acceptors are old copies, or while the cluster resumes.
-    fn resume(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Option<Next> {
-        let mut copies = self.previous.clone();
-        copies.retain(|id, it| {
-            it.cluster == Some(ours) && now.acceptors().any(|member| member == id)
-        });
-        // Within one survey, a witness may have been asked after the acceptor's next mark.
-        let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
-        let mut stale = refuted_by(copies.values(), &copies);
-        stale.retain(|id| earlier.contains(id));
-        let is_half = |ids: &[AcceptorId]| 2 * ids.len() >= now.acceptors().count();
-        let is_restored = is_half(&stale);
-        let has_kept_running = |(_, status): &(&AcceptorId, &AcceptorStatus)| {
-            let refuted = refuted_by([*status], &copies);
-            // The operator stops the copies one at a time.
-            let stays_halted = self.was_halted && refuted.iter().any(|id| copies[id].is_confirmed);
-            status.is_confirmed && (stays_halted || is_restored && is_half(&refuted))
-        };
-        if let Some((running, _)) = copies.iter().find(has_kept_running)
-            && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
-        {
-            return Some(Next::Halt(operator_decides(&stale, running)));
-        }
-        let (fence, under_way) = (newest_fence(&copies), now.resumption());
-        if !is_restored && under_way.is_none() {
-            return None;
-        }
-        let missing = Vec::from_iter(now.acceptors().filter(|id| !copies.contains_key(*id)));
-        let wait = |why: &str| {
-            Next::Wait(format!(
-                "the acceptors have come back from copies, but cannot resume: {why}. If that cannot be \
-             mended, use `gryadkactl recover`"
-            ))
-        };
-        Some(match under_way {
-            _ if fence.epoch > now.epoch => Next::Nothing,
-            _ if !missing.is_empty() => {
-                wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
-            }
-            Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
-                Next::Resume(fence, copies.into_keys().collect())
-            }
-            Some(it) if stale.is_empty() => match copies.values().all(|copy| copy.is_confirmed) {
-                true => Next::Step(it.last_step(now)),
-                false => Next::Nothing,
-            },
-            _ => resumption::begin(&copies)
-                .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
-        })
+fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
+    2 * acceptors.len() >= now.acceptors().count()
+}
+
+/// What follows if at least half of the acceptors are old copies, or while the cluster resumes.
+fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
+    let (fence, under_way) = (newest_fence(&copies), now.resumption());
+    if !is_half(now, stale) && under_way.is_none() {
+        return None;
     }
+    let missing = Vec::from_iter(now.acceptors().filter(|id| !copies.contains_key(*id)));
+    let wait = |why: &str| {
+        Next::Wait(format!(
+            "the acceptors have come back from copies, but cannot resume: {why}. If that cannot be \
+             mended, use `gryadkactl recover`"
+        ))
+    };
+    Some(match under_way {
+        _ if fence.epoch > now.epoch => Next::Nothing,
+        _ if !missing.is_empty() => {
+            wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
+        }
+        Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
+            Next::Resume(fence, copies.into_keys().collect())
+        }
+        Some(it) if stale.is_empty() => match copies.values().all(|copy| copy.is_confirmed) {
+            true => Next::Step(it.last_step(now)),
+            false => Next::Nothing,
+        },
+        _ => resumption::begin(&copies)
+            .map_or_else(wait, |fence| Next::Resume(fence, first_to_resume(&copies))),
+    })
 }
 
 /// The acceptors of which one of these witnesses knows a later store.

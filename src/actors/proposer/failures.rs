@@ -21,7 +21,7 @@ impl Proposer {
                 Refusal::Full(self.with_reasons(full, |rest| Failure::Full(rest).to_string()))
             }
             // A quorum that is missing shows by its silence, whatever the mark.
-            (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum() => {
+            (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {
                 Refusal::Failed(mark.rejection().into())
             }
             (Failure::Failed, None) => self.explain_no_quorum(&failure, Refusal::Failed),
@@ -38,8 +38,8 @@ impl Proposer {
         }
     }
 
-    fn hears_quorum(&self) -> bool {
-        let heard = self.links.iter().filter(|(_, link)| link.load().silence < MAX_SILENCE);
+    pub(super) fn hears_quorum(&self, max_silence: Duration) -> bool {
+        let heard = self.links.iter().filter(|(_, link)| link.load().silence < max_silence);
         let heard: Vec<AcceptorId> = heard.map(|(id, _)| id.clone()).collect();
         self.core.configuration().prepare.is_met_by(&heard)
     }

@@ -11,6 +11,9 @@ use crate::caspaxos::{AcceptorId, Call, Token};
 use crate::raft::STALL_TIME;
 use crate::rpc::CallId;
 
+/// How long an acceptor may take to reply over a link that rivals' values fill.
+pub(super) const MAX_CONGESTED_SILENCE: Duration = Duration::from_secs(3);
+
 impl Proposer {
     /// Sends a call over the link that suits the size of its key's value.
     pub(super) fn send(&self, to: &AcceptorId, token: Token, call: Call, may_wait: bool) {

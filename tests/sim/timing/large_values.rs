@@ -163,3 +163,17 @@ fn a_read_waits_for_the_large_reply_that_agrees_with_its_node() {
     world.next_answer().expect("it is answered").result.expect("it is done");
     assert_eq!(world.proposers[1].load().counts.accepts, accepts, "it has written back");
 }
+
+#[test]
+fn a_proposer_whose_promises_are_lost_stops_preparing_until_it_can_read() {
+    let mut world = slowed(3, 1, 300_000);
+    world.silent = vec![(0, START..2 * START), (2, START..2 * START)];
+    let ballots = [0, 1, 2].map(|turn| {
+        write(&mut world, START + turn * START / 4, 1, 300_000);
+        world.next_answer().expect("it is answered").result.expect_err("there is no quorum");
+        world.proposers[1].last_ballot()
+    });
+    assert_eq!(ballots[1], ballots[2], "it goes on taking the key from its rivals");
+    write(&mut world, 2 * START, 1, 300_000);
+    world.next_answer().expect("it is answered").result.expect("it is done");
+}

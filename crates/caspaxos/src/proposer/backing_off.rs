@@ -60,6 +60,8 @@ impl Round<'_> {
                 true => self.context.note_contest(self.key),
                 false => self.context.note_rival(self.key),
             }
+        } else if matches!(self.work.phase, Phase::Preparing { .. }) {
+            self.context.large_keys.update(self.key, |it| it.failed_prepares += 1);
         }
         self.work.waiting.sweep(self.context);
         if self.work.waiting.is_empty() {
@@ -84,10 +86,7 @@ impl Round<'_> {
 
     /// Leaves the key alone for a while.
     pub(super) fn pause(&mut self, time: Duration) {
-        // The commands' time does not allow for lost transfers, or for those of rivals.
-        if self.work.is_contended && self.context.large_keys.slow(self.key).is_some() {
-            self.postpone_deadlines(self.context.now + time);
-        }
+        self.allow_for_rivals();
         self.work.phase = Phase::BackingOff;
         self.work.round = self.context.next_round();
         self.work.gives_up_at = self.context.now + time;

@@ -49,8 +49,9 @@ pub struct Identification {
 impl Identification {
     /// After so long acceptors that are silent are asked again.
     const RETRY_AFTER: Duration = Duration::from_millis(200);
-    /// How often the silent are asked again before all are.
-    const MAX_RETRIES: u32 = 8;
+    /// How often the silent are asked again before all are. That discards the replies in flight, so it
+    /// must leave time for a new connection with TLS across a distant proxy.
+    const MAX_RETRIES: u32 = 20;
 
     /// Asks the acceptors of the configuration; `previous` is the cluster that the
     /// proposer was of before.

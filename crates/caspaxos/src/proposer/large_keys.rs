@@ -21,9 +21,17 @@ pub struct LargeKey {
     pub promise: Ballot,
     /// Since when a rival has been at work under that ballot, unless its accept has arrived.
     pub rival_since: Option<Instant>,
+    /// How many prepares have failed without a conflict since a quorum last sent the value.
+    pub failed_prepares: u32,
 }
 
 impl LargeKey {
+    /// A quorum has replied to a phase after this long.
+    pub fn note_quorum(&mut self, took: Duration) {
+        self.phase_time = took;
+        self.failed_prepares = 0;
+    }
+
     /// A rival has prepared this ballot.
     pub fn note_rival(&mut self, now: Instant, ballot: Ballot) {
         if ballot > self.promise {
@@ -66,6 +74,12 @@ impl LargeKeys {
             return None;
         }
         self.0.get(key).copied().filter(|it| it.phase_time >= SLOW_PHASE)
+    }
+
+    /// Whether the key is large, and its promises keep getting lost. Each further prepare would abort
+    /// a rival's transfer in vain, so the proposer first finds out with a read whether they arrive.
+    pub fn needs_probe(&mut self, key: &Key) -> bool {
+        !self.0.is_empty() && self.0.get(key).is_some_and(|it| it.failed_prepares >= 2)
     }
 
     /// Some acceptor has a value of this size, or is about to get one.

@@ -35,17 +35,28 @@ impl Round<'_> {
         let may_read = self.work.failures == 0 || is_full || self.work.yielding_since.is_some();
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;
-        } else if self.context.cluster.is_none() || self.context.is_halted {
+        } else if self.context.is_halted {
+            self.halt();
+        } else if self.context.cluster.is_none() {
             self.pause(PAUSE);
         } else if may_read && self.work.waiting.are_reads() {
             let asking = self.work.waiting.len();
             self.work.phase = Phase::Reading(Reading { asking, ..Reading::default() });
+            self.start(RegisterRequest::Read);
+        } else if self.context.large_keys.needs_probe(self.key) {
+            // This read answers no command.
+            self.work.phase = Phase::Reading(Reading::default());
             self.start(RegisterRequest::Read);
         } else if let Some(time) = self.wait_for_turn() {
             self.pause(time);
         } else {
             self.begin_change();
         }
+    }
+
+    fn halt(&mut self) {
+        self.work.is_contended = false;
+        self.pause(PAUSE);
     }
 
     pub(super) fn begin_change(&mut self) {
@@ -74,6 +85,9 @@ impl Round<'_> {
     /// Applies the waiting commands to the current value and sends the result
     /// to the acceptors, even when no command changed it (rule 6).
     fn propose(&mut self, ballot: Ballot, base: RegisterValue) {
+        if self.context.is_halted {
+            return self.halt();
+        }
         self.work.waiting.check_restore_mark(self.context);
         self.work.waiting.sweep(self.context);
         if self.work.waiting.is_empty() {
@@ -231,7 +245,7 @@ impl Round<'_> {
         }
         let is_newest_seen = prepare.is_met_by(&reading.answered);
         if is_newest_seen && reading.read_deadline.is_none() {
-            context.large_keys.update(key, |it| it.phase_time = context.now - work.began_at);
+            context.large_keys.update(key, |it| it.note_quorum(context.now - work.began_at));
         }
         let is_chosen = accept.is_met_by(&reading.holders);
         if (is_newest_seen && is_chosen) || context.is_planted(Bug::ReadsFromOne) {

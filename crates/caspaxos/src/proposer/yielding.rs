@@ -3,7 +3,7 @@
 //! Promises and accepts carry the whole value, but a prepare is small. It overtakes a transfer that
 //! has run for seconds, and makes it useless. So a proposer that knows of a higher ballot sends
 //! neither its value nor another prepare. It waits until the rival's accept reaches its local
-//! acceptor. The highest ballot waits for nobody, so one round always finishes.
+//! acceptor. The highest ballot waits for nobody, so its round finishes if its links work.
 //!
 //! The rival may crash, or this proposer may have no local acceptor. The wait is therefore limited to
 //! a multiple of this proposer's own latest phase on the key, which grows with each lost round. A
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use super::super::{Ballot, Effect, Event, Instant};
+use super::super::{Ballot, Effect, Event, Instant, Token};
 use super::Proposer;
 use super::round::Round;
 use super::work::Phase;
@@ -29,6 +29,18 @@ impl Proposer {
     #[doc(hidden)]
     pub fn is_large(&self, key: &Key) -> bool {
         self.context.large_keys.contains(key)
+    }
+
+    /// Tells that a round's timer is about to fire, and that a quorum is responsive. Commands that
+    /// wait for a rival then go on for a little longer.
+    #[doc(hidden)]
+    pub fn prolong_wait(&mut self, now: Instant, token: &Token) {
+        self.context.now = self.context.now.max(now);
+        self.in_round(token, |round| {
+            if matches!(round.work.phase, Phase::BackingOff) {
+                round.allow_for_rivals();
+            }
+        });
     }
 
     /// Like [`Event::Preempted`]. For an accept, `value_bytes` is the size of its value.
@@ -62,11 +74,19 @@ impl Proposer {
 }
 
 impl Round<'_> {
+    /// The commands' time does not allow for lost transfers, or for those of rivals.
+    pub(super) fn allow_for_rivals(&mut self) {
+        if self.work.is_contended && self.context.large_keys.slow(self.key).is_some() {
+            self.postpone_deadlines(self.context.now);
+        }
+    }
+
     /// Records how long the current phase has taken. One that was lost may have ended early.
     pub(super) fn note_phase_time(&mut self, is_complete: bool) {
         let took = self.context.now - self.work.began_at;
-        self.context.large_keys.update(self.key, |it| {
-            it.phase_time = if is_complete { took } else { took.max(it.phase_time) };
+        self.context.large_keys.update(self.key, |it| match is_complete {
+            true => it.note_quorum(took),
+            false => it.phase_time = took.max(it.phase_time),
         });
     }
 

@@ -92,15 +92,18 @@ fn a_newer_store_halts_serving_copies_only_if_it_has_kept_running() {
         ..Default::default()
     };
     let mut repairer = Repairer::default();
-    let mut next = |copies: &[&str], has_kept_running| {
-        let mut all = Statuses::from([("c".into(), status(9, has_kept_running))]);
+    let mut next = |copies: &[&str], has_kept_running: Option<bool>| {
+        let mut all = Statuses::from_iter(has_kept_running.map(|it| ("c".into(), status(9, it))));
         all.extend(copies.iter().map(|id| ((*id).into(), status(2, true))));
         repairer.next(OURS.unwrap(), &now, all)
     };
-    next(&["a", "b"], true);
-    assert!(matches!(next(&["a", "b"], true), Next::Halt(_)));
-    assert!(matches!(next(&["b"], true), Next::Halt(_)));
-    assert!(matches!(next(&["a", "b"], false), Next::Resume(_, first) if first == ["c".into()]));
+    next(&["a", "b"], Some(true));
+    assert!(matches!(next(&["a", "b"], Some(true)), Next::Halt(_)));
+    assert!(matches!(next(&["a", "b"], None), Next::Halt(_)));
+    assert!(matches!(next(&["b"], Some(true)), Next::Halt(_)));
+    assert!(
+        matches!(next(&["a", "b"], Some(false)), Next::Resume(_, first) if first == ["c".into()])
+    );
 }
 
 #[test]
