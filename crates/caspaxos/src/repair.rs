@@ -93,10 +93,11 @@ impl Repairer {
         copies: &Statuses,
         stale: &[AcceptorId],
     ) -> Option<Next> {
-        // The operator stops the copies one at a time, and the witness may miss a survey.
+        // The operator stops the copies one at a time, and any acceptor may miss a survey.
         let remembered = self.witness.take().filter(|(id, status)| {
             copies.get(id).is_none_or(|it| it.is_confirmed)
-                && refuted_by([status], copies).iter().any(|id| copies[id].is_confirmed)
+                && (!now.is_quorum(copies.keys())
+                    || refuted_by([status], copies).iter().any(|id| copies[id].is_confirmed))
         });
         let found = copies.iter().find(|(_, status)| {
             is_half(now, stale)
@@ -221,12 +222,14 @@ fn first_to_resume(copies: &Statuses) -> Vec<AcceptorId> {
 }
 
 fn operator_decides(stale: &[AcceptorId], running: &AcceptorId) -> String {
+    let stale =
+        if stale.is_empty() { "some acceptors".into() } else { format!("acceptors {stale:?}") };
     format!(
-        "acceptors {stale:?} have started on old copies of their data, while acceptor {running} has \
-         kept running with newer data. Stop them all, and start them on their current data. If that is \
-         lost, stop all nodes and run `gryadkactl recover` on the node of {running}. To merge the \
-         copies instead, which can bring deleted keys back, restart every acceptor that has kept \
-         running (docs/run/data-copies.md)"
+        "{stale} have started on old copies of their data, while acceptor {running} has kept running \
+         with newer data. Stop them all, and start them on their current data. If that is lost, stop \
+         all nodes and run `gryadkactl recover` on the node of {running}. To continue with the copies \
+         instead, which can bring deleted keys back, stop all nodes and acceptors and start them \
+         again (docs/run/data-copies.md)"
     )
 }
 

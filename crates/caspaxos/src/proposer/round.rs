@@ -247,6 +247,10 @@ impl Round<'_> {
         if is_newest_seen && reading.read_deadline.is_none() {
             context.large_keys.update(key, |it| it.note_quorum(context.now - work.began_at));
         }
+        // A probe only shows that replies arrive, so the timeouts stay as long as they have grown.
+        if is_newest_seen && reading.asking == 0 {
+            return self.begin();
+        }
         let is_chosen = accept.is_met_by(&reading.holders);
         if (is_newest_seen && is_chosen) || context.is_planted(Bug::ReadsFromOne) {
             let Version { record, annotation } = match reading.highest.is_zero() {

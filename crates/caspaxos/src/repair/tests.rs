@@ -100,6 +100,7 @@ fn a_newer_store_halts_serving_copies_only_if_it_has_kept_running() {
     next(&["a", "b"], Some(true));
     assert!(matches!(next(&["a", "b"], Some(true)), Next::Halt(_)));
     assert!(matches!(next(&["a", "b"], None), Next::Halt(_)));
+    assert!(matches!(next(&[], Some(true)), Next::Halt(_)));
     assert!(matches!(next(&["b"], Some(true)), Next::Halt(_)));
     assert!(
         matches!(next(&["a", "b"], Some(false)), Next::Resume(_, first) if first == ["c".into()])

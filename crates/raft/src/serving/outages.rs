@@ -13,6 +13,7 @@ use crate::transport::reachability::UNREACHED_ELECTIONS;
 
 /// A leader first makes way after this many outages in a row.
 const TOLERATED: u32 = 3;
+const MAX_DOUBLINGS: u32 = 3;
 /// Outages are in a row if fewer election timeouts than this lie between them.
 const ROW_ELECTIONS: u32 = 20;
 /// After this many election timeouts without an outage, it forgets that it has made way.
@@ -56,7 +57,7 @@ impl Outages {
         self.in_a_row = if quiet < ROW_ELECTIONS * timeout { self.in_a_row + 1 } else { 1 };
         if self.in_a_row >> self.times_made_way >= TOLERATED {
             self.in_a_row = 0;
-            self.times_made_way += 1;
+            self.times_made_way = MAX_DOUBLINGS.min(self.times_made_way + 1);
             self.silent_until = Some(now + UNREACHED_ELECTIONS * timeout);
         }
     }
