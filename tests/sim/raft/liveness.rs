@@ -36,6 +36,8 @@ const QUORUM_ELECTIONS: u32 = 60;
 const QUIET_ELECTIONS: u32 = 8;
 /// A failed transfer may take one election timeout of this.
 const TIMEOUT: Duration = Duration::from_millis(500);
+/// The server's own request timeout, which even a leader behind slow links must meet.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 const EVENTS: usize = 2;
 /// The number and the size of the values that queue up on slow links.
@@ -53,13 +55,15 @@ enum Event {
 struct Phase<'a> {
     world: &'a Rc<World>,
     faults: &'a Faults,
+    /// The timeout of its requests.
+    timeout: Cell<Duration>,
 }
 
 /// Runs the phase, if the seed has one.
 pub async fn endure(world: &Rc<World>, voters: &[ReplicaId]) {
     let Some(faults) = Faults::draw(world, voters) else { return };
     world.count(|counts| counts.liveness_phases += 1);
-    let phase = Phase { world, faults: &faults };
+    let phase = Phase { world, faults: &faults, timeout: Cell::new(TIMEOUT) };
     let renewals = Renewals::grant(world, &faults.quorum).await;
     let result = tokio::select! {
         biased;
@@ -164,10 +168,27 @@ impl Phase<'_> {
                 return Err("a majority is connected, but none serves".into());
             }
             if began.elapsed() > QUORUM_ELECTIONS * LONGEST_ELECTION {
+                if self.is_served_slowly().await {
+                    Limit::SlowLeader.note(self.world);
+                    return Ok(());
+                }
                 return Err(format!("only {serving} of the healthy quorum serve"));
             }
             sleep(PAUSE).await;
         }
+    }
+
+    /// Whether there are slow links, and the quorum serves within the server's own timeout.
+    async fn is_served_slowly(&self) -> bool {
+        let quorum = &self.faults.quorum;
+        let is_led = self.world.leader().is_some_and(|id| quorum.contains(&id));
+        if is_led || self.faults.slow_links.is_empty() {
+            return false;
+        }
+        self.timeout.set(SERVER_TIMEOUT);
+        let serving = self.count_serving(quorum).await;
+        self.timeout.set(TIMEOUT);
+        serving == quorum.len()
     }
 
     /// Fails if a leader in the quorum stops serving without a successor.
@@ -215,7 +236,9 @@ impl Phase<'_> {
 
     async fn ask(&self, id: ReplicaId, key: &str, command: Command) -> bool {
         let key = Key::try_from(key).expect("a valid key");
-        submit(self.world, CLIENTS + id, id, key, command.into(), TIMEOUT).await.is_some()
+        submit(self.world, CLIENTS + id, id, key, command.into(), self.timeout.get())
+            .await
+            .is_some()
     }
 
     fn has_no_better_leader(&self) -> bool {
