@@ -196,6 +196,21 @@ fn switch_port(cluster: &Cluster, node: usize) -> String {
 }
 
 #[test]
+fn a_second_member_is_not_moved_before_the_first_has_arrived() {
+    let address = own_address();
+    let cluster = Cluster::of_file(Protocol::Raft, &file_at(&address, Protocol::Raft, 3), address);
+    let leader = cluster.leader().unwrap();
+    for (node, status) in [((leader + 1) % 3, 204), ((leader + 2) % 3, 409)] {
+        let peer_url = format!("http://{}", switch_port(&cluster, node));
+        let body = json!({ "peerURLs": [peer_url] }).to_string();
+        let url = format!("{}/v2/members/{}", cluster.url(leader), node + 1);
+        let update = || request("PUT", &url, Some(("application/json", body.as_bytes())));
+        wait_until(&url, || update().is_ok_and(|it| it.status == status));
+    }
+    write(&format!("{}/k", cluster.url(leader)), b"served");
+}
+
+#[test]
 fn a_member_starts_at_a_new_address_that_only_its_peers_know() {
     let mut cluster = super::start(Protocol::Raft, true);
     let leader = cluster.leader().unwrap();

@@ -47,7 +47,8 @@ impl Handover {
         }
     }
 
-    /// The caller holds the result while its entry is in flight.
+    /// Whoever proposes an entry of any kind holds the result while that is in flight. An entry that
+    /// overtook the request to campaign would cost the successor its election.
     pub async fn admit_entry(&self) -> RwLockReadGuard<'_, ()> {
         self.entries_in_flight.read().await
     }

@@ -31,6 +31,7 @@ impl Replica {
         let drained = timeout_at(deadline, self.placement.handover.await_entries_in_flight()).await;
         drained.map_err(|_| "earlier entries are not committed yet")?;
         let nothing = Request::of(vec![Command::Receipts(Receipts::default())]);
+        let _in_flight = self.placement.handover.admit_entry().await;
         match self.consensus.propose_in(last.term, nothing, deadline).await {
             Ok(Ok(committed)) => Ok(committed.position.index),
             Ok(Err(_)) | Err(_) => Err("no quorum has confirmed the revocation"),

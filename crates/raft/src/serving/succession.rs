@@ -29,11 +29,7 @@ impl Replica {
     pub fn transfer_time(&self) -> std::time::Duration {
         /// For catching up, the entries in flight, the request, the votes and the first heartbeat.
         const ROUND_TRIPS: u32 = 6;
-        let reachability = &self.quorum.reachability;
-        let distance = self
-            .consensus
-            .with_membership(|it| reachability.quorum_distance(Instant::now(), it.voter_ids()));
-        let round_trip = distance.unwrap_or_default().min(self.election_timeout());
+        let round_trip = self.quorum_distance().unwrap_or_default().min(self.election_timeout());
         crate::placement::handover::STEP_TIMEOUT + ROUND_TRIPS * round_trip
     }
 
