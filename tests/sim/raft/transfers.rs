@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use futures::future::join;
+use identity::Raise;
 use kv::Command;
 use raft::{MemberChange, ReplicaId, ShortcutBug};
 use tokio::time::{Instant, sleep};
@@ -43,6 +44,21 @@ fn a_transfer_whose_request_is_lost_ends_within_an_election_timeout() {
         assert!(ask(world, other, Command::Get, LONGEST_ELECTION / 3).await);
         assert!(ask(world, other, Command::Add(1), LONGEST_ELECTION * 4 / 3).await);
         assert!(world.leads(leader) && replica(world, leader).term() == term);
+    });
+}
+
+#[test]
+fn entries_other_than_writes_do_not_overtake_a_transfer() {
+    check_clean(async |world: &Rc<World>, [leader, target, _]: [ReplicaId; 3]| {
+        let former = replica(world, leader);
+        let term = former.term();
+        let raise = async {
+            for floor in 1..=100 {
+                let _ = former.raise(Raise::IndexFloor(floor * 1_000), Instant::now() + LONG).await;
+            }
+        };
+        assert!(join(move_leader(world, target), raise).await.0);
+        assert_eq!(former.term(), term + 1);
     });
 }
 
