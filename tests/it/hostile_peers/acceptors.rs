@@ -265,8 +265,8 @@ fn acceptor_on_disk(cluster: &Cluster) -> Vec<AcceptorReply> {
     // It rises each time that the store is opened, and with marks.
     let mut shown =
         AcceptorStatus { claim: StoreClaim::default(), known: BTreeMap::new(), ..it.clone() };
-    // Each start of a proposer adds this much.
-    shown.fence.floor.counter %= 1 << 24;
+    // Each start of a proposer adds 2^24, and its next mark adds the few ballots that it has used.
+    shown.fence.floor.counter = (it.fence.floor.counter % (1 << 24)) >> 10;
     assert!(it.fence.floor.counter < 1 << 27, "{it:?}");
     let mut found = vec![AcceptorReply::Status(shown)];
     let confirm = Request::Membership(MembershipRequest::Confirm {
