@@ -101,6 +101,8 @@ impl Repairer {
         });
         let found = copies.iter().find(|(_, status)| {
             is_half(now, stale)
+                // In an outdated configuration, one old copy may be half of the acceptors.
+                && newest_fence(copies).epoch <= now.epoch
                 && status.is_confirmed
                 && is_half(now, &refuted_by([*status], copies))
                 && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
