@@ -36,6 +36,12 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      # It keeps the downloaded and the compiled dependencies, but none of our own crates.
+      - uses: Swatinem/rust-cache@v2
+        with:
+          key: ${{ hashFiles('.ci/rustc', '.ci/simulators.toml') }}
+          save-if: ${{ github.ref == 'refs/heads/main' }}
+          cache-on-failure: true
       - run: bin/check
 
   audit:
