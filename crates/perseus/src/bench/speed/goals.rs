@@ -69,6 +69,9 @@ pub fn goals(samples: &[Sample], row: &Row, server: Server) -> Vec<(String, f64,
         goals.extend(result.map(|result| (measure.to_owned(), result, goal)));
     };
     if threads.is_none() {
+        if let Some(before) = subject.before().map(Server::of) {
+            add("rate over the earlier build's", RATE, (name, before), RATE, AtLeast(0.95));
+        }
         for (_, least) in RATES.iter().filter(|it| it.0 == name) {
             add("rate over etcd's", RATE, reference, RATE, AtLeast(*least));
         }
@@ -156,6 +159,20 @@ mod tests {
         assert!(verdicts(&samples, etcd).is_empty());
         samples.retain(|sample| sample.server == threaded);
         assert!(verdicts(&samples, threaded).is_empty());
+    }
+
+    #[test]
+    fn a_redis_row_is_compared_with_the_earlier_build() {
+        let row = ROWS.iter().find(|row| row.name == "redis-set").unwrap();
+        let samples = [(CaspaxosBefore, 100.0), (Caspaxos, 90.0)].map(|(subject, rate)| {
+            assert!(row.runs_on(Server::of(subject)));
+            Sample { row: row.name, ..range(Server::of(subject), rate, 1.0, 1.0) }
+        });
+        let table = super::super::markdown(&samples);
+        assert!(
+            table.contains("| rate over the earlier build's | 0.900 | >= 0.95 | no |"),
+            "{table}"
+        );
     }
 
     #[test]
