@@ -13,9 +13,9 @@ use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
 use super::peers::Peers;
 use super::scan::Scans;
-use crate::actors::{RedisQueues, Service, pauses};
+use crate::actors::{AcceptorAdmin, RedisQueues, Service, pauses};
 use crate::config::{RedisOrder, Users};
-use crate::http::{ClientState, Metrics};
+use crate::http::{ClientState, Configurations, Metrics};
 use crate::raft::Throttle;
 
 struct ProcessClock;
@@ -46,6 +46,8 @@ pub(crate) struct Api {
     pub(super) order: RedisOrder,
     pub(super) node: Arc<Node>,
     pub(super) warnings: Throttle,
+    pub(super) script_warnings: Throttle,
+    acceptors: Option<AcceptorAdmin>,
 }
 
 impl Api {
@@ -67,12 +69,24 @@ impl Api {
             order,
             node: Node::new(ProcessClock, order == RedisOrder::Key, Service::MAX_COMMANDS),
             warnings: Throttle::default(),
+            script_warnings: Throttle::default(),
+            acceptors: match &state.configuration {
+                Configurations::Acceptors { acceptors, .. } => Some(acceptors.clone()),
+                Configurations::Fixed(_) => None,
+            },
         })
     }
 
     /// Sends clients to other nodes. Commands in flight still get their replies.
     pub fn stop(&self) {
         self.service.quorum().stop();
+    }
+
+    /// The least number of acceptors that hold a write that is done.
+    pub(super) fn write_quorum(&self) -> usize {
+        let Some(acceptors) = &self.acceptors else { return 0 };
+        let configuration = acceptors.configuration();
+        configuration.held.iter().map(|it| it.size).fold(configuration.accept.size, usize::min)
     }
 
     pub(super) fn new_session(&self, id: u64) -> Session {

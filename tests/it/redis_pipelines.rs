@@ -226,6 +226,7 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
         (&http, v2("PUT", "value=me&ttl=1"), "HTTP/1.1 503"),
         (&http, v2("DELETE", "prevValue=me"), "HTTP/1.1 503"),
         (&http, v2("PUT", "value=kept"), "HTTP/1.1 200"),
+        (&redis, "PEXPIRE lock 1".into(), "-TRYAGAIN"),
     ];
     let mut clients = Vec::from_iter(cases.iter().map(|case| Client::connect(case.0).unwrap()));
     for (client, (address, ..)) in clients.iter_mut().zip(&cases) {
@@ -257,4 +258,15 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
         ]),
         ["kept", ":1", ":1", ":1", ":1"]
     );
+}
+
+#[test]
+fn wait_follows_the_earlier_writes_and_counts_their_other_copies() {
+    let cluster = start(3, "key");
+    let mut client = Client::to(&cluster, 0);
+    assert_eq!(
+        client.ask(&["SET a 1", "INCR b", "WAIT 1 0", "WAIT 5 0", "MULTI", "WAIT 1 0", "EXEC"]),
+        ["+OK", ":1", ":1", ":1", "+OK", "+QUEUED", "*1"]
+    );
+    assert_eq!(client.read().unwrap(), ":1");
 }

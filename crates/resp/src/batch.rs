@@ -4,9 +4,11 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use kv::Key;
 
-use crate::draft::{Draft, Effect, State, Write};
+use crate::draft::{Draft, Effect, Lifetime, State, Write};
 use crate::limits::MAX_REPLY_BYTES;
+use crate::origin::{Origin, Origins};
 use crate::reply::Reply;
 use crate::request::{Request, Step, Verdict};
 use crate::script::interpreter::Interpreter;
@@ -21,6 +23,8 @@ struct Shared {
     requests: Vec<Request>,
     /// The states that the current change has met, each with its one evaluation.
     trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
+    /// The states on which an evaluation left a value without a TTL, each with that value's origin.
+    stored: Mutex<Vec<(State, Option<Origin>)>>,
     found_bytes: AtomicUsize,
 }
 
@@ -46,7 +50,12 @@ pub struct TooLong;
 impl Batch {
     /// A batch of these requests, in the order of their arrival.
     pub fn new(requests: Vec<Request>) -> Batch {
-        Batch(Arc::new(Shared { requests, trials: Mutex::default(), found_bytes: 0.into() }))
+        Batch(Arc::new(Shared {
+            requests,
+            trials: Mutex::default(),
+            stored: Mutex::default(),
+            found_bytes: 0.into(),
+        }))
     }
 
     /// Its requests.
@@ -126,7 +135,8 @@ impl Batch {
                     None => Verdict::Wait,
                     Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
                     Some(Reply::Array(each))
-                        if each.last() == Some(&WITHDRAWN) && effect != Effect::AddsTtl =>
+                        if each.last() == Some(&WITHDRAWN)
+                            && !matches!(effect, Effect::AddsTtl | Effect::AddsTtlToNewer) =>
                     {
                         Verdict::Withdraw
                     }
@@ -137,6 +147,26 @@ impl Batch {
             Some(evaluation) => Some(evaluation.ok()?.replies),
             None => Some(self.evaluate_commands(before).replies),
         }
+    }
+
+    /// Remembers the origin of the value that the latest evaluation on `before` has committed.
+    pub(crate) fn on_committed(&self, before: &State, after: &State) {
+        if after.is_permanent()
+            && after.version() != before.version()
+            && let Some((key, origins)) = self.origins()
+            && let Some((_, Some(origin))) =
+                self.stored().iter().find(|(it, _)| is_same(it, before))
+        {
+            origins.insert(key, after.index, *origin);
+        }
+    }
+
+    fn origins(&self) -> Option<(&Key, &Origins)> {
+        self.requests().iter().find_map(|it| Some((it.key()?, &*it.sender.as_ref()?.origins)))
+    }
+
+    fn stored(&self) -> MutexGuard<'_, Vec<(State, Option<Origin>)>> {
+        self.0.stored.lock().expect("a panic ends the process")
     }
 
     /// How many requests the current change may have run.
@@ -171,8 +201,11 @@ impl Batch {
         decide: impl Fn(usize, Effect) -> Verdict,
     ) -> Result<Evaluation, TooLong> {
         self.0.found_bytes.fetch_max(state.value.as_ref().map_or(0, Bytes::len), Relaxed);
-        let (mut draft, mut replies) =
-            (Draft::new(state), Vec::with_capacity(self.requests().len()));
+        let mut replies = Vec::with_capacity(self.requests().len());
+        let mut draft = Draft::new(state);
+        if state.is_permanent() {
+            draft.origin = self.origins().and_then(|(key, origins)| origins.get(key, state.index));
+        }
         let end = lua.as_ref().map(|lua| lua.now() + lua.budget().batch_time);
         for (position, request) in self.requests().iter().enumerate() {
             let lua = lua.as_deref_mut().filter(|_| request.has_script());
@@ -180,17 +213,20 @@ impl Batch {
                 break;
             }
             let mut changed = draft.clone();
+            changed.writer = request.sender.as_ref().map(|sender| sender.origin);
             let mut first_ttl = None;
             let mut reply = match request.is_group() {
                 true => run_group(request, &mut changed, &mut first_ttl, lua)?,
                 false => run_member(request, &mut changed, lua)?,
             };
-            match decide(position, draft.effect_of(&changed)) {
+            let adds_ttl = request.first_ttl_effect(draft.origin);
+            let effect = draft.effect_of(&changed);
+            match decide(position, if effect == Effect::AddsTtl { adds_ttl } else { effect }) {
                 Verdict::Run => draft = changed,
                 Verdict::Wait => break,
                 Verdict::Withdraw => match (first_ttl, &mut reply) {
                     (Some((count, kept)), Reply::Array(each))
-                        if decide(position, Effect::AddsTtl) == Verdict::Run =>
+                        if decide(position, adds_ttl) == Verdict::Run =>
                     {
                         each[count..].fill(WITHDRAWN);
                         draft = kept;
@@ -200,7 +236,14 @@ impl Batch {
             }
             replies.push(reply);
         }
-        Ok(Evaluation { replies, write: draft.into_write(state) })
+        let origin = draft.origin;
+        let write = draft.into_write(state);
+        if let Some(Write::Set(_, Lifetime::Permanent)) = write {
+            let mut stored = self.stored();
+            stored.retain(|(earlier, _)| !is_same(earlier, state));
+            stored.push((state.clone(), origin));
+        }
+        Ok(Evaluation { replies, write })
     }
 }
 

@@ -108,6 +108,7 @@ async fn commit_together(
         }
         let (before, state) = register.change(batch).await.map_err(tried)?;
         let replies = batch.replies_at(&before).expect("only scripts have a budget");
+        batch.on_committed(&before, &state);
         return Ok(Committed { replies, state });
     }
 
@@ -127,7 +128,10 @@ async fn commit_together(
                 batch.expect(state, Evaluation { replies, write });
                 let (before, state) = register.change(batch).await.map_err(tried)?;
                 match batch.replies_at(&before) {
-                    Some(replies) => return Ok(Committed { replies, state }),
+                    Some(replies) => {
+                        batch.on_committed(&before, &state);
+                        return Ok(Committed { replies, state });
+                    }
                     None if before.index != state.index => {
                         return Err(all(Refusal::Unknown("the script's reply was lost".into())));
                     }
@@ -138,7 +142,10 @@ async fn commit_together(
             Some(write) => {
                 let expected = state.value.is_some().then_some(state.index);
                 match register.swap(expected, write).await {
-                    Ok(Swap::Done(state)) => return Ok(Committed { replies, state }),
+                    Ok(Swap::Done(after)) => {
+                        batch.on_committed(&state, &after);
+                        return Ok(Committed { replies, state: after });
+                    }
                     Ok(Swap::Conflict(_)) if register.is_overdue() => break,
                     Ok(Swap::Conflict(state)) => state,
                     Err(refusal) => return Err(Failed { requests: replies.len(), refusal }),

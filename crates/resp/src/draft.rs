@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::origin::Origin;
+
 /// A key as its register holds it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
@@ -18,6 +20,10 @@ pub struct State {
 pub(crate) type Version = (bool, u64);
 
 impl State {
+    pub(crate) fn is_permanent(&self) -> bool {
+        self.value.is_some() && self.ttl_ms.is_none()
+    }
+
     pub(crate) fn version(&self) -> Version {
         (self.value.is_some(), self.index)
     }
@@ -106,6 +112,8 @@ pub enum Effect {
     Harmless,
     /// A key without a TTL gets one, even a deadline that has just passed. Its value is not replaced.
     AddsTtl,
+    /// Likewise, but another client may have stored the value after the request was sent.
+    AddsTtlToNewer,
     /// The key may expire sooner than it would have.
     Shortens,
     Deletes,
@@ -116,7 +124,7 @@ pub enum Effect {
 impl Effect {
     /// Whether it may end a lock.
     pub fn is_release(self) -> bool {
-        matches!(self, Effect::Shortens | Effect::Deletes | Effect::Recreates)
+        !matches!(self, Effect::Harmless | Effect::AddsTtl)
     }
 }
 
@@ -134,6 +142,10 @@ pub(crate) struct Draft {
     replacements: u64,
     /// Whether the latest deletion was due to an absolute deadline.
     has_expired: bool,
+    /// Where the value came from, if that is known.
+    pub origin: Option<Origin>,
+    /// The request that is running.
+    pub writer: Option<Origin>,
 }
 
 impl Draft {
@@ -148,6 +160,8 @@ impl Draft {
             deletions: 0,
             replacements: 0,
             has_expired: false,
+            origin: None,
+            writer: None,
         }
     }
 
@@ -171,11 +185,13 @@ impl Draft {
 
     pub fn set(&mut self, value: Bytes, expiry: Expiry) {
         self.value = Some(value);
+        self.origin = self.origin.or(self.writer);
         self.set_expiry(expiry);
     }
 
     pub fn replace(&mut self, value: Bytes, expiry: Expiry) {
         self.replacements += u64::from(self.value.as_ref() != Some(&value));
+        self.origin = self.writer;
         self.set(value, expiry);
     }
 
@@ -186,6 +202,7 @@ impl Draft {
             self.has_expired = expiry == Expiry::Missed;
         } else if expiry != Expiry::Keep {
             self.expiry = expiry;
+            self.origin = self.writer;
         }
         self.version = None;
     }
@@ -196,6 +213,7 @@ impl Draft {
         self.deletions += 1;
         self.has_expired = false;
         self.set_expiry(Expiry::Never);
+        self.origin = None;
         Some(value)
     }
 

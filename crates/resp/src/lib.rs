@@ -19,6 +19,7 @@ mod handshake;
 mod inspection;
 mod key;
 mod limits;
+mod origin;
 mod parser;
 #[doc(hidden)]
 pub mod pipeline;

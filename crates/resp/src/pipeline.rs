@@ -159,6 +159,7 @@ impl<Tag> Pipeline<Tag> {
         let Group { request, parts, mut weight, loads_script } = std::mem::take(&mut self.open);
         let began = self.node.clock.now();
         let number = self.first + self.started.len() as u64;
+        self.rules.on_input(began);
         self.window.on_started(&mut weight, began);
         self.loading += usize::from(loads_script);
         self.started.push_back(Started {
@@ -250,7 +251,16 @@ impl<Tag> Pipeline<Tag> {
 
     /// Takes the result of a command that ran outside of the pipeline, such as `WATCH`.
     pub fn on_other_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
+        self.rules.on_input(self.node.clock.now().saturating_sub(took));
         self.rules.on_reply(result, took);
+    }
+
+    /// The result of `WAIT`, once all earlier commands have replies: how many copies of their writes
+    /// there are besides the first. A write is done when `quorum` acceptors hold it.
+    pub fn confirmed_replicas(&self, quorum: usize) -> Reply {
+        let is_open =
+            self.has_open_group() || self.has_started() || self.rules.has_unknown_outcome();
+        Reply::Integer(if is_open { 0 } else { quorum.saturating_sub(1) as i64 })
     }
 
     /// The connection is about to wait for input. `has_input` tells whether some has arrived that is

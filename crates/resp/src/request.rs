@@ -12,8 +12,10 @@ use crate::draft::{Effect, Version};
 use crate::limits::{
     MAX_GROUP_SCRIPTS, MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS, WORD_OVERHEAD_BYTES,
 };
+use crate::origin::{Origin, Sender};
 use crate::reply::Reply;
 use crate::script::cache::Script;
+use crate::script::needs::UnmetNeed;
 use crate::syntax::Time;
 
 /// One command of a request.
@@ -40,6 +42,7 @@ pub(crate) struct Eval {
     pub database: u8,
     /// All evaluations convert deadlines alike.
     pub now: Time,
+    pub unmet_need: UnmetNeed,
 }
 
 /// Whether a request may have an effect now.
@@ -73,6 +76,8 @@ pub struct Request {
     /// It runs only if its key still has this version.
     pub(crate) watched: Option<Version>,
     condition: Option<Condition>,
+    /// Present for a write that a pipeline has started.
+    pub(crate) sender: Option<Sender>,
     /// The rest of its group.
     followers: Vec<Request>,
     follower_bytes: usize,
@@ -99,6 +104,7 @@ impl Request {
             rights: Access::ALL,
             watched: None,
             condition: None,
+            sender: None,
             followers: Vec::new(),
             follower_bytes: 0,
         }
@@ -112,6 +118,14 @@ impl Request {
         condition: impl Fn(Effect) -> Verdict + Send + Sync + RefUnwindSafe + 'static,
     ) {
         self.condition = Some(Condition(Arc::new(condition)));
+    }
+
+    /// Its effect if it gives a value of this origin the first TTL.
+    pub(crate) fn first_ttl_effect(&self, value: Option<Origin>) -> Effect {
+        match self.sender.as_ref().is_none_or(|sender| sender.follows(value)) {
+            true => Effect::AddsTtl,
+            false => Effect::AddsTtlToNewer,
+        }
     }
 
     pub(crate) fn verdict(&self, effect: Effect) -> Verdict {

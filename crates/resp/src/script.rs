@@ -10,9 +10,11 @@
 
 mod bit;
 pub(crate) mod cache;
+mod catalog;
 mod convert;
 mod host;
 pub(crate) mod interpreter;
 mod json;
 pub(crate) mod meter;
+pub(crate) mod needs;
 mod pattern;

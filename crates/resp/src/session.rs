@@ -4,6 +4,7 @@
 //! such a command is rejected, the commands that would rely on it are rejected too.
 
 mod scripts;
+mod wait;
 
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
@@ -21,6 +22,7 @@ use crate::reply::{Protocol, Reply};
 use crate::request::{Request, Step};
 use crate::scan::Scan;
 use crate::script::cache::ScriptCache;
+use crate::script::needs::UnmetNeed;
 use crate::subscriptions::Subscriptions;
 use crate::syntax::{self, Rejection, Time, is};
 
@@ -50,6 +52,8 @@ pub enum Task {
     Role,
     /// Authorizes the request, reads its key, and calls [`Session::watched`] if both succeed.
     Watch(Request),
+    /// Waits for all earlier commands, and calls [`Session::waited`].
+    Wait,
     Scan(Scan),
     /// Counts the selected keys.
     Count(Scan),
@@ -97,6 +101,7 @@ pub struct Session {
     has_begun: bool,
     is_sentinel: bool,
     scripts: Arc<ScriptCache>,
+    unmet_need: UnmetNeed,
     /// In milliseconds since 1970, if the server provides it.
     time_ms: Option<i64>,
 }
@@ -114,6 +119,7 @@ impl Session {
             has_begun: false,
             is_sentinel: false,
             scripts,
+            unmet_need: UnmetNeed::default(),
             time_ms: None,
         }
     }
@@ -149,7 +155,12 @@ impl Session {
 
     /// Handles one command. Unless `is_authenticated`, only `AUTH`, `HELLO` and `QUIT` work.
     pub fn handle(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Action {
+        let unsupported = || Reply::error("ERR this server does not support the command");
         match self.task(words, is_authenticated) {
+            Task::Wait => {
+                self.transaction.iter_mut().for_each(|it| *it = Transaction::Failed);
+                Action::Reply(unsupported())
+            }
             Task::Action(action) => action,
             Task::Ping(reply) | Task::Close(reply) => Action::Reply(reply),
             Task::Role
@@ -159,7 +170,7 @@ impl Session {
             | Task::Count(_)
             | Task::Push(_) => {
                 self.subscriptions = Subscriptions::default();
-                Action::Reply(Reply::error("ERR this server does not support the command"))
+                Action::Reply(unsupported())
             }
         }
     }
@@ -267,6 +278,7 @@ impl Session {
             },
             ("discard", _) if !is_queuing => error("ERR DISCARD without MULTI"),
             ("watch", _) if is_queuing => error("ERR WATCH inside MULTI is not allowed"),
+            ("wait", [replicas, timeout]) => self.wait(replicas, timeout),
             _ if is_queuing && name != "discard" => self.queue(name, words)?.into(),
             ("discard" | "unwatch", _) => {
                 self.end();
@@ -406,6 +418,10 @@ impl Session {
             }
             other => other?,
         };
+        self.append(request)
+    }
+
+    fn append(&mut self, request: Request) -> Result<Reply, Rejection> {
         if let Some(Transaction::Open(open)) = &mut self.transaction {
             if request.key.is_some() && open.key.is_some() && request.key != open.key {
                 return Err(Rejection::SecondKey);

@@ -66,6 +66,7 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("unlink", 2, ANY),
     ("unsubscribe", 1, ANY),
     ("unwatch", 1, 1),
+    ("wait", 3, 3),
     ("watch", 2, ANY),
 ];
 
@@ -134,18 +135,21 @@ pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
     match COMMANDS.iter().find(|(name, ..)| is(first, name)) {
         Some((name, least, most)) if (*least..=*most).contains(&words.len()) => Ok(name),
         Some((name, ..)) => Err(Rejection::Arity(name)),
-        None if HASH_COMMANDS.iter().any(|name| is(first, name)) => {
-            Err(Rejection::unsupported(format!(
-                "ERR unknown command {}: this server does not support hashes, so libraries that \
-                 need them, such as Redisson, do not work; use one that needs only strings",
-                quoted(first)
-            )))
-        }
         None => Err(Rejection::unsupported(format!(
-            "ERR unknown command {}: this server supports only locks, counters and strings on \
-             single keys",
-            quoted(first)
+            "ERR unknown command {}: {}",
+            quoted(first),
+            why_unknown(first)
         ))),
+    }
+}
+
+/// What to tell the user of a command that this server lacks.
+pub(crate) fn why_unknown(name: &[u8]) -> &'static str {
+    if HASH_COMMANDS.iter().any(|it| is(name, it)) {
+        "this server does not support hashes, so libraries that need them, such as Redisson, do \
+         not work; use one that needs only strings"
+    } else {
+        "this server supports only locks, counters and strings on single keys"
     }
 }
 

@@ -85,6 +85,7 @@ impl Server {
             Task::Action(Action::Run(request)) => request,
             Task::Watch(_) => return show(&self.session.watched(&self.state)),
             Task::Push(replies) => return Vec::from_iter(replies.iter().map(show)).join(" "),
+            Task::Wait => return show(&self.session.waited(Reply::Integer(1))),
             Task::Close(_) => return "closed".into(),
             _ => panic!("the caller handles this command"),
         };

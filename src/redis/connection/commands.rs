@@ -78,6 +78,7 @@ impl Client {
                     Err(denial) => denial,
                 }
             }
+            Task::Wait => self.session.waited(self.pipeline.confirmed_replicas(api.write_quorum())),
             Task::Watch(request) => self.watch(request).await,
             Task::Scan(scan) => self.list("scan", scan).await,
             Task::Count(scan) => self.list("dbsize", scan).await,
@@ -95,8 +96,24 @@ impl Client {
 
     /// Appends a reply, or an error if there is no memory for it.
     pub(super) async fn push(&mut self, reply: Reply, protocol: Protocol, may_have_written: bool) {
+        if matches!(reply, Reply::Error(_) | Reply::Array(_)) {
+            self.log_unmet_need();
+        }
         if self.socket.push(reply, protocol).await.is_err() {
             Box::pin(self.push_no_memory(protocol, may_have_written)).await;
+        }
+    }
+
+    /// Libraries often hide a script's error, as when they renew a lock in the background.
+    fn log_unmet_need(&self) {
+        let Some(error) = self.session.take_unmet_need() else { return };
+        // The latest key may be that of another command.
+        clients::note_key(&[]);
+        let client = clients::Described;
+        let line =
+            format!("a Redis script{client} needs something that this server lacks: {error}");
+        if self.server.api.script_warnings.is_due(&line) {
+            log::warn!("{line} (docs/reference/redis.md#scripts)");
         }
     }
 

@@ -2,12 +2,13 @@
 
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use kv::Refusal;
 
 use crate::Reply;
+use crate::origin::Origins;
 
 /// What the rules know about time. Requests consult it on the threads that evaluate them.
 pub trait Clock: Send + Sync + RefUnwindSafe {
@@ -39,13 +40,23 @@ pub struct Node {
     pub(super) weight: AtomicUsize,
     /// Above this, each connection may have only little in flight.
     pub(super) max_weight: usize,
+    /// How many connections there have been.
+    pub(super) connections: AtomicU64,
+    pub(super) origins: Arc<Origins>,
 }
 
 impl Node {
     /// A node that admits `max_commands` small commands at once.
     pub fn new(clock: impl Clock + 'static, is_key_order: bool, max_commands: usize) -> Arc<Node> {
         let clock = Box::new(clock);
-        Arc::new(Node { clock, is_key_order, weight: 0.into(), max_weight: max_commands })
+        Arc::new(Node {
+            clock,
+            is_key_order,
+            weight: 0.into(),
+            max_weight: max_commands,
+            connections: 0.into(),
+            origins: Arc::default(),
+        })
     }
 }
 

@@ -5,6 +5,8 @@
 //! first of these rules that applies decides:
 //!
 //! 1. A write that gives its key the first TTL runs, because the key would otherwise stay forever.
+//!    That holds only if the value is known to be older than the write (see `crate::origin`). On
+//!    any other value, a first TTL is a release under rules 2 and 3, and runs if it passes them.
 //! 2. A stale write is withdrawn. A write is stale if its time is up, if the process was paused
 //!    after it may have been sent, or if it waited behind a command that timed out. A large value
 //!    gets more time while its client waits, unless the write is a release.
@@ -21,10 +23,14 @@ use kv::Refusal;
 
 use super::node::Node;
 use super::order::{Turn, WriteOrder, is_unknown};
+use crate::origin::{Origin, Sender};
 use crate::{Effect, Reply, Request, Verdict, WITHDRAWN};
 
 /// A client has this part of the timeout to learn of an unknown outcome.
 const LEARNING_FRACTION: u32 = 3;
+/// Input that has waited unread for less than this part of the timeout counts as just sent. To look
+/// for it after every command would cost a system call.
+const UNREAD_FRACTION: u32 = 100;
 /// On a slow link, a value of this size waits for the key's previous value, and for the values of
 /// rivals. It gets as much time as a proposer allows for that.
 const LARGE_BYTES: usize = 16 << 10;
@@ -63,6 +69,9 @@ impl Write {
         if self.shared.has_client_gone.load(Relaxed) {
             return Verdict::Withdraw;
         }
+        if effect == Effect::AddsTtlToNewer {
+            return Verdict::Run;
+        }
         if let Some(turn) = self.turn.as_ref().filter(|_| effect != Effect::Shortens) {
             turn.note_deletion(effect == Effect::Deletes);
             if !turn.is_first() {
@@ -89,6 +98,9 @@ impl Write {
 /// The state of the rules on one connection.
 pub(super) struct Rules {
     shared: Arc<Shared>,
+    connection: u64,
+    /// The earliest time at which the current input may have been sent. `None` while there is none.
+    sent_at: Option<Duration>,
     /// Input that is not in the pipeline yet was sent after this time, unless the process has been
     /// paused. `None` while it may have waited through a pause or behind a timeout.
     fresh_since: Option<Duration>,
@@ -102,13 +114,34 @@ pub(super) struct Rules {
 impl Rules {
     pub fn new(node: Arc<Node>) -> Rules {
         let fresh_since = Some(node.clock.now());
+        let connection = node.connections.fetch_add(1, Relaxed);
         let shared = Shared { node, has_client_gone: false.into(), order: Arc::default() };
-        Rules { shared: Arc::new(shared), fresh_since, learned: 0, learning: None }
+        Rules {
+            shared: Arc::new(shared),
+            connection,
+            sent_at: None,
+            fresh_since,
+            learned: 0,
+            learning: None,
+        }
     }
 
     fn fresh_since(&self, now: Duration) -> Option<Duration> {
         let pause = self.shared.node.clock.latest_pause(now);
         self.fresh_since.filter(|since| pause.is_none_or(|pause| pause.settled_at <= *since))
+    }
+
+    /// A command starts. No request starts during a pause, so its end stands for all of it.
+    pub fn on_input(&mut self, now: Duration) {
+        if self.sent_at.is_none() {
+            let pause = self.shared.node.clock.latest_pause(now);
+            let pause = pause.filter(|_| self.fresh_since(now).is_none());
+            self.sent_at = Some(pause.map_or(now, |pause| pause.resumed_at.min(now)));
+        }
+    }
+
+    pub fn has_unknown_outcome(&self) -> bool {
+        self.shared.order.latest_unknown() > 0
     }
 
     /// Whether a write is withdrawn whatever its key holds.
@@ -129,6 +162,11 @@ impl Rules {
             learned: self.learned,
             turn: turn.clone(),
         };
+        request.sender = Some(Sender {
+            origin: Origin { connection: self.connection, started_at: now },
+            sent_at: self.sent_at.unwrap_or_default(),
+            origins: node.origins.clone(),
+        });
         request.decide_with(move |effect| write.verdict(effect));
         turn
     }
@@ -164,6 +202,8 @@ impl Rules {
         let now = self.shared.node.clock.now();
         let is_fresh = self.fresh_since(now).is_some() || !has_input();
         self.fresh_since = is_fresh.then_some(now);
+        let brief = self.shared.node.clock.timeout_for(0) / UNREAD_FRACTION;
+        self.sent_at.take_if(|at| is_fresh && (now < *at + brief || !has_input()));
         let (number, learns_at) = self.learning?;
         if now < learns_at {
             return Some(learns_at - now);

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use mlua::{Lua, LuaString, MultiValue, Table, Value};
 
 use super::cache::{digest, hex};
+use super::catalog::{self, CallError};
 use super::convert::{to_value, to_word};
 use super::meter::{Abort, Meter};
 use super::pattern::{Capture, Matcher, Stop, TOO_COMPLEX};
@@ -28,23 +29,15 @@ pub(super) struct Context {
     setting: (u8, Time),
     rights: Access,
     has_written: bool,
-    /// Whether it has tried a command that this server lacks. If it then fails, it changes nothing.
-    pub was_refused: bool,
+    /// The error for a command that this server lacks. If the script then fails, it changes nothing.
+    pub refused: Option<Reply>,
     /// Likewise for a library or function, with the reason.
     pub lacked: Option<String>,
 }
 
 impl Context {
     pub fn new(draft: Draft, key: Option<Bytes>, setting: (u8, Time), rights: Access) -> Context {
-        Context {
-            draft,
-            key,
-            setting,
-            rights,
-            has_written: false,
-            was_refused: false,
-            lacked: None,
-        }
+        Context { draft, key, setting, rights, has_written: false, refused: None, lacked: None }
     }
 }
 
@@ -119,9 +112,6 @@ fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Resu
         Some(key) if Some(key) != context.key.as_ref() => Err(Rejection::SecondKey),
         _ => Ok(command),
     });
-    let has_written = context.has_written;
-    let is_relied_on =
-        |name: &Bytes| syntax::is(name, "select") || (has_written && is_in_redis(name));
     match parsed {
         Ok(command) if context.rights.permits(command.access()) => {
             context.has_written |= command.access().write;
@@ -129,20 +119,41 @@ fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Resu
         }
         Ok(_) => Ok(Access::denied()),
         Err(second @ Rejection::SecondKey) => Err(meter.stop(Abort::Refused(second.into_reply()))),
-        // A script that caught this would commit half of its work, or use the wrong database.
-        Err(Rejection::Unsupported(error)) if words.first().is_some_and(is_relied_on) => {
-            Err(meter.stop(Abort::Refused(error)))
-        }
-        Err(rejection) => {
-            context.was_refused |= matches!(rejection, Rejection::Unsupported(_));
-            Ok(rejection.into_reply())
-        }
+        Err(Rejection::Argument(error)) => Ok(error),
+        Err(rejection) => reject(&words, rejection, context, meter),
     }
 }
 
-/// Whether scripts can call a command of this name in Redis 7.0.
-fn is_in_redis(name: &[u8]) -> bool {
-    include_str!("redis-commands.txt").split_ascii_whitespace().any(|it| syntax::is(name, it))
+/// The error for a command that cannot run, in the words that Redis uses inside a script.
+fn reject(
+    words: &[Bytes],
+    rejection: Rejection,
+    context: &mut Context,
+    meter: &Meter,
+) -> Result<Reply, Abort> {
+    meter.charge_bytes(catalog::COMMANDS.len())?;
+    if let Err(error) = catalog::check(words) {
+        // A later release of Redis may have the command.
+        if error == CallError::Unknown {
+            context.refused = Some(rejection.into_reply());
+        }
+        return Ok(Reply::error(error.to_string()));
+    }
+    let name = &words[0];
+    let error = match rejection {
+        Rejection::Unsupported(_) if syntax::identify(words).is_err() => {
+            let why = syntax::why_unknown(name);
+            Reply::error(format!("{}: {}: {why}", CallError::Unknown, quoted(name)))
+        }
+        Rejection::Unsupported(error) => error,
+        other => return Ok(other.into_reply()),
+    };
+    // A script that caught this would commit half of its work, or use the wrong database.
+    if context.has_written || syntax::is(name, "select") {
+        return Err(meter.stop(Abort::Refused(error)));
+    }
+    context.refused = Some(error.clone());
+    Ok(error)
 }
 
 /// `string.find`, except that a malformed pattern gives `false` and a message.

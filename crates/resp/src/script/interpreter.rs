@@ -140,6 +140,25 @@ impl Interpreter {
             Ok(function) => function,
             Err(error) => return Ok(error),
         };
+        let result = self.run(function, eval, rights, draft);
+        // Unless the meter has stopped it, the script may have put the error in its own words.
+        let refused =
+            self.context.borrow_mut().refused.take().filter(|_| self.meter.check().is_ok());
+        match (&result, &refused) {
+            (Ok(Reply::Error(_)) | Err(Abort::Refused(_)), Some(error))
+            | (Err(Abort::Refused(error)), None) => eval.unmet_need.note(error),
+            _ => {}
+        }
+        result
+    }
+
+    fn run(
+        &self,
+        function: Function,
+        eval: &Eval,
+        rights: Access,
+        draft: &mut Draft,
+    ) -> Result<Reply, Abort> {
         let (key, setting) = (eval.keys.first().cloned(), (eval.database, eval.now));
         self.context.replace(Context::new(draft.clone(), key, setting, rights));
         let result = self.call(function, eval);
@@ -151,7 +170,7 @@ impl Interpreter {
                 let reply = self.failure(&error, &eval.script)?;
                 if let Some(why) = &self.context.borrow().lacked {
                     return Err(self.meter.refuse(why));
-                } else if self.context.borrow().was_refused {
+                } else if self.context.borrow().refused.is_some() {
                     return Err(Abort::Refused(reply));
                 }
                 reply

@@ -10,6 +10,13 @@ use crate::script::cache::{Script, parse_digest};
 use crate::syntax::{self, Rejection, is};
 
 impl Session {
+    /// The error of a script that has failed since the last call, because it needs something that
+    /// this server lacks. It is safe to log.
+    #[doc(hidden)]
+    pub fn take_unmet_need(&self) -> Option<String> {
+        self.unmet_need.take()
+    }
+
     pub(super) fn eval<'a>(
         &self,
         name: &str,
@@ -20,7 +27,8 @@ impl Session {
         let (keys, arguments) = words[3..].split_at_checked(count).ok_or_else(|| {
             Rejection::argument("ERR Number of keys can't be greater than number of args")
         })?;
-        let key = syntax::single_key(keys)?;
+        let key = syntax::single_key(keys)
+            .inspect_err(|_| self.unmet_need.note(&Rejection::SecondKey.into_reply()))?;
         let script = match name {
             "eval" => self.identify_script(&words[1])?,
             _ => self.find_script(&words[1]).ok_or_else(|| {
@@ -28,7 +36,14 @@ impl Session {
             })?,
         };
         let (keys, arguments) = (keys.to_vec(), arguments.to_vec());
-        let eval = Eval { script, keys, arguments, database: self.database()?, now: self.now() };
+        let eval = Eval {
+            script,
+            keys,
+            arguments,
+            database: self.database()?,
+            now: self.now(),
+            unmet_need: self.unmet_need.clone(),
+        };
         Ok((Step::Eval(Box::new(eval)), key))
     }
 
@@ -56,6 +71,9 @@ impl Session {
         if source.len() > MAX_SCRIPT_BYTES {
             let text = format!("ERR the script is larger than {MAX_SCRIPT_BYTES} bytes");
             return Err(Rejection::unsupported(text));
+        }
+        if source.starts_with(b"#!") {
+            self.unmet_need.note(&Reply::error("ERR a script cannot have a #! line"));
         }
         Ok(self.scripts.identify(source))
     }

@@ -139,6 +139,8 @@ fn other_ways_to_read_and_write_a_string() {
 #[test]
 fn refusals_change_nothing() {
     let mut server = Server::new();
+    server.check("SET k held PX 500 => +OK");
+    let before = server.state.clone();
     server.check(
         "DEL k j => -ERR this server supports one key...
         MGET k j => -ERR this server supports one key...
@@ -151,7 +153,7 @@ fn refusals_change_nothing() {
     );
     let large = vec!["SET".into(), "k".into(), vec![0; kv::MAX_VALUE_BYTES + 1].into()];
     assert_eq!(server.send(large), "-ERR the value is larger than 1048576 bytes");
-    assert_eq!(server.state, State::default());
+    assert_eq!(server.state, before);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The rules of a connection, on a clock that the test sets.
 
+mod first_ttls;
+
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -58,6 +60,15 @@ fn evaluate(request: &Request, state: &State) -> Option<Reply> {
     Batch::new(vec![request.clone()]).evaluate(state, &mut lua).unwrap().replies.pop()
 }
 
+fn commit_all(requests: Vec<Request>, state: &mut State) -> Vec<Reply> {
+    let batch = Batch::new(requests);
+    let before = state.clone();
+    let Evaluation { replies, write } = batch.evaluate_commands(state);
+    write.into_iter().for_each(|write| store(state, write));
+    batch.on_committed(&before, state);
+    replies
+}
+
 impl Connection {
     fn new(is_key_order: bool) -> Connection {
         let clock = TestClock::default();
@@ -90,6 +101,14 @@ impl Connection {
         if let Some((number, request)) = self.start(lines) {
             self.pipeline.on_ended(number, Ok(evaluate(&request, state).unwrap()).into());
         }
+        self.replies()
+    }
+
+    /// Like `run`, but stores the write.
+    fn commit(&mut self, lines: &str, state: &mut State) -> String {
+        let (number, request) = self.start(lines).unwrap();
+        self.pipeline.on_ended(number, Ok(commit_all(vec![request], state).remove(0)).into());
+        self.clock.advance(Duration::from_millis(1));
         self.replies()
     }
 
@@ -131,6 +150,7 @@ fn a_first_ttl_runs_when_everything_else_is_withdrawn() {
     ];
     for (trouble, is_key_order) in troubles.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let mut connection = Connection::new(is_key_order);
+        connection.commit("SETNX k 1", &mut State::default());
         trouble(&mut connection);
         let passed = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - 600;
         let script = "EVAL \"return redis.call('pexpire', KEYS[1], 5)\" 1 k";
@@ -254,4 +274,17 @@ fn replies_wait_for_earlier_ones_and_a_dropped_read_is_repeated() {
     connection.pipeline.on_ended(number, Ok(Reply::Null).into());
     // The second read would now see the increment behind it.
     assert_eq!(connection.replies(), "$-1 ! :1");
+}
+
+#[test]
+fn wait_confirms_nothing_after_an_unknown_outcome() {
+    for is_key_order in [false, true] {
+        let mut connection = Connection::new(is_key_order);
+        for (result, replicas) in
+            [(Ok(Reply::OK), 2), (Err(Refusal::Overloaded), 2), (unknown(), 0), (Ok(Reply::OK), 0)]
+        {
+            connection.fail("SET k 1", result, Duration::ZERO);
+            assert_eq!(connection.pipeline.confirmed_replicas(3), Reply::Integer(replicas));
+        }
+    }
 }

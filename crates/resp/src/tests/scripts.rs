@@ -50,7 +50,7 @@ fn conversions() {
         return redis.sha1hex(false) => $40 da39a3ee5e6b4b0d3255bfef95601890afd80709
         return redis.sha1hex('') => $40 da39a3ee5e6b4b0d3255bfef95601890afd80709
         return redis.pcall('nosuch').err => $...
-        return redis.call() => -ERR unknown command...
+        return redis.call() => -ERR Please specify at least one argument...
         return redis.call('set', KEYS[1], {}) => -ERR Lua redis lib command arguments must be...
         return {pcall(redis.call, 'incr', KEYS[1])} => *2 $-1 $43 ERR value is not an integer...
         return {xpcall(function() error('a', 0) end, string.upper)} => *2 $-1 $1 A
@@ -68,8 +68,8 @@ fn failing_scripts_keep_their_writes_and_refused_ones_do_not() {
     server.check_scripts(
         "redis.call('incr', KEYS[1]) error('stop') => -ERR user_script:1: stop script: ...
         redis.call('incr', KEYS[1]) pcall(redis.pcall, 'get', 'j') => -ERR this server supports one...
-        redis.call('incr', KEYS[1]) redis.call('hset', KEYS[1], 1, 1) => -ERR unknown command...
-        redis.call('incr', KEYS[1]) redis.call('eval', '', 0) => -ERR 'eval' is not supported...
+        redis.call('incr', KEYS[1]) redis.call('hset', KEYS[1], 1, 1) => -ERR Unknown Redis command...
+        redis.call('incr', KEYS[1]) redis.call('dbsize') => -ERR 'dbsize' is not supported...
         redis.call('incr', KEYS[1]) while true do end => -ERR the script exceeded...
         redis.call('incr', KEYS[1]) return {map = {}} => -ERR scripts cannot return RESP3...",
     );
@@ -300,6 +300,55 @@ fn a_script_may_probe_for_what_is_lacking_before_it_writes() {
 fn redissons_lock_is_told_that_hashes_are_missing() {
     let reply = Server::new().eval("redis.call('hincrby', KEYS[1], ARGV[1], 1)");
     assert!(
-        reply.starts_with("-ERR unknown command 'hincrby'") && reply.contains("support hashes")
+        reply.starts_with("-ERR Unknown Redis command called from script: 'hincrby'")
+            && reply.contains("support hashes")
     );
+}
+
+#[test]
+fn a_command_that_redis_rejects_too_gets_its_wording_and_can_be_caught() {
+    let mut server = Server::new();
+    for (calls, error) in [
+        ("'nope' 'client','nope' 'config|get',1 'sentinel'", "Unknown Redis command called"),
+        (
+            "'get' 'multi',1 'client' 'script','load' 'hset'",
+            "Wrong number of args calling Redis command",
+        ),
+        (
+            "'MULTI' 'wait',0,0 'client','ID' 'auth',1,2,3 'save' 'eval','',0",
+            "This Redis command is not allowed",
+        ),
+    ] {
+        for call in calls.split(' ') {
+            let before = server.state.index;
+            let source = format!("redis.call('incr', KEYS[1]) return redis.pcall({call})");
+            assert_eq!(server.eval(&source), format!("-ERR {error} from script"), "{call}");
+            assert_eq!(server.state.index, before + 1, "{call}");
+        }
+    }
+    server
+        .check_scripts("redis.call('ping', 1, 2) => -ERR wrong number of arguments for 'ping'...");
+}
+
+#[test]
+fn the_connection_learns_what_its_script_lacks() {
+    let mut server = Server::new();
+    for (source, expected) in [
+        ("redis.call('time')", "'time'"),
+        ("return redis.pcall('hget', KEYS[1], 1)", "hashes"),
+        ("redis.pcall('time') error('secret')", "'time'"),
+        ("redis.pcall('delex') redis.call('get', 'j')", "one key"),
+        ("return cmsgpack.pack(1)", "cmsgpack"),
+        ("#!lua", "#!"),
+        (r"redis.call('a\nb\27')", r"'a\nb\x1b'"),
+    ] {
+        server.eval(source);
+        assert!(server.session.take_unmet_need().expect(source).contains(expected), "{source}");
+    }
+    server.check("EVALSHA abc 2 k j => -ERR this server supports one key...");
+    assert!(server.session.take_unmet_need().is_some());
+    for source in ["redis.pcall('delex') return 1", "error('own')", "redis.call('get')"] {
+        server.eval(source);
+        assert_eq!(server.session.take_unmet_need(), None, "{source}");
+    }
 }

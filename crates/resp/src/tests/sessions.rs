@@ -138,3 +138,23 @@ fn a_connection_that_begins_with_sentinel_is_one_to_a_sentinel() {
         assert_eq!(session.is_sentinel(), is_sentinel, "{first}");
     }
 }
+
+#[test]
+fn wait_checks_its_arguments_and_can_be_queued() {
+    let mut server = Server::new();
+    server.check(
+        "WAIT 1 0 => :1
+        WAIT -1 100 => :1
+        WAIT 1 => -ERR wrong number of arguments for 'wait' command
+        WAIT a 0 => -ERR value is not an integer or out of range
+        WAIT 1 a => -ERR timeout is not an integer or out of range
+        MULTI => +OK
+        SET k 1 => +QUEUED
+        WAIT 1 0 => +QUEUED
+        WAIT 1 -1 => +QUEUED
+        EXEC => *3 +OK :1 -ERR timeout is negative
+        MULTI => +OK",
+    );
+    server.check(&"WAIT 1 0 => +QUEUED\n".repeat(1024));
+    server.check("WAIT 1 0 => -ERR the transaction exceeds...\n EXEC => -EXECABORT...");
+}

@@ -1,5 +1,7 @@
 import java.util.Map;
 import org.redisson.Redisson;
+import org.redisson.api.RLock;
+import org.redisson.client.RedisException;
 import org.redisson.config.Config;
 
 /** Redisson's lock, which needs hashes and so works only on Redis. */
@@ -13,6 +15,16 @@ final class RedissonLibrary {
       config.useSingleServer().setAddress(urls.get(0));
     }
     var client = Redisson.create(config);
-    return Map.of("lock", (key, token) -> client.getLock(key).tryLock());
+    return Map.of("lock", (key, token) -> lockTwice(client.getLock(key)));
+  }
+
+  /** Only the second call finds its script cached, and repeats it forever after some errors. */
+  private static boolean lockTwice(RLock lock) {
+    try {
+      lock.tryLock();
+    } catch (RedisException firstError) {
+      // The second call must end too, and reports the error. On Redis, the lock is reentrant.
+    }
+    return lock.tryLock();
   }
 }

@@ -1,0 +1,75 @@
+//! Where the values without a TTL came from, which decides whether a late TTL is meant for them.
+//!
+//! A register does not name its writer. So a node remembers the indices of its own latest writes,
+//! for all connections together, because clients reconnect and use pools. A write through another
+//! node or API changes the index, even if it stores equal bytes, and the origin is then unknown.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use kv::{Cache, Key, Weighed};
+
+const CACHE_BYTES: usize = 4 << 20;
+
+/// The request that stored a value or removed its TTL. Increments keep a known origin, because a
+/// counter's TTL is often left to the client that created it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Origin {
+    pub connection: u64,
+    pub started_at: Duration,
+}
+
+/// Who sent a request, and when.
+#[derive(Clone, Debug)]
+pub(crate) struct Sender {
+    /// The origin of what the request stores.
+    pub origin: Origin,
+    /// A request that started before this time is older.
+    pub sent_at: Duration,
+    pub origins: Arc<Origins>,
+}
+
+impl Sender {
+    /// Whether the request is known to have been sent after the one that stored a value.
+    pub fn follows(&self, value: Option<Origin>) -> bool {
+        value.is_some_and(|it| {
+            it.connection == self.origin.connection || it.started_at < self.sent_at
+        })
+    }
+}
+
+#[derive(Debug)]
+struct Entry {
+    index: u64,
+    origin: Origin,
+}
+
+impl Weighed for Entry {
+    fn size_bytes(&self) -> usize {
+        0
+    }
+}
+
+/// The origins of the latest values without a TTL that a node has committed.
+#[derive(Debug)]
+pub(crate) struct Origins(Mutex<Cache<Entry>>);
+
+impl Default for Origins {
+    fn default() -> Origins {
+        Origins(Mutex::new(Cache::new(CACHE_BYTES)))
+    }
+}
+
+impl Origins {
+    pub fn get(&self, key: &Key, index: u64) -> Option<Origin> {
+        self.lock().get(key).filter(|entry| entry.index == index).map(|entry| entry.origin)
+    }
+
+    pub fn insert(&self, key: &Key, index: u64, origin: Origin) {
+        self.lock().insert(key.clone(), Entry { index, origin });
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Cache<Entry>> {
+        self.0.lock().expect("a panic ends the process")
+    }
+}

@@ -1,0 +1,54 @@
+//! What Redis 7.0 makes of a script's command before it runs it.
+//!
+//! Clients act on the wording. Redisson takes a reply that begins with `ERR unknown command` to be
+//! about `EVALSHA_RO`, and sends its script again without end.
+
+use bytes::Bytes;
+
+use crate::syntax::is;
+
+/// The reply to Redis's `COMMAND`, as `NAME:ARITY` or `NAME|SUBCOMMAND:ARITY`. A negative arity is a
+/// minimum, and `!` marks what scripts must not call.
+pub(super) const COMMANDS: &str = include_str!("redis-commands.txt");
+
+/// Why Redis does not run a script's command.
+#[derive(Clone, Copy, PartialEq, Debug, thiserror::Error)]
+pub(super) enum CallError {
+    #[error("ERR Please specify at least one argument for this redis lib call")]
+    Empty,
+    #[error("ERR Unknown Redis command called from script")]
+    Unknown,
+    #[error("ERR Wrong number of args calling Redis command from script")]
+    Arity,
+    #[error("ERR This Redis command is not allowed from script")]
+    NotAllowed,
+}
+
+/// Succeeds if Redis would run the command.
+pub(super) fn check(words: &[Bytes]) -> Result<(), CallError> {
+    let name = words.first().ok_or(CallError::Empty)?;
+    let rule = find(name, words.get(1)).ok_or(CallError::Unknown)?;
+    let arity: isize = rule.trim_end_matches('!').parse().expect("the list is valid");
+    if words.len() < arity.unsigned_abs() || (arity > 0 && words.len() > arity.unsigned_abs()) {
+        return Err(CallError::Arity);
+    }
+    if rule.ends_with('!') { Err(CallError::NotAllowed) } else { Ok(()) }
+}
+
+/// What follows the colon in a command's entry. The list has subcommands after their command.
+fn find(name: &[u8], argument: Option<&Bytes>) -> Option<&'static str> {
+    let mut found = None;
+    for (entry, rule) in COMMANDS.split_ascii_whitespace().filter_map(|it| it.split_once(':')) {
+        match (entry.split_once('|'), argument) {
+            (None, _) if is(name, entry) => found = Some(rule),
+            (Some((command, subcommand)), Some(argument)) if is(name, command) => {
+                if is(argument, subcommand) {
+                    return Some(rule);
+                }
+                found = None;
+            }
+            _ => {}
+        }
+    }
+    found
+}
