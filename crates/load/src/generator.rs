@@ -157,7 +157,7 @@ impl LoadGenerator {
             self.seconds.push(rows.iter().map(|row| row.writes).collect());
         }
         if !self.plan.quiet {
-            let now = jiff::Zoned::now().datetime();
+            let now = jiff::ZonedDateTime::now().datetime();
             let text = line(self.plan.format, self.second, &rows, now) + &self.changes(&rows);
             self.print(&text);
         }

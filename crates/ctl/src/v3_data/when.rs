@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned, civil};
+use jiff::{Timestamp, ZonedDateTime, civil};
 
 use crate::output::warn;
 
@@ -52,7 +52,7 @@ impl Time {
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = Timestamp::from_millisecond(self.0).unwrap_or_default();
-        time.to_zoned(TimeZone::system()).strftime("%Y-%m-%dT%H:%M:%S%:z").fmt(f)
+        time.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%dT%H:%M:%S%:z").fmt(f)
     }
 }
 
@@ -60,12 +60,12 @@ impl FromStr for When {
     type Err = String;
 
     fn from_str(text: &str) -> Result<When, String> {
-        When::parse(text, &Zoned::now())
+        When::parse(text, &ZonedDateTime::now())
     }
 }
 
 impl When {
-    fn parse(text: &str, now: &Zoned) -> Result<When, String> {
+    fn parse(text: &str, now: &ZonedDateTime) -> Result<When, String> {
         let time = match (text.parse(), text) {
             (Ok(revision @ 1..), _) => return Ok(When::Revision(revision)),
             (Ok(_), _) => None,
@@ -83,7 +83,7 @@ impl When {
     }
 }
 
-fn parse_time(text: &str, now: &Zoned) -> Result<Option<Time>, String> {
+fn parse_time(text: &str, now: &ZonedDateTime) -> Result<Option<Time>, String> {
     let of = |time: Timestamp| Some(Time(time.as_millisecond()));
     if let Some(age) = text.strip_suffix("ago") {
         let age = humantime::parse_duration(age.trim()).ok();
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn times_are_relative_local_or_have_an_offset() {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        let now = "2026-12-30T13:15:00Z".parse::<Timestamp>().unwrap().to_zoned(zone);
+        let now = "2026-12-30T13:15:00Z".parse::<Timestamp>().unwrap().to_zoned_datetime(zone);
         let expected = When::Time(Time(now.timestamp().as_millisecond() - 600_000));
         for text in [
             "10m ago",

@@ -45,7 +45,7 @@ const FILE: &str = "results.json";
 impl Results {
     /// None yet.
     pub fn new(faults: &[Fault], plan: Plan) -> Results {
-        let began = jiff::Zoned::now().strftime("%Y-%m-%d %H:%M").to_string();
+        let began = jiff::ZonedDateTime::now().strftime("%Y-%m-%d %H:%M").to_string();
         let (targets, runs, errors) = Default::default();
         Results { began, targets, faults: faults.to_vec(), plan, runs, errors }
     }
