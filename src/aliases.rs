@@ -1,4 +1,5 @@
-//! Deprecated names from release 900dea8, each forwarding to its successor.
+//! Deprecated names from release 900dea8, each forwarding to its successor, and the released
+//! paths of items that now live in a higher layer.
 //!
 //! A crate that lost names is exported as a module holding the whole crate plus the
 //! aliases. `#[deprecated]` has no effect on `pub use`, so re-exports are used only where a
@@ -24,6 +25,10 @@ pub mod actors {
     pub use crate::actors::{
         LocalView as Inspect, LocalView as LocalReads, LocalView as MemberList,
         Preempted as Overtaken,
+    };
+    pub use crate::operations::{
+        AcceptorAdmin, AcceptorPage, Collector, CollectorStatus, CollectorView, Location,
+        RescanError, Rescanned, WipeError,
     };
 
     types! {

@@ -5,7 +5,7 @@
 //! code.
 //!
 //! The table lists the layers from the lowest to the highest. A module may import only from the
-//! rows above its own. `perseus` and the rows from `kv` to `ctl` are separate crates.
+//! rows above its own. `perseus` and the rows from `kv` to `requests` are separate crates.
 //!
 //! | module | responsibility | independent of |
 //! |---|---|---|
@@ -31,13 +31,15 @@
 //! | [`chaos`] | fault injection: dropping and delaying messages | message contents |
 //! | [`backup`] | the backup format and its checksums | the source of the keys |
 //! | [`ctl`] | the operator commands of `gryadkactl` | the server's implementation |
+//! | [`requests`] | admission, fair limits, and the logic of v3 and Redis requests | sockets |
 //! | [`rpc`] | batched calls between nodes, and their delivery status | what the calls do |
 //! | `output` | writing logs without blocking | what the lines say |
-//! | `clients` | who sends each request, fair limits, and the audit log | the APIs and protocols |
 //! | [`actors`] | the actors and their threads | HTTP |
-//! | [`http`] | the HTTP APIs, one file each, and the admin and peer routes | consensus internals |
+//! | `operations` | operators' commands and background tasks | HTTP |
+//! | `serving` | the connections, credentials and metrics of all APIs | routes and commands |
 //! | [`grpc`] | the etcd v3 API: transports, permissions and handlers | storage |
 //! | [`redis`] | Redis connections, authentication and Sentinel discovery | command semantics |
+//! | [`http`] | the HTTP APIs, one file each, and the admin and peer routes | consensus internals |
 //! | [`node`] | starting a node from its deployment file | the fault laboratory |
 //! | [`perseus`] | request suites, the fault laboratory, benchmarks, process control | a node's internals |
 //! | [`demo`] | three local nodes under load | |
@@ -55,12 +57,13 @@ pub use aliases::{bench, caspaxos, client, control, kv, perseus, raft, store, tr
 
 pub mod actors;
 mod aliases;
-mod clients;
 pub mod demo;
 pub mod grpc;
 pub mod http;
 pub mod node;
+mod operations;
 mod output;
 pub mod process;
 pub mod redis;
 pub mod rpc;
+mod serving;

@@ -25,6 +25,7 @@ use actix::Arbiter;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use load::LoadHandle;
+use requests::context::context;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -37,9 +38,8 @@ pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
 pub use listeners::{listen_while_founding, try_endpoints};
-pub use security::{check_security, secure_connections, tls_files};
 #[doc(hidden)]
-pub use systemd::notify_systemd;
+use requests::Service;
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
@@ -48,13 +48,16 @@ use self::repair::Repair;
 use self::replica::start_replica;
 use self::security::{Security, reload_when_replaced};
 use self::threads::Pool;
-use crate::actors::{Service, end_with_broken_disk, health_checks, memory, start_load};
+use crate::actors::{end_with_broken_disk, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
 use crate::http::PeerState;
-use crate::http::root_access::BOTH_KINDS_OF_USERS;
 use crate::identity::ClusterId;
+use crate::operations::health_checks;
 use crate::raft::{self, Replica};
+use crate::serving::credentials::BOTH_KINDS_OF_USERS;
+pub use security::{check_security, secure_connections, tls_files};
+pub use systemd::notify_systemd;
 
 /// How much longer than a request's timeout a node waits for requests once it is told to stop.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);
@@ -89,7 +92,7 @@ pub(crate) fn start_and_run(
     let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);
     log::info!("{node}: starting in cluster {cluster}, release {release}, wire version {wire}");
-    memory::configure(node, options.memory_budget);
+    context().memory_within(options.memory_budget).announce(node, options.memory_budget);
     actix::System::new().block_on(async {
         let node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
@@ -277,7 +280,7 @@ impl Node {
             )?);
         }
         if let Some(mut state) = clients {
-            state.service.set_redis_address(options.redis);
+            state.service.redis_address = options.redis;
             state.service.start_monitor();
             let clients = Clients::new(deployment, &security, &pool, state);
             let redis = options.redis.map(|at| clients.listen_for_redis(at, options.redis_order));
@@ -336,9 +339,9 @@ impl Node {
         self.listeners.iter().for_each(Listener::drain);
         let close = || futures::future::join_all(self.listeners.iter().map(Listener::close));
         // HTTP/1 can send a client elsewhere only in a response, so that last request is served.
-        let _ = tokio::time::timeout(Service::timeout(), close()).await;
+        let _ = tokio::time::timeout(context().timeout(), close()).await;
         self.services.iter().for_each(Service::close);
-        let timeout = Service::timeout() + DRAIN_MARGIN;
+        let timeout = context().timeout() + DRAIN_MARGIN;
         let drained = self.services.iter().map(|service| service.drained(timeout));
         futures::future::join_all(drained).await;
         // Watches and the last requests still have a response to send.

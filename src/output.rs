@@ -7,12 +7,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use prometheus::{IntCounter, IntCounterVec, register_int_counter_vec};
-
-use crate::raft::lock;
 
 const MAX_WAITING_BYTES: usize = 4 << 20;
 /// How long a caller of [`Output::push_and_wait`] waits, and for how long nobody waits after that.
@@ -165,6 +163,11 @@ pub fn flush() {
 pub fn exit(status: i32) -> ! {
     flush();
     std::process::exit(status)
+}
+
+/// The log must still work after a panic, in order to report it.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn count_lines(bytes: &[u8]) -> u64 {

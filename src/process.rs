@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use requests::context::{MAX_TIMEOUT, TIMEOUT, context};
 use structopt::StructOpt;
 use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
@@ -21,15 +22,12 @@ pub use self::logging::{LIBRARY_LOG_FILTER, log_target, lost, start_audit_log};
 pub use self::logging::{LogFormat, start_log};
 #[doc(hidden)]
 pub use self::panics::end_on_panic;
-#[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
-use crate::actors::Service;
-use crate::client;
 use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, Threads};
-use crate::node;
-use crate::output;
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
+#[doc(hidden)]
+use crate::{client, node, output};
 
 /// How wide the text of `--help` is.
 const HELP_COLUMNS: usize = 80;
@@ -240,6 +238,10 @@ pub fn run_as_etcd(
     stop: LocalBoxFuture<'static, &'static str>,
 ) -> Result<(), node::StartError> {
     prepare_for_node();
+    // etcd's default: 5 s for a slow disk, and two elections.
+    let election_ms = deployment.actors.raft.as_ref().map_or(0, |it| it.settings.election_ms.max);
+    let timeout = Duration::from_secs(5) + 2 * Duration::from_millis(election_ms);
+    context().settings.request_timeout.get_or_init(|| timeout);
     let result = node::start_and_run(deployment, options, Some(front), stop);
     output::flush();
     result
@@ -271,9 +273,17 @@ pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
 fn prepare_for_node() {
     end_on_panic();
     allow_descriptors();
-    apply_duration("GRYADKA_REQUEST_TIMEOUT", Service::set_timeout);
+    apply_duration("GRYADKA_REQUEST_TIMEOUT", |timeout| {
+        if !(TIMEOUT..=MAX_TIMEOUT).contains(&timeout) {
+            return Err(format!("expected {TIMEOUT:?} to {MAX_TIMEOUT:?}"));
+        }
+        context().settings.request_timeout.get_or_init(|| timeout);
+        // Calls to other nodes take their share of it.
+        crate::rpc::wait_at_least(timeout / 8);
+        Ok(())
+    });
     apply_duration("GRYADKA_GRPC_KEEPALIVE_INTERVAL", |interval| {
-        crate::grpc::keepalive::set_interval(interval);
+        context().settings.grpc_keepalive_interval.get_or_init(|| interval);
         Ok(())
     });
 }

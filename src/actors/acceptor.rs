@@ -10,6 +10,7 @@ use std::io;
 
 use actix::fut::{self, ActorFutureExt};
 use actix::{Actor, Addr, Arbiter, AsyncContext, Context, Handler};
+use requests::context::context;
 
 use crate::caspaxos::{AcceptorId, Reply};
 use crate::rpc::{RepeatedWarning, ServeAcceptor};
@@ -37,7 +38,7 @@ impl Acceptor {
         id: &AcceptorId,
         store: Box<dyn AcceptorStore>,
     ) -> io::Result<(Addr<Acceptor>, Arbiter)> {
-        let (arbiter, name) = (Arbiter::try_new()?, format!("acceptor {id}"));
+        let (arbiter, name) = (start_arbiter()?, format!("acceptor {id}"));
         let acceptor = Acceptor::start_in_arbiter(&arbiter.handle(), move |ctx| {
             ctx.set_mailbox_capacity(Self::MAX_MESSAGES);
             let (unreachable, refused) = Default::default();
@@ -136,4 +137,10 @@ pub fn end_with_broken_disk(whose: impl Display, error: impl Display) -> ! {
     );
     super::damage::repair_if_damaged(false);
     crate::output::exit(74)
+}
+
+/// Starts an event loop on a new thread of the current node.
+pub(crate) fn start_arbiter() -> io::Result<Arbiter> {
+    let node = context();
+    Arbiter::try_new().inspect(|arbiter| _ = arbiter.spawn_fn(|| node.enter()))
 }

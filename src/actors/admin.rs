@@ -76,12 +76,12 @@ pub struct Describe {
 pub struct Siblings(pub Vec<Recipient<Follow>>);
 
 /// How long one page may take on a slow link, however steadily data arrives.
-pub(super) const MAX_TRANSFER_TIME: Duration = Duration::from_secs(60);
+pub(crate) const MAX_TRANSFER_TIME: Duration = Duration::from_secs(60);
 
 /// Asks whether a large transfer to or from an acceptor is advancing.
 #[derive(Message)]
 #[rtype(result = "bool")]
-pub(super) struct IsTransferring(pub AcceptorId);
+pub(crate) struct IsTransferring(pub AcceptorId);
 
 /// Tells a proposer of a configuration that is in force at a sibling.
 #[derive(Message)]
@@ -97,7 +97,7 @@ pub struct ProposerView {
     feature_level: AtomicU8,
     /// Where the acceptors of all configurations are that were in force here.
     addresses: RwLock<Vec<AcceptorAddress>>,
-    pub(super) store_problems: Arc<StoreProblems>,
+    pub(crate) store_problems: Arc<StoreProblems>,
 }
 
 // Part of the API since f643916. The disk lacks them, but the view only reads its status.
@@ -137,11 +137,11 @@ impl ProposerView {
         self.configuration.read().expect(LOCK).clone()
     }
 
-    pub(super) fn restore_mark(&self) -> RestoreMark {
+    pub(crate) fn restore_mark(&self) -> RestoreMark {
         self.restore_mark.load(Ordering::SeqCst).into()
     }
 
-    pub(super) fn feature_level(&self) -> FeatureLevel {
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
         FeatureLevel::new(self.feature_level.load(Ordering::SeqCst))
     }
 
@@ -150,7 +150,7 @@ impl ProposerView {
         self.addresses.read().expect(LOCK).clone()
     }
 
-    pub(super) fn set(&self, configuration: Configuration) {
+    pub(crate) fn set(&self, configuration: Configuration) {
         let mut addresses = self.addresses.write().expect(LOCK);
         for address in configuration.addresses.values() {
             if !addresses.contains(address) {
@@ -164,7 +164,7 @@ impl ProposerView {
     }
 
     /// What is to be kept, once the cluster is known.
-    pub(super) fn to_store(&self) -> Option<StoredConfiguration> {
+    pub(crate) fn to_store(&self) -> Option<StoredConfiguration> {
         Some(StoredConfiguration {
             cluster: self.cluster.get()?,
             configuration: self.configuration(),

@@ -10,6 +10,6 @@ pub(crate) fn on_damage(handler: impl Fn(bool) + Send + Sync + 'static) {
     let _ = HANDLER.set(Box::new(handler));
 }
 
-pub(super) fn repair_if_damaged(is_certain: bool) {
+pub(crate) fn repair_if_damaged(is_certain: bool) {
     HANDLER.get().iter().for_each(|handler| handler(is_certain));
 }

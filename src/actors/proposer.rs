@@ -2,18 +2,18 @@
 //! [`Proposer`](crate::caspaxos::Proposer).
 
 mod admin;
-mod commands;
-pub(super) mod countdowns;
+pub(crate) mod commands;
+pub(crate) mod countdowns;
 mod failures;
-pub(super) mod halting;
-pub(super) mod keyspace;
+pub(crate) mod halting;
 mod listings;
-mod messages;
-pub(super) mod overhearing;
-pub(super) mod shards;
+pub(crate) mod messages;
+pub(crate) mod overhearing;
+pub(crate) mod shards;
 mod slow_links;
 mod stalls;
-pub(super) mod sweeps;
+pub(crate) mod sweeps;
+mod timers;
 mod wall_time;
 mod watchers;
 
@@ -22,15 +22,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message, Recipient};
+use requests::Permit;
+use requests::pauses::Moment;
 use tokio::sync::oneshot;
 
 use self::messages::{Lister, Published, Watcher};
 use self::stalls::WriteStalls;
+use self::timers::Timers;
 use self::wall_time::ClockReader;
 use super::admin::{ConfigurationKeeper, Follow, MAX_TRANSFER_TIME, ProposerView};
-use super::pauses::Moment;
-use super::service::Permit;
-use super::timers::Timers;
 use crate::caspaxos::{
     self, AcceptorAddress, AcceptorId, Ballot, Collected, CommandId, Configuration, Effect, Epoch,
     Event, Failure, Leases, Listing, ProposerId, ReconfigurationError, Reply, Settings, Token,

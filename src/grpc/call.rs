@@ -8,13 +8,13 @@ use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
+use requests::V3;
 
 use super::codec::{Format, offload};
 use super::identity::{Grant, is_within};
-use crate::actors::V3;
 use crate::config::{Role, Users};
-use crate::http::ClientState;
-use crate::http::root_access::BOTH_KINDS_OF_USERS;
+use crate::serving::ClientState;
+use crate::serving::credentials::BOTH_KINDS_OF_USERS;
 
 /// The requests or responses of a stream. An error ends it.
 pub type Messages<T> = LocalBoxStream<'static, Result<T, Error>>;
@@ -87,8 +87,14 @@ impl Call {
         self.require(role, |directory| is_within(directory, key, range_end))
     }
 
+    pub async fn authorize_txn(&self, txn: &TxnRequest) -> Result<(), Error> {
+        let mut leases = Vec::new();
+        self.authorize_keys(txn, &mut leases)?;
+        self.authorize_leases(&leases).await
+    }
+
     /// Checks the comparisons and both branches, and collects the leases that they put keys on.
-    pub fn authorize_txn(&self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
+    fn authorize_keys(&self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
         for compare in &txn.compare {
             self.authorize(Role::Read, &compare.key, &compare.range_end)?;
         }
@@ -100,7 +106,7 @@ impl Call {
                 leases.extend((put.lease != 0).then_some(put.lease));
                 self.authorize(Role::Write, &put.key, &[])
             }
-            Request::RequestTxn(nested) => self.authorize_txn(nested, leases),
+            Request::RequestTxn(nested) => self.authorize_keys(nested, leases),
         })
     }
 

@@ -2,19 +2,18 @@
 //! Raft's heartbeats.
 
 use std::collections::VecDeque;
-use std::sync::LazyLock;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use prost::Message;
+use requests::context::context;
+use requests::memory::{Reservation, Reserved};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::json;
-use crate::actors::memory::{Reservation, Reserved};
-use crate::clients::Limit;
 
 /// Messages up to this size are converted on the event loop.
 const INLINE_BYTES: usize = 64 << 10;
@@ -24,9 +23,6 @@ const SHARED_BYTES: usize = 8 << 10;
 pub const PREFIX_BYTES: usize = 5;
 /// The largest message that gRPC clients accept.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
-
-/// Bounds the threads, and the memory, that large messages use at once.
-static WORKERS: LazyLock<Limit> = LazyLock::new(|| Limit::with_unbounded_queue(4));
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Format {
@@ -61,26 +57,29 @@ pub trait Response: Send + 'static {
     }
 }
 
-impl<T: Response> Response for Reserved<T> {
+/// A response whose memory was reserved before it was built.
+pub struct WithMemory<T>(pub Reserved<T>);
+
+impl<T: Response> Response for WithMemory<T> {
     fn protobuf_len(&self) -> usize {
-        self.value.protobuf_len()
+        self.0.value.protobuf_len()
     }
 
     fn write_protobuf(&self, output: &mut Output) {
-        self.value.write_protobuf(output);
+        self.0.value.write_protobuf(output);
     }
 
     fn write_json(&self, output: &mut Output) {
-        self.value.write_json(output);
+        self.0.value.write_json(output);
     }
 
     fn is_quick(&self, length: usize) -> bool {
-        self.value.is_quick(length)
+        self.0.value.is_quick(length)
     }
 
     fn take_memory(&mut self) -> Option<Reservation> {
-        let nothing = self.memory.budget().nothing();
-        Some(std::mem::replace(&mut self.memory, nothing))
+        let nothing = self.0.memory.budget().nothing();
+        Some(std::mem::replace(&mut self.0.memory, nothing))
     }
 }
 
@@ -207,9 +206,9 @@ type Erased = Result<Box<dyn std::any::Any + Send>, Error>;
 /// Not generic, so that tokio's task machinery is compiled once rather than per message type.
 fn run_blocking(work: Box<dyn FnOnce() -> Erased + Send>) -> LocalBoxFuture<'static, Erased> {
     Box::pin(async {
-        let permit = WORKERS.take(1).await;
-        let task = tokio::task::spawn_blocking(move || (work(), permit));
-        task.await.map_err(|_| Error::Stopped)?.0
+        let context = context();
+        let thread = context.codec_threads.take(1).await;
+        context.blocking(thread, work).await.map_err(|_| Error::Stopped)?
     })
 }
 

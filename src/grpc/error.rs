@@ -1,9 +1,9 @@
 //! Maps the errors of code shared with the HTTP APIs to gRPC codes.
 
 use etcd_proto::{Code, Error};
+use requests::v3_error;
 
-use crate::actors::v3_error;
-use crate::http::ApiError;
+use crate::serving::ApiError;
 
 pub fn api_error(error: impl Into<ApiError>) -> Error {
     let error = error.into();

@@ -12,6 +12,9 @@ use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, PutRequest, TxnRequest};
 use futures::{StreamExt, TryStreamExt, stream};
+use requests::clients::{self, Grant};
+use requests::context::context;
+use requests::memory::Reservation;
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
 use tokio::time::timeout;
@@ -26,11 +29,8 @@ use super::metrics::RECEIVED_BYTES;
 use super::requests::too_large;
 use super::server::{Endpoint, Metadata, Reply, Server};
 use super::unsent::{self, Unsent};
-use crate::actors::memory::{READ_RESPONSES, REQUESTS, Reservation};
-use crate::clients::{self, Grant};
-use crate::http::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
-use crate::http::request::{body, guard};
-use crate::http::{ApiError, Connections};
+use crate::serving::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
+use crate::serving::{ApiError, Connections, body, guard};
 
 /// The path below `/v3/` if this is a gateway request. Other methods address raw keys.
 pub fn path(head: &RequestHead) -> Option<&str> {
@@ -72,7 +72,9 @@ async fn read(
     guard::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
     let base64_bytes = max_bytes / 3 * 4;
-    let body = body::read_reserved(&REQUESTS, request.headers(), payload, base64_bytes).await;
+    let body =
+        body::read_reserved(&context().memory().requests, request.headers(), payload, base64_bytes)
+            .await;
     let body = body.map_err(|error| match error {
         ApiError::TooLarge(_) => too_large(max_bytes),
         error => api_error(error),
@@ -170,7 +172,8 @@ fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
     Box::pin(stream::try_unfold((lines, None), |(mut lines, previous)| async move {
         drop(previous);
         let Some(line) = lines.try_next().await? else { return Ok(None) };
-        let memory = unsent::reserve(READ_RESPONSES.nothing(), line.len()).await?;
+        let memory =
+            unsent::reserve(context().memory().read_responses.nothing(), line.len()).await?;
         Ok(Some((line, (lines, memory))))
     }))
 }

@@ -16,6 +16,7 @@ use h2::server::{Builder, SendResponse};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request};
+use requests::clients;
 use tokio::time::{sleep, timeout};
 
 use super::call::Requests;
@@ -24,14 +25,13 @@ use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::IdentityCache;
 use super::method::Shape;
-use super::requests::{self, Inbox};
+use super::requests::{Inbox, open};
 use super::responses::{advise_http1, send_error, send_reply};
 use super::server::{Endpoint, Metadata, Server};
 use super::socket::Socket;
 use super::unsent::Unsent;
-use crate::clients;
-use crate::http::connection::connections::Connection;
-use crate::http::{SEND_TIMEOUT, Stream};
+use crate::serving::connection::connections::Connection;
+use crate::serving::{SEND_TIMEOUT, Stream};
 use crate::tls::Caller;
 
 /// Calls in flight on a connection. More are rejected.
@@ -254,7 +254,7 @@ fn begin(
         Err(error) => return send_error(response, &error),
     };
     let (method, max_bytes) = (&route.endpoint.method, client.server.max_message_bytes);
-    let (requests, inbox) = requests::open(body, method, max_bytes, route.is_gzip, context);
+    let (requests, inbox) = open(body, method, max_bytes, route.is_gzip, context);
     let call = InFlight::begin(client);
     tokio::task::spawn_local(clients::fork(Box::pin(async move {
         let responding = pin!(respond(&call, &route, requests, inbox.as_ref(), response));

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use etcd_proto::Error;
 
 use crate::config::{Role, User, Users};
-use crate::http::request::credentials;
+use crate::serving::credentials;
 use crate::tls::Caller;
 
 /// An authenticated user, as the users file described it at the time.

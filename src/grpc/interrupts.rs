@@ -6,19 +6,20 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::{Arc, LazyLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
+use requests::V3;
+use requests::context::context;
+use requests::quorum_monitor::QuorumMonitor;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::call::Call;
 use super::method::{Access, Method, Shape};
-use crate::actors::{QuorumMonitor, V3};
-use crate::clients::Limit;
 use crate::config::{Role, Users};
 use crate::raft::Lag;
 
@@ -31,8 +32,6 @@ const MIN_GRACE: Duration = Duration::from_secs(2);
 /// After this long, a leader that is heard but confirms nothing is no election.
 const MAX_UNCONFIRMED: Duration = Duration::from_secs(5);
 const BEHIND: &str = "this member has fallen behind the cluster; use another one";
-/// Streams and waiting calls on a node.
-static STREAMS: LazyLock<Limit> = LazyLock::new(|| Limit::new(65_536));
 
 #[derive(Default, PartialEq)]
 struct Conditions {
@@ -93,8 +92,8 @@ impl Interrupts {
         method: &Method,
         requires_leader: bool,
     ) -> Result<LocalBoxFuture<'static, Error>, Error> {
-        let (mut conditions, mut grant) = (self.0.subscribe(), STREAMS.nothing());
-        if !grant.claim("streams") {
+        let (mut conditions, mut grant) = (self.0.subscribe(), context().streams.nothing());
+        if !grant.claim(&context().clients, "streams") {
             return Err(Error::TooManyRequests);
         }
         let awaits_events = awaits_events(method);

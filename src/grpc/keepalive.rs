@@ -4,10 +4,10 @@
 //! it. A client that does not respond to a ping is gone.
 
 use std::pin::pin;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use h2::{Ping, PingPong};
+use requests::context::context;
 use tokio::time::{sleep, timeout};
 
 use super::socket::Socket;
@@ -15,13 +15,6 @@ use crate::config::EtcdOptions;
 
 /// As in etcd, a shorter interval is raised to this.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
-
-static INTERVAL: OnceLock<Duration> = OnceLock::new();
-
-/// Replaces the interval in this process, unless it stands in for etcd.
-pub fn set_interval(interval: Duration) {
-    INTERVAL.get_or_init(|| interval);
-}
 
 /// When to ping a client, and how long to wait for it.
 #[derive(Clone, Copy)]
@@ -33,8 +26,8 @@ pub struct Keepalive {
 impl Keepalive {
     /// `None` if the pings are off.
     pub fn new(options: &EtcdOptions) -> Option<Keepalive> {
-        let replaced = INTERVAL.get().filter(|_| !options.is_etcd);
-        let interval = replaced.copied().unwrap_or(options.keepalive_interval);
+        let replaced = context().settings.grpc_keepalive_interval.get().copied();
+        let interval = replaced.filter(|_| !options.is_etcd).unwrap_or(options.keepalive_interval);
         let timeout = options.keepalive_timeout;
         let is_on = !interval.is_zero() && !timeout.is_zero();
         is_on.then(|| Keepalive { interval: interval.max(MIN_INTERVAL), timeout })

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
+use requests::clients;
+use requests::v3::Requirement;
 
 use super::call::{Call, Messages, Requests};
 use super::codec::{Format, Request, Response, decode, malformed};
 use super::subjects;
-use crate::actors::Requirement;
-use crate::clients;
 use crate::config::Role;
 
 /// How long a client may take to send a large request, or the only request of a call.

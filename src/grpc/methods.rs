@@ -1,14 +1,17 @@
 //! Every v3 method: its gRPC path, its gateway paths, who may call it, and its handler.
 
+use std::sync::Arc;
+
 use etcd_proto::{Code, Error};
+use requests::context::context;
+use requests::memory::Budget;
+use requests::v3::Requirement;
 
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
 use super::method::{Method, duplex, server_stream, unary};
 use super::services::{
     auth, cluster, election, health, kv, lease, lock, maintenance, range_stream, snapshot, watch,
 };
-use crate::actors::Requirement;
-use crate::actors::memory::{BACKLOG, Budget, RENEWALS, WATCH_REQUESTS};
 use crate::config::Role::{Read, Write};
 
 #[rustfmt::skip]
@@ -113,11 +116,11 @@ pub fn always_changes(method: &Method) -> bool {
 }
 
 /// The budget for the unread requests of a call to this gRPC path.
-pub fn backlog_budget(path: &str) -> &'static Budget {
+pub fn backlog_budget(path: &str) -> Arc<Budget> {
     match path {
-        "/etcdserverpb.Lease/LeaseKeepAlive" => &RENEWALS,
-        "/etcdserverpb.Watch/Watch" => &WATCH_REQUESTS,
-        _ => &BACKLOG,
+        "/etcdserverpb.Lease/LeaseKeepAlive" => context().memory().renewals.clone(),
+        "/etcdserverpb.Watch/Watch" => context().memory().watch_requests.clone(),
+        _ => context().memory().backlog.clone(),
     }
 }
 

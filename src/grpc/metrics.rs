@@ -10,11 +10,11 @@ use prometheus::{
     Histogram, HistogramVec, IntCounter, IntCounterVec, register_histogram_vec,
     register_int_counter, register_int_counter_vec,
 };
+use requests::clients::{self, Ended};
 
 use super::deadline;
 use super::method::{Access, Method, Shape};
-use crate::clients::{self, Ended};
-use crate::http::{ClientState, Metrics};
+use crate::serving::{ClientState, Metrics};
 
 const LABELS: [&str; 4] = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  http2 (protobuf) ─┐
-//!                    ├─▶ server ─▶ methods ─▶ services ─▶ actors::V3
+//!                    ├─▶ server ─▶ methods ─▶ services ─▶ requests::V3
 //!  gateway (JSON) ───┘
 //! ```
 //!

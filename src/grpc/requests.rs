@@ -8,12 +8,17 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::stream::try_unfold;
 use h2::RecvStream;
+use requests::clients::Transfer;
+use requests::context::context;
+use requests::memory::{Budget, Reservation, SMALL_BYTES};
+use requests::v3_error;
 use tokio::time::{Instant, timeout};
 
 use super::call::{Messages, Requests};
@@ -22,13 +27,15 @@ use super::gzip::inflate;
 use super::method::{Method, REQUEST_TIMEOUT, Shape, too_slow};
 use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
-use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
-use crate::actors::v3_error;
-use crate::clients::Transfer;
-use crate::http::request::body::MEMORY_TIMEOUT;
+use crate::serving::body::MEMORY_TIMEOUT;
 
 /// A longer compressed message is inflated off the event loop.
 const INLINE_GZIP_BYTES: usize = 512;
+
+async fn reserve(bytes: usize) -> Result<Reservation, Error> {
+    let deadline = Instant::now() + MEMORY_TIMEOUT;
+    context().memory().requests.reserve(bytes, deadline).await.map_err(v3_error)
+}
 
 pub fn too_large(max_bytes: usize) -> Error {
     let why = format!("grpc: received message larger than max ({max_bytes} bytes)");
@@ -55,7 +62,7 @@ pub fn open(
         // Copied, so that its keys and values keep no buffer of the connection alive.
         return (Requests::One(Bytes::copy_from_slice(message)), None);
     }
-    let inbox = Inbox::new(body, backlog_budget(method.path), max_message_bytes);
+    let inbox = Inbox::new(body, &backlog_budget(method.path), max_message_bytes);
     if let Poll::Ready(frame) = first {
         inbox.0.borrow_mut().accept(frame);
     }
@@ -95,7 +102,7 @@ struct State {
 
 impl Inbox {
     /// The call fails if its unread bytes do not fit into `backlog`.
-    fn new(body: RecvStream, backlog: &'static Budget, max_message_bytes: usize) -> Inbox {
+    fn new(body: RecvStream, backlog: &Arc<Budget>, max_message_bytes: usize) -> Inbox {
         Inbox(Rc::new(RefCell::new(State {
             body,
             max_message_bytes,
@@ -168,8 +175,7 @@ impl Inbox {
                 return Ok(small);
             }
             self.release_message();
-            let reserved = REQUESTS.reserve(max_bytes, Instant::now() + MEMORY_TIMEOUT);
-            let reserved = reserved.await.map_err(v3_error)?;
+            let reserved = reserve(max_bytes).await?;
             self.0.borrow_mut().message = Some(reserved);
         }
         let inflated = offload(move || inflate(&compressed, max_bytes)).await?;
@@ -183,10 +189,10 @@ impl Inbox {
         // A failed call must end at once, because h2 buffers its frames outside the budgets.
         let reserved = tokio::select! {
             biased;
-            reserved = REQUESTS.reserve(reserved_bytes, Instant::now() + MEMORY_TIMEOUT) => reserved,
+            reserved = reserve(reserved_bytes) => reserved,
             Err(error) = self.wait_for(bytes) => return Err(error),
         };
-        self.0.borrow_mut().cover(bytes, reserved.map_err(v3_error)?);
+        self.0.borrow_mut().cover(bytes, reserved?);
         self.0.borrow_mut().transfer = Some(Transfer::begin());
         let arrived = self.wait_for(bytes).await;
         self.0.borrow_mut().transfer = None;

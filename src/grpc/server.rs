@@ -10,6 +10,11 @@ use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
+use requests::V3;
+use requests::clients::{self, Limit};
+use requests::context::context;
+use requests::memory::Reservation;
+use requests::v3::Login;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -24,11 +29,8 @@ use super::method::{Access, Method, Responses, Shape};
 use super::methods;
 use super::metrics::{Measurement, MethodMetrics, SENT_BYTES};
 use super::unsent::reserve;
-use crate::actors::memory::{READ_RESPONSES, Reservation};
-use crate::actors::{Login, V3};
-use crate::clients::{self, Limit};
 use crate::config::{Role, Users};
-use crate::http::ClientState;
+use crate::serving::ClientState;
 use crate::tls::Caller;
 
 /// The v3 API of a node. Any thread may hold a clone.
@@ -45,7 +47,7 @@ impl Api {
     /// Call it on the consensus loop.
     pub fn start(state: ClientState) -> Api {
         let stopping = CancellationToken::new();
-        let start = |v3| Interrupts::start(v3, state.service.quorum().clone(), stopping.clone());
+        let start = |v3| Interrupts::start(v3, state.service.quorum.clone(), stopping.clone());
         let interrupts = state.service.v3().map(start);
         let gateway_calls = state.etcd().max_streams.map(|it| Limit::new(it as usize));
         Api { state, interrupts, gateway_calls, stopping }
@@ -219,7 +221,9 @@ impl Endpoint {
         let mut output = Output::default();
         Ok(match responses {
             Responses::One(mut response) => {
-                let memory = response.take_memory().unwrap_or_else(|| READ_RESPONSES.nothing());
+                let memory = response
+                    .take_memory()
+                    .unwrap_or_else(|| context().memory().read_responses.nothing());
                 output.push(call.format, response).await?;
                 let message = output.pop().unwrap_or_default();
                 let memory = reserve(memory, message.len()).await?;

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::authority::Frames;
-use crate::http::Stream;
+use crate::serving::Stream;
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
 /// For a connection that fills the ordinary buffer within a turn.

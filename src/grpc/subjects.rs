@@ -2,12 +2,12 @@
 
 use std::any::Any;
 
+use etcd_proto as pb;
+use etcd_proto::TxnRequest;
 use etcd_proto::request_op::Request;
-use etcd_proto::{self as pb, TxnRequest};
-
-use crate::clients::audit::Action::{Delete, Write};
-use crate::clients::audit::Entry;
-use crate::clients::{note_key, update_audit};
+use requests::clients::audit::Action::{Delete, Write};
+use requests::clients::audit::Entry;
+use requests::clients::{note_key, update_audit};
 
 /// Records the keys of a request, or whatever else it changes.
 pub fn note(request: &dyn Any) {
@@ -24,7 +24,7 @@ pub fn note(request: &dyn Any) {
         }
     } else if let Some(txn) = request.downcast_ref::<TxnRequest>() {
         note_key(first_key(txn).unwrap_or_default());
-        if crate::clients::audit::is_on() && !mvcc::is_read_only(txn) {
+        if requests::clients::audit::is_on() && !mvcc::is_read_only(txn) {
             update_audit(|entry| add_txn(entry, txn, None));
         }
     } else if let Some(delete) = request.downcast_ref::<pb::DeleteRangeRequest>() {

@@ -7,11 +7,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::{TryStreamExt, stream};
+use requests::clients::Transfer;
+use requests::context::context;
+use requests::memory::{RESPONSE_TIMEOUT, Reservation, SMALL_BYTES};
 use tokio::time::Instant;
 
 use super::call::Messages;
-use crate::actors::memory::{self, RESPONSE_TIMEOUT, Reservation, SMALL_BYTES};
-use crate::clients::Transfer;
 
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -20,7 +21,8 @@ pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reserva
     if bytes <= SMALL_BYTES {
         return Ok(None);
     }
-    let fitted = Box::pin(memory::fit(memory, bytes, Instant::now() + RESPONSE_TIMEOUT)).await;
+    let fitted =
+        Box::pin(context().memory().fit(memory, bytes, Instant::now() + RESPONSE_TIMEOUT)).await;
     let why = "the request was executed, but too many large responses are in flight";
     fitted.map(Some).map_err(|_| Error::new(Code::Unavailable, why))
 }
@@ -90,8 +92,9 @@ impl Drop for Chunk {
 
 #[cfg(test)]
 mod tests {
+    use requests::memory::Budget;
+
     use super::*;
-    use crate::actors::memory::Budget;
 
     #[test]
     fn a_stream_stalls_only_while_it_holds_a_chunk() {
@@ -111,7 +114,7 @@ mod tests {
     fn a_response_counts_until_its_last_chunk_is_sent() {
         let unsent = Unsent::default();
         let (budget, bytes) =
-            (&*Box::leak(Box::new(Budget::new("test", 1 << 20))), 3 * CHUNK_BYTES);
+            (&Arc::new(Budget::new("test", 1 << 20, Arc::default())), 3 * CHUNK_BYTES);
         let mut chunks = unsent.track(vec![0; bytes].into(), budget.try_reserve(bytes).unwrap());
         assert!(!unsent.check_stalled());
         drop(chunks.next());

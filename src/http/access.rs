@@ -16,9 +16,9 @@ use super::ApiError;
 use super::admin::page::Viewer;
 use super::api::v2;
 use super::request::authorization::Authorization;
-use super::request::{body, credentials};
 use super::routes::{RAW_KEYS, Route, V2_KEYS};
 use crate::config::{Role, User, Users};
+use crate::serving::{body, credentials};
 use crate::tls::Caller;
 
 /// Clients read these to fail over, so a restriction to keys does not apply.
@@ -52,7 +52,7 @@ impl Access {
                 false => Err(ApiError::Unauthorized("Authentication is required.")),
             };
         };
-        crate::clients::identify(name);
+        requests::clients::identify(name);
         if user.role < needed {
             let why = format!("{} {path} needs the role {needed:?}", request.method());
             return Err(ApiError::Forbidden(why.to_lowercase()));

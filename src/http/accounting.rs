@@ -6,12 +6,12 @@ use actix_web::body::{BodySize, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::header::{AUTHORIZATION, ETAG};
 use actix_web::http::{Method, StatusCode};
+use requests::clients::audit::{self, Action, Entry};
+use requests::clients::{self, Ended};
 
 use super::access;
-use super::outcome::Outcome;
 use super::routes::{RAW_KEYS, Route, V2_KEYS};
-use crate::clients::audit::{self, Action, Entry};
-use crate::clients::{self, Ended};
+use crate::serving::outcome::Outcome;
 
 /// A request in flight. If it is dropped before its end, its outcome is unknown.
 pub(crate) struct Accounting {

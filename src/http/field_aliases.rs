@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::actors::CollectorView;
+use crate::operations::CollectorView;
 
 /// Adds the previous names to the status of an acceptor.
 pub fn acceptor(mut status: Value) -> Value {

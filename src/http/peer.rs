@@ -16,20 +16,22 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use requests::context::context;
+use requests::{clocks, shard_of};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
-use super::request::body;
-use crate::actors::memory::PEERS;
-use crate::actors::{AcceptorAdmin, Preempted, overhear, shard_of};
+use crate::actors::{Preempted, overhear};
 use crate::caspaxos::{AcceptorId, Call};
 use crate::chaos::Chaos;
 use crate::identity::FeatureLevel;
+use crate::operations::AcceptorAdmin;
 use crate::raft::ReplicaId;
 use crate::rpc::{
     Batch, BatchCalls, BatchReplies, CHECK_DEPLOYMENTS, Held, MAX_OVERSIZED_BYTES,
     MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER,
-    WireError, clocks, decode_batch, encode_replies,
+    WireError, decode_batch, encode_replies,
 };
+use crate::serving::body;
 use crate::store::Disk;
 use crate::tls::Caller;
 
@@ -72,7 +74,8 @@ pub async fn batch(
         return HttpResponse::Forbidden().body(NOT_A_NODE);
     }
     let max_bytes = state.replica.as_ref().map_or(MAX_REQUEST_BYTES, |_| MAX_OVERSIZED_BYTES);
-    let read = body::read_batch(&PEERS, request.headers(), payload, max_bytes).await;
+    let read =
+        body::read_batch(&context().memory().peers, request.headers(), payload, max_bytes).await;
     let (body, held) = match read {
         Ok((body, memory)) => (body, memory.into_permit()),
         Err(error) => return error.error_response(),
@@ -92,7 +95,8 @@ pub async fn batch(
     if let Err(why) = check_release(&request, version) {
         return HttpResponse::BadRequest().body(format!("{why}\n"));
     }
-    let reading = clocks::Reading::of(request.headers(), None);
+    let clock = request.headers().get(clocks::HEADER);
+    let reading = clock.and_then(|it| clocks::Reading::parse(it.as_bytes(), None));
     if let BatchCalls::Replica { from, to, .. } = &batch.calls
         && from != to
         && batch.cluster == state.cluster
@@ -101,7 +105,7 @@ pub async fn batch(
         connections::note_caller(&request, *from);
         // A follower seldom calls its leader, so it reads the leader's clock here.
         if let Some(reading) = reading {
-            clocks::note(clocks::replica_name(*from), reading);
+            context().clocks.note(clocks::replica_name(*from), reading);
         }
     }
     let mut response =
@@ -112,9 +116,10 @@ pub async fn batch(
         response.headers_mut().insert(HeaderName::from_static(WRONG_NODE_HEADER), 1.into());
     }
     if reading.is_some() {
-        response
-            .headers_mut()
-            .insert(HeaderName::from_static(clocks::HEADER), clocks::own().into());
+        response.headers_mut().insert(
+            HeaderName::from_static(clocks::HEADER),
+            context().environment.unix_ms().into(),
+        );
     }
     response
 }
@@ -230,7 +235,7 @@ async fn serve(
         BatchCalls::Acceptor { to, calls } => {
             let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
             match acceptors {
-                Some(acceptors) => overhear(&calls, acceptors),
+                Some(acceptors) => overhear(&calls, acceptors.shards().proposers),
                 // A program that assembles its own node supplies only the public state.
                 None => announce_ballots(&calls, &state.proposers),
             }

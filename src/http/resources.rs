@@ -6,8 +6,9 @@ use actix_web::middleware::{Next, from_fn};
 use actix_web::{FromRequest, Handler, HttpRequest, Resource, Responder, web};
 
 use super::ApiError;
-pub use super::request::guard::JSON;
-use super::request::{guard, write_options};
+use super::request::write_options;
+use crate::serving::guard;
+pub use crate::serving::guard::JSON;
 
 /// A resource that is read with GET and HEAD, and nothing else.
 pub fn readable<F, Args>(path: &str, handler: F) -> Resource

@@ -10,20 +10,17 @@ use actix_web::http::header::{AUTHORIZATION, HeaderValue};
 use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, web};
 use etcd_proto::{Code, Error};
-use tokio::time::Instant;
+use requests::V3;
+use requests::context::context;
+use requests::raft_loop::Task;
+use requests::v3::{Login, Requirement};
 
 use super::access::DISCOVERY;
 use super::api::v2_answer::refuse;
 use super::routes::Route;
 use super::{ApiError, ClientState};
-use crate::actors::{Login, Requirement, Service, V3};
 use crate::kv::Refusal;
 use crate::tls::Caller;
-
-/// Why a node with a users file serves nobody while the Auth service is enabled.
-pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but the cluster has \
-    enabled etcd's authentication; a cluster uses only one of them. Start the node without the \
-    file; to use the file, then run `etcdctl auth disable`";
 
 const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a user with the role \
                             root. TOKEN is NAME:PASSWORD, or the result of a v3 login.";
@@ -95,8 +92,7 @@ async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
     if !needs_quorum {
         return client.admit_login().await.map_err(rejection);
     }
-    let deadline = Instant::now() + Service::timeout();
-    client.on_loop(async move |replica| replica.catch_up(deadline).await).await??;
+    client.raft().ask(context().timeout(), Task::CatchUp).await??;
     client.readmit_login().await.map_err(rejection)
 }
 

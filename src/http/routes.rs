@@ -17,10 +17,10 @@ use super::admin::{
 use super::api::{gryadka, member_changes, members, raw, stats, v2};
 use super::monitoring::{debug, figures, health, probes};
 use super::peer;
-use super::request::guard;
 use super::resources::{JSON, json, otherwise, readable, writable};
 use crate::config::Role::{self, Admin, Read, Write};
 use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
+use crate::serving::guard;
 
 /// A resource, and which role each request for it needs.
 #[derive(Clone)]

@@ -8,7 +8,6 @@ use std::time::Instant;
 use super::repair::Repair;
 use super::safety_copies::SafetyCopies;
 use crate::actors::StoreProblems;
-use crate::actors::health_checks::is_suspect;
 use crate::caspaxos::bootstrap_guard::BootstrapGuard;
 use crate::caspaxos::readiness::counts_in;
 use crate::caspaxos::repair::{SUSPECT, stand_in, whole_in};
@@ -16,6 +15,7 @@ use crate::caspaxos::{Call, Epoch, Reply};
 use crate::identity::Nonce;
 use crate::identity::signs::Obstacle;
 use crate::identity::start::Response;
+use crate::operations::health_checks::is_suspect;
 use crate::rpc::RepeatedWarning;
 use crate::store::{AcceptorStore, EmbeddedStore, Protected, StoreError};
 

@@ -8,17 +8,17 @@ use std::thread::JoinHandle;
 
 use actix::{Addr, Arbiter, ArbiterHandle, Recipient};
 use rand::seq::IndexedRandom;
+use requests::context::context;
+use requests::{Service, clocks};
 
 use super::acceptor_repair::{Followed, StandIn};
 use super::disk::NodeDisk;
 use super::error::StartError;
 use super::repair::Repair;
 use super::safety_copies::SafetyCopies;
-use crate::actors::health_checks::repair_after_scrubs;
 use crate::actors::{
-    Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, Countdowns, LinkTo,
-    Location, Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings,
-    StoreProblems,
+    Acceptor, ConfigurationKeeper, Countdowns, LinkTo, Preempted, Proposer, ProposerView, Siblings,
+    StoreProblems, start_arbiter,
 };
 use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
 use crate::chaos::Chaos;
@@ -27,9 +27,10 @@ use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::Nonce;
 use crate::identity::start::Flags;
 use crate::kv::Consistency;
+use crate::operations::health_checks::repair_after_scrubs;
+use crate::operations::{AcceptorAdmin, Collector, CollectorView, Location, ProposerKeyspace};
 use crate::rpc::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, InquiryClient, PeerClient, ServeAcceptor,
-    clocks,
 };
 use crate::store::{
     AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, Protected, RedisError,
@@ -154,7 +155,8 @@ pub fn start_proposer(
         .with_founders(links.founding);
     let own_acceptor = links.own.as_ref().map(|(id, _)| id.clone());
     let keyspace = ProposerKeyspace::start(acceptors.clone(), own_acceptor);
-    let service = service.with_handoffs(keyspace.open_inboxes()).with_keyspace(Arc::new(keyspace));
+    let handoffs = keyspace.open_inboxes();
+    let service = service.with_proposers(Arc::new(keyspace), handoffs);
     ask_peers(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
@@ -201,7 +203,7 @@ fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) 
         Vec::from_iter(urls.iter().map(|url| InquiryClient::new(&cluster, url, chaos.clone())))
     };
     for peer in peers(&acceptors.configuration()) {
-        actix::spawn(Countdowns::of(acceptors).learn_from(peer));
+        actix::spawn(Countdowns::of(acceptors.shards()).learn_from(peer));
     }
     actix::spawn(acceptors.await_reach(peers));
 }
@@ -225,7 +227,7 @@ fn start_shards(
             Box::new(move |id, address, proposer| links.to(id, address, proposer));
         Proposer::start_on(arbiter, proposer.id, view, keeper, link_to, settings.clone())
     };
-    let arbiters = (1..count).map(|_| Arbiter::try_new()).collect::<io::Result<Vec<Arbiter>>>();
+    let arbiters = (1..count).map(|_| start_arbiter()).collect::<io::Result<Vec<Arbiter>>>();
     let of = "an event loop of the proposer";
     let arbiters = arbiters.map_err(|error| StartError::Thread { of: of.into(), error })?;
     let mut shards = vec![start(&Arbiter::current(), view.clone(), Some(keeper))];
@@ -319,7 +321,7 @@ impl Links {
                 let name = clocks::acceptor_name(id);
                 store.report_clock(Box::new(move |unix_ms, requested| {
                     if let Some(reading) = clocks::Reading::new(unix_ms, Some(requested)) {
-                        clocks::note(name.clone(), reading);
+                        context().clocks.note(name.clone(), reading);
                     }
                 }));
                 let copies = SafetyCopies::new(id.clone(), &self.data_dir);

@@ -36,13 +36,12 @@ use self::sockets::Socket;
 use super::error::StartError;
 use super::security::Security;
 use super::threads::{PerThread, Pool};
-use crate::actors::AcceptorAdmin;
 use crate::config::{Deployment, Listen, NodeOptions, RedisOrder, Users};
-use crate::grpc;
 use crate::http::{self, ClientState, PeerState};
-use crate::redis;
+use crate::operations::AcceptorAdmin;
 use crate::store::Disk;
 use crate::tls::{Callers, Tls};
+use crate::{grpc, redis};
 
 /// How many connections may wait to be accepted.
 const BACKLOG: u32 = 1024;

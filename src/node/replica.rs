@@ -5,7 +5,12 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use actix::{Actor, Recipient};
+use actix::{Actor, AsyncContext, Recipient};
+use requests::context::context;
+use requests::raft_keyspace::{Feed, ReplicaKeyspace};
+use requests::raft_loop::RaftLoop;
+use requests::v3::{FeedSettings, V3Feed};
+use requests::{Service, V3};
 use serde_json::json;
 
 use super::directories::snapshot_dir;
@@ -13,14 +18,15 @@ use super::disk::NodeDisk;
 use super::error::StartError;
 use super::front::EtcdFront;
 use super::repair::Repair;
-use crate::actors::health_checks::repair_after_scrubs;
-use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
+use crate::actors::{self, start_replica_storage};
 use crate::chaos::Chaos;
 use crate::config::{Deployment, EtcdOptions, HttpUrl, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::start::Flags;
 use crate::identity::{ClusterId, Nonce, OwnCluster};
 use crate::kv::Consistency;
+use crate::operations::health_checks::repair_after_scrubs;
+use crate::operations::track_learner;
 use crate::raft::{
     Blocking, Doubt, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings, Snapshots,
     Store,
@@ -93,8 +99,9 @@ pub async fn start_replica(
     let snapshots = snapshots.map_err(StartError::Snapshots)?;
     let store_cluster = store.cluster();
     let (state, log) = (store.state().clone(), store.log().clone());
-    let feed = Feed::attach(&mut store);
-    let v3_feed = V3Feed::attach(&mut store, feed.activity.clone(), etcd);
+    let feed = Feed::attach(context(), &mut store);
+    let v3_feed =
+        V3Feed::attach(context(), &mut store, feed.activity.clone(), FeedSettings::new(etcd));
     let (jobs, queue) = Jobs::queue();
     let thread = start_replica_storage(store, queue);
     let of = || format!("replica {id}");
@@ -114,24 +121,27 @@ pub async fn start_replica(
     let has_tls = etcd.is_etcd && crate::client::tls_generation().is_some();
     actix::spawn(keep_connections(replica.clone(), has_tls));
     if let Some(disk) = disk.opened() {
-        actix::spawn(actors::track_learner(replica.clone(), id, disk));
+        actix::spawn(track_learner(replica.clone(), id, disk));
     }
     let view = actors::Replica(replica.clone());
-    let (address, raft) = view.clone().start_with_handle();
+    let mailbox = actix::Context::new();
+    let address = mailbox.address();
+    let (raft, requests) = RaftLoop::new(replica.clone());
     let submit = vec![address.clone().recipient()];
     actix::spawn(feed.clone().keep_prompt(replica.clone()));
     actix::spawn(v3_feed.leases.timers.clone().expire(replica.clone()));
     let keyspace = ReplicaKeyspace {
+        context: context(),
         raft: raft.clone(),
         feed,
         implicit_directories: options.implicit_directories,
     };
     let service = Service::new(submit, address.clone().recipient())
-        .with_etcd_options(etcd.clone())
-        .with_replica(Arc::new(view), address.clone().recipient())
-        .with_keyspace(Arc::new(keyspace))
-        .with_v3(raft, cluster.clone(), v3_feed)
-        .with_raises(address.clone().recipient());
+        .with_replica(Arc::new(view.clone()), address.clone().recipient());
+    let (v3, renewals) =
+        V3::new(raft, cluster.clone(), v3_feed, etcd.clone(), service.admitter.clone());
+    let service = service.with_raft(Arc::new(keyspace), v3);
+    view.run(mailbox, requests, renewals);
     let clients = ClientState {
         service,
         node: deployment.node.clone(),

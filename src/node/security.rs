@@ -7,13 +7,13 @@ use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
 use prometheus::{IntGauge, register_int_gauge};
+use requests::Service;
 use tokio::signal::unix::Signal;
 
 use super::certificate;
 use super::error::StartError;
 use super::front::EtcdFront;
 use super::users::SharedUsers;
-use crate::actors::Service;
 use crate::client::{self, TOKEN_VARIABLE};
 use crate::config::{Deployment, NodeOptions, TlsFiles, Users};
 use crate::raft::Replica;

@@ -11,12 +11,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use prometheus::{CounterVec, IntGauge, IntGaugeVec, register_counter_vec, register_int_gauge_vec};
+use requests::context::context;
+use requests::handoff;
 use tokio::runtime::RuntimeMetrics;
 use tokio::sync::mpsc;
 
 pub use self::per_thread::PerThread;
 use super::error::StartError;
-use crate::actors::handoff;
 use crate::config::Threads;
 use crate::raft::lock;
 
@@ -125,7 +126,9 @@ fn start_thread(
 ) -> io::Result<(JoinHandle<()>, RuntimeMetrics)> {
     let (report, started) = std::sync::mpsc::channel();
     let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
+    let context = context();
     let handle = thread.spawn(move || {
+        context.enter();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = match runtime {
             Ok(runtime) => runtime,

@@ -7,12 +7,12 @@ use std::str::FromStr;
 use std::time::SystemTime;
 
 use env_logger::{Target, WriteStyle};
+use requests::clients::audit;
 use serde_json::json;
 
 use super::{fail, log_tracing_events};
-use crate::clients::audit;
 use crate::config::EXIT_BAD_CONFIG;
-use crate::output::Output;
+use crate::output::{Output, RotatedFile};
 
 /// Quiets the libraries. openraft calls it an error when a change of members must be finished by
 /// another leader, which then does so. Its warning that a follower has lost entries stays.
@@ -123,11 +123,22 @@ impl Write for Outputs {
 pub fn start_audit_log(flag: Option<&Path>) {
     let variable = env::var_os("GRYADKA_AUDIT_LOG").filter(|path| !path.is_empty());
     if let Some(path) = flag.or(variable.as_deref().map(Path::new))
-        && let Err(error) = audit::start(path)
+        && let Err(error) = open_audit_log(path)
     {
         fail(
             EXIT_BAD_CONFIG,
             format!("error: cannot open the audit log {}: {error}", path.display()),
         );
     }
+}
+
+fn open_audit_log(path: &Path) -> io::Result<()> {
+    let writer: Box<dyn Write + Send> = match path == Path::new("-") {
+        true => Box::new(io::stdout()),
+        false => Box::new(RotatedFile::open(path)?),
+    };
+    let marker = |count| format!("{{\"time\":\"{}\",\"lostLines\":{count}}}\n", now());
+    let output = Output::start("audit", writer, Box::new(marker))?;
+    audit::start(Box::new(move |line| output.push(line)));
+    Ok(())
 }

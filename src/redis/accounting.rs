@@ -4,13 +4,14 @@ use std::cell::Cell;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use requests::clients::audit::{self, Action};
+use requests::clients::{self, Ended, RedisState, Session, slow_log};
+use requests::context::context;
 use resp::{KEY_PREFIX, Request};
 
-use crate::clients::audit::{self, Action};
-use crate::clients::{self, Ended, RedisState, Session, slow_log};
-use crate::http::outcome::Outcome;
 use crate::kv::Key;
 use crate::raft::lock;
+use crate::serving::outcome::Outcome;
 
 /// What a command is about. If a write is dropped before it is recorded, its outcome is unknown.
 pub struct Subject {
@@ -101,7 +102,11 @@ impl Accounting {
 
     pub fn record(&self, subject: &Subject, outcome: Outcome, ended: Instant, took: Duration) {
         if took >= slow_log::THRESHOLD {
-            slow_log::add(subject.name, subject.key().as_ref().map(|(_, key)| &key[..]), took);
+            context().slow_log.add(
+                subject.name,
+                subject.key().as_ref().map(|(_, key)| &key[..]),
+                took,
+            );
         }
         subject.end(outcome, took);
         let mut state = lock(self.state());

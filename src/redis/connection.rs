@@ -4,7 +4,7 @@ mod backlog;
 mod commands;
 mod in_flight;
 mod interruptions;
-mod requests;
+mod pipelining;
 
 use std::future::pending;
 use std::io;
@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use requests::clients;
+use requests::quorum_monitor::OutageWatch;
 use resp::pipeline::Pipeline;
 use resp::{Parser, Reply, Session};
 use tokio::sync::broadcast::Receiver;
@@ -27,12 +29,10 @@ use super::login::Login;
 use super::peers::Announcement;
 use super::server::Server;
 use super::socket::Socket;
-use crate::actors::OutageWatch;
-use crate::clients;
-use crate::http::Stream;
-use crate::http::connection::connections::Connection;
-use crate::http::connection::presence::{Since, Ticks};
-use crate::http::connection::turns::next_turn;
+use crate::serving::Stream;
+use crate::serving::connection::connections::Connection;
+use crate::serving::connection::presence::{Since, Ticks};
+use crate::serving::connection::turns::next_turn;
 use crate::tls::Caller;
 
 /// How long a client may take to log in, or to send a request or a large transaction.
@@ -63,7 +63,7 @@ pub(crate) async fn serve(
         interruptions: interruptions::watch(accounting.session().clone()),
         ticks: Ticks::default(),
         accounting,
-        outages: server.api.service.quorum().watch(),
+        outages: server.api.service.quorum.watch(),
         announcements: None,
         since: Since::now(),
         deadline: None,
@@ -266,7 +266,7 @@ impl Client {
         let may_rename = words.first().is_some_and(|name| {
             ["client", "hello"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
         });
-        self.session.set_time(self.server.api.service.register_time_ms());
+        self.session.set_time(self.server.api.queues.registers.unix_ms());
         let task = self.session.task(words, self.is_authenticated());
         let next = self.perform(task).await?;
         if may_rename {

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rand::seq::IndexedRandom;
+use requests::Service;
 use resp::{Reply, Sentinel};
 
 use super::peers::{Address, Announcement, Peers};
-use crate::actors::Service;
-use crate::http::Stream;
+use crate::serving::Stream;
 use crate::tls::Tls;
 
 /// The names in `SENTINEL MASTERS` besides the cluster's. The second is Redis's own default.
@@ -91,7 +91,7 @@ impl Discovery {
     /// happened in an outage, later queries get one of the other nodes. Like the master that a real
     /// Sentinel names, it may be down.
     fn substitute(&self) -> Option<Address> {
-        self.service.quorum().outage()?;
+        self.service.quorum.outage()?;
         let mut refused_at = self.refused_at.lock().expect("a panic ends the process");
         refused_at.replace(Instant::now()).filter(|at| at.elapsed() < RETRY_WINDOW)?;
         self.peers.known().choose(&mut rand::rng()).map(|(_, address)| address.clone())

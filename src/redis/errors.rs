@@ -2,8 +2,8 @@
 
 use resp::Reply;
 
-use crate::http::outcome::Outcome;
 use crate::kv::Refusal;
+use crate::serving::outcome::Outcome;
 
 pub(super) const REVOKED: &str = "NOAUTH this connection's user was removed or its token replaced";
 

@@ -73,7 +73,7 @@ impl Info<'_> {
     }
 
     fn clients(&self) -> String {
-        format!("connected_clients:{}\nblocked_clients:0", self.api.service.quorum().connections())
+        format!("connected_clients:{}\nblocked_clients:0", self.api.service.quorum.connections())
     }
 
     fn memory(&self) -> String {

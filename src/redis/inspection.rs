@@ -4,10 +4,11 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use requests::clients::slow_log::SlowCommand;
+use requests::clients::{self, Ended, RedisState, Session};
+use requests::context::context;
 use resp::{ClientFilter, Inspection, Reply};
 
-use crate::clients::slow_log::{self, SlowCommand};
-use crate::clients::{self, Ended, RedisState, Session};
 use crate::raft::lock;
 
 /// What Redis calls a client that has not logged in.
@@ -17,12 +18,13 @@ const DEFAULT_USER: &str = "default";
 pub(super) fn run(inspection: Inspection, only_user: Option<&str>) -> Reply {
     let is_visible = |user: Option<&str>| only_user.is_none() || user == only_user;
     let select = |filters: &[ClientFilter]| {
-        let mut sessions = clients::sessions();
+        let mut sessions = context().clients.sessions();
         sessions.retain(|it| it.redis.get().is_some() && is_visible(it.account().user.as_deref()));
         sessions.retain(|it| filters.iter().all(|filter| passes(it, filter)));
         sessions
     };
-    let slow = || slow_log::entries().into_iter().filter(|it| is_visible(it.user.as_deref()));
+    let slow =
+        || context().slow_log.entries().into_iter().filter(|it| is_visible(it.user.as_deref()));
     match inspection {
         Inspection::List(filters) => {
             Reply::bulk(String::from_iter(select(&filters).iter().map(line)))
@@ -31,7 +33,7 @@ pub(super) fn run(inspection: Inspection, only_user: Option<&str>) -> Reply {
         Inspection::CountSlowCommands => Reply::Integer(slow().count() as i64),
         _ if only_user.is_some() => Reply::error("NOPERM this command needs the role admin"),
         Inspection::ResetSlowCommands => {
-            slow_log::reset();
+            context().slow_log.reset();
             Reply::OK
         }
         Inspection::Kill(filters) => Reply::Integer(kill(select(&filters))),

@@ -8,12 +8,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use requests::Service;
 use resolver::Responder;
 use serde::Deserialize;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
-use crate::actors::Service;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation};
 use crate::config::HttpUrl;
 
@@ -68,7 +68,7 @@ impl Peers {
         for (name, url) in nodes {
             actix::spawn(peers.clone().follow(name, url, service.clone()));
         }
-        let (announcements, quorum) = (peers.announcements.clone(), service.quorum().clone());
+        let (announcements, quorum) = (peers.announcements.clone(), service.quorum.clone());
         actix::spawn(async move {
             loop {
                 quorum.lost().await;

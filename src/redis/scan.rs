@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
+use requests::Service;
+use requests::clients::{self, Crowd, Traits};
 use resp::{Reply, Scan};
 
 use super::login::may_use;
-use crate::actors::Service;
-use crate::clients::{self, Crowd, Traits};
 use crate::config::User;
 use crate::kv::v2::{Failure, Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
@@ -59,7 +59,7 @@ impl Scans {
             let text = "ERR invalid cursor: it is too old, or belongs to another node";
             return Ok(Reply::error(text));
         };
-        self.service.probe_registers().await?;
+        self.service.registers().probe().await?;
         let (keys, next) = self.page(scan, after, user).await?;
         let owner = clients::current_session().map(|it| it.traits()).unwrap_or_default();
         let cursor = next.map_or(0, |after| self.cursors().remember(after, owner));
@@ -68,7 +68,7 @@ impl Scans {
 
     /// Counts the keys that `user` may read, page by page.
     pub async fn count(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, Refusal> {
-        self.service.probe_registers().await?;
+        self.service.registers().probe().await?;
         let (mut count, mut next) = (0, Some(String::new()));
         while let Some(after) = next {
             let page = self.page(scan, after, user).await?;

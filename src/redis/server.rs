@@ -4,35 +4,20 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
+use requests::Service;
+use requests::redis::RedisQueues;
 use resp::Session;
-use resp::pipeline::{Clock, Node, Pause};
+use resp::pipeline::Node;
 
 use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
 use super::peers::Peers;
 use super::scan::Scans;
-use crate::actors::{AcceptorAdmin, RedisQueues, Service, pauses};
 use crate::config::{RedisOrder, Users};
-use crate::http::{ClientState, Configurations, Metrics};
+use crate::operations::AcceptorAdmin;
 use crate::raft::Throttle;
-
-struct ProcessClock;
-
-impl Clock for ProcessClock {
-    fn now(&self) -> Duration {
-        pauses::now()
-    }
-
-    fn latest_pause(&self, now: Duration) -> Option<Pause> {
-        pauses::latest(now)
-    }
-
-    fn timeout_for(&self, bytes: usize) -> Duration {
-        Service::timeout_for(bytes)
-    }
-}
+use crate::serving::{ClientState, Configurations, Metrics};
 
 /// A node's Redis API.
 pub(crate) struct Api {
@@ -55,9 +40,9 @@ impl Api {
     pub fn start(state: &ClientState, identity: Identity, order: RedisOrder) -> Arc<Api> {
         let mut others = state.machines.clone();
         others.remove(&state.node);
+        let queues = RedisQueues::new(state.service.registers(), Arc::default());
         Arc::new(Api {
             service: state.service.clone(),
-            queues: RedisQueues::new(state.service.clone()),
             discovery: Discovery::new(
                 identity,
                 Peers::start(others, &state.service),
@@ -67,7 +52,8 @@ impl Api {
             metrics: state.metrics.clone(),
             sessions: AtomicU64::new(0),
             order,
-            node: Node::new(ProcessClock, order == RedisOrder::Key, Service::MAX_COMMANDS),
+            node: queues.pipelines(order == RedisOrder::Key),
+            queues,
             warnings: Throttle::default(),
             script_warnings: Throttle::default(),
             acceptors: match &state.configuration {
@@ -79,7 +65,7 @@ impl Api {
 
     /// Sends clients to other nodes. Commands in flight still get their replies.
     pub fn stop(&self) {
-        self.service.quorum().stop();
+        self.service.quorum.stop();
     }
 
     /// The least number of acceptors that hold a write that is done.

@@ -11,18 +11,19 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
 use futures::FutureExt;
+use requests::Service;
+use requests::clients::{self, Transfer};
+use requests::context::context;
+use requests::memory::{Reservation, SMALL_BYTES};
 use resp::{MAX_REQUEST_BYTES, Protocol, Reply};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 
-use crate::actors::Service;
-use crate::actors::memory::{self, BACKLOG, READ_RESPONSES, REQUESTS, Reservation, SMALL_BYTES};
-use crate::clients::{self, Transfer};
-use crate::http::connection::presence::has_closed;
-use crate::http::{SEND_TIMEOUT, Stream};
 use crate::kv::Refusal;
+use crate::serving::connection::presence::has_closed;
+use crate::serving::{SEND_TIMEOUT, Stream};
 
 /// The size of an idle connection's input buffer.
 const INPUT_BYTES: usize = 2 << 10;
@@ -65,7 +66,7 @@ impl Socket {
             output: BytesMut::new(),
             needs_flush: false,
             request_memory: None,
-            reply_memory: READ_RESPONSES.nothing(),
+            reply_memory: context().memory().read_responses.nothing(),
             peak_output_bytes: 0,
             transfer: None,
             read_bytes: 0,
@@ -88,8 +89,8 @@ impl Socket {
         let bytes = bytes.max(MAX_REQUEST_BYTES);
         let deadline = Instant::now() + MEMORY_TIMEOUT;
         self.request_memory = Some(match self.request_memory.take() {
-            Some(memory) => memory::fit(memory, bytes, deadline).await?,
-            None => REQUESTS.reserve(bytes, deadline).await?,
+            Some(memory) => context().memory().fit(memory, bytes, deadline).await?,
+            None => context().memory().requests.reserve(bytes, deadline).await?,
         });
         Ok(true)
     }
@@ -118,7 +119,7 @@ impl Socket {
         if bytes > SMALL_BYTES {
             let bytes = bytes.max(MAX_REQUEST_BYTES);
             if self.request_memory.is_none() {
-                self.request_memory = REQUESTS.try_reserve(bytes);
+                self.request_memory = context().memory().requests.try_reserve(bytes);
             }
             if !self.request_memory.as_mut().is_some_and(|memory| memory.try_resize(bytes)) {
                 return false;
@@ -193,10 +194,15 @@ impl Socket {
     /// Sends the earlier replies, and then reserves memory for the one at `start`.
     async fn wait_for_memory(&mut self, start: usize) -> Result<(), Refusal> {
         let reply = self.output.split_off(start);
-        let waiting = BACKLOG.try_reserve(reply.len()).ok_or_else(|| BACKLOG.reject())?;
+        let waiting = context()
+            .memory()
+            .backlog
+            .try_reserve(reply.len())
+            .ok_or_else(|| context().memory().backlog.reject())?;
         self.flush().await.map_err(|error| Refusal::Failed(error.to_string()))?;
         let deadline = Instant::now() + Service::TIMEOUT;
-        self.reply_memory = READ_RESPONSES.reserve(reply.len(), deadline).await?;
+        self.reply_memory =
+            context().memory().read_responses.reserve(reply.len(), deadline).await?;
         self.peak_output_bytes = reply.len();
         self.output.extend_from_slice(&reply);
         drop(waiting);

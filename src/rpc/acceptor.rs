@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use actix::{Message, Recipient};
+use requests::context::context;
 use tokio::sync::oneshot;
 
 use super::batch::{Batch, BatchCalls, BatchReplies, Held};
 use super::client::PeerClient;
-use super::clocks;
 use super::link::{Destination, Ended, Link};
 use super::pool::raised;
 use crate::caspaxos::{AcceptorId, Call, Reply, Token};
@@ -170,7 +170,7 @@ impl Destination for AcceptorDestination {
         };
         let result = client.exchange(&batch).await;
         if matches!(result, Err(RpcError::NotSent(_))) {
-            clocks::forget_acceptor(&self.acceptor);
+            context().clocks.forget_acceptor(&self.acceptor);
         }
         match result? {
             BatchReplies::Acceptor(replies) => Ok(replies),

@@ -11,6 +11,8 @@ use actix_web::body::{BodySize, MessageBody};
 use actix_web::http::StatusCode;
 use bytes::Bytes;
 use prometheus::IntCounter;
+use requests::clocks::{self, Reading};
+use requests::context::context;
 use resolver::Responder;
 use tokio::sync::oneshot;
 
@@ -18,15 +20,13 @@ use super::batch::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, MAX_REPLY_BYTES,
     OLDEST_WIRE_VERSION, WIRE_HEADER, WIRE_VERSION, decode, encode_in,
 };
-use super::clocks::{self, Reading};
 use super::pool::Pool;
 use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender, STUCK_AFTER};
-use super::responder;
-use super::schemes;
 use super::session::{SESSION_HEADER, Ticket};
 use super::stall::{Transfer, Transfers};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
+use super::{responder, schemes};
 use crate::client::{ErrorKind, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
@@ -184,9 +184,13 @@ impl PeerClient {
             self.clock.reading.take().filter(|_| responder == Responder::Expected)
         {
             match calls {
-                BatchCalls::Acceptor { to, .. } => clocks::note(clocks::acceptor_name(to), reading),
+                BatchCalls::Acceptor { to, .. } => {
+                    context().clocks.note(clocks::acceptor_name(to), reading)
+                }
                 BatchCalls::Replica { from, to, .. } if from == to => {}
-                BatchCalls::Replica { to, .. } => clocks::note(clocks::replica_name(*to), reading),
+                BatchCalls::Replica { to, .. } => {
+                    context().clocks.note(clocks::replica_name(*to), reading)
+                }
             }
         }
         self.pool.report(responder);
@@ -322,12 +326,15 @@ impl PeerClient {
         let reads_clock = self.clock.asked.get().is_none_or(|at| began - at >= clocks::INTERVAL);
         if reads_clock {
             self.clock.asked.set(Some(began));
-            request = request.insert_header((clocks::HEADER, clocks::own()));
+            request = request.insert_header((clocks::HEADER, context().environment.unix_ms()));
         }
         let sent = request.send_body(body).await.map_err(ErrorKind::from);
         let mut response = sent.map_err(|kind| Failure::MaybeServed(kind.to_string()))?;
         if reads_clock && response.status().is_success() {
-            self.clock.reading.set(Reading::of(response.headers(), Some(began)));
+            let header = response.headers().get(clocks::HEADER);
+            self.clock
+                .reading
+                .set(header.and_then(|it| Reading::parse(it.as_bytes(), Some(began))));
         }
         let told = response.headers().get(WIRE_HEADER).and_then(|told| told.to_str().ok());
         let told = told.and_then(|told| told.parse().ok()).unwrap_or(OLDEST_WIRE_VERSION);

@@ -8,12 +8,12 @@ use actix_web::http::StatusCode;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use requests::RepeatedWarning;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::pool::{Pool, raised};
 use super::schemes;
-use super::warning::RepeatedWarning;
 use crate::client::{ErrorKind, peer_url};
 use crate::config::HttpUrl;
 use crate::raft::ReplicaId;

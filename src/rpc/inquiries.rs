@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
+use requests::context::context;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::batch::{BATCH_CONTENT_TYPE, decode, encode};
-use super::distances::distance_to;
 use super::pool::{Pool, raised};
 use crate::caspaxos::Countdown;
 use crate::caspaxos::readiness::ReachRequest;
@@ -67,7 +67,7 @@ impl InquiryClient {
     ) -> Result<Option<T>, String> {
         let exchange = self.exchange(path, encode(&(&self.cluster, request)).into());
         // It may have to connect first.
-        let timeout = raised(timeout) + 3 * distance_to(&self.url);
+        let timeout = raised(timeout) + 3 * context().distances.to(&client::peer_url(&self.url));
         let response = tokio::time::timeout(timeout, exchange).await;
         response
             .unwrap_or_else(|_| Err("no response in time".into()))

@@ -12,11 +12,12 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use prometheus::{Histogram, HistogramVec, exponential_buckets, register_histogram_vec};
+use requests::RepeatedWarning;
+use requests::context::context;
+use requests::distances::{Meter, unexplained};
 use tokio::time::sleep;
 
 use super::batch::MAX_BATCH_CALLS;
-use super::distances::{Meter, unexplained};
-use super::warning::RepeatedWarning;
 use super::window::Window;
 use crate::chaos::{Chaos, Delivery};
 use crate::raft::{RpcError, gather};
@@ -160,7 +161,9 @@ impl<D: Destination> Link<D> {
             awaits_window: false,
             sends_soon: false,
             round_trip: Duration::ZERO,
-            meter: destination.url().map(|url| Meter::new(url, D::EXTENDS_DEADLINES)),
+            meter: destination
+                .url()
+                .map(|url| context().distances.meter(url, D::EXTENDS_DEADLINES)),
             silent_since: None,
             warning: RepeatedWarning::default(),
         });

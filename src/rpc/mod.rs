@@ -23,9 +23,7 @@
 mod acceptor;
 mod batch;
 mod client;
-pub(crate) mod clocks;
 mod discovery;
-pub(crate) mod distances;
 mod inquiries;
 mod large_values;
 mod latency;
@@ -38,7 +36,6 @@ mod schemes;
 mod session;
 mod stall;
 mod traffic;
-mod warning;
 mod window;
 
 pub use acceptor::{
@@ -60,12 +57,12 @@ pub(crate) use pool::raised;
 #[doc(hidden)]
 pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
+pub use requests::RepeatedWarning;
 pub(crate) use responder::{CHECK_DEPLOYMENTS, WRONG_NODE_HEADER};
 #[doc(hidden)]
 pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
 pub(crate) use traffic::TRAFFIC;
-pub use warning::RepeatedWarning;
 
 // Replicas define it, since they know nothing of this module.
 pub use crate::raft::RpcError;

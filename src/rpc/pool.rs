@@ -1,13 +1,12 @@
 //! The connections to another node.
 
 use std::cell::{Cell, RefCell};
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use awc::http::Method;
+use requests::context::context;
 use resolver::Responder;
 
-use super::distances::farthest;
 use super::latency::{MAX_ALLOWANCE, ROUND_TRIPS};
 use super::window::MAX_BATCHES;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
@@ -34,17 +33,15 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 const RECONNECT_RESPONSES: u32 = 10;
 const MAX_RECONNECT_PAUSE: Duration = Duration::from_secs(10);
 
-static LEAST_TIMEOUT: OnceLock<Duration> = OnceLock::new();
-
-/// Raises this process's timeouts for connecting to a node and for calling it to at least
+/// Raises the current node's timeouts for connecting to a node and for calling it to at least
 /// `timeout`. Only the first call counts.
 pub fn wait_at_least(timeout: Duration) {
-    LEAST_TIMEOUT.get_or_init(|| timeout);
+    context().settings.least_peer_timeout.get_or_init(|| timeout);
 }
 
 /// A default timeout, as [`wait_at_least`] has raised it.
 pub fn raised(timeout: Duration) -> Duration {
-    LEAST_TIMEOUT.get().map_or(timeout, |least| timeout.max(*least))
+    context().settings.least_peer_timeout.get().map_or(timeout, |least| timeout.max(*least))
 }
 
 /// Connections made with the same certificates.
@@ -139,7 +136,8 @@ impl Pool {
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
             let connect = raised(CONNECT_TIMEOUT);
             // A new link need not fail first to learn what the other links have measured.
-            let handshake = raised(self.handshake_timeout.get()).max(ROUND_TRIPS * farthest());
+            let handshake = raised(self.handshake_timeout.get())
+                .max(ROUND_TRIPS * context().distances.farthest());
             // One more connection listens to a batch that has timed out.
             let bounds = Bounds { connections: MAX_BATCHES + 1, connect, handshake, idle: IDLE };
             if unix.is_some() {

@@ -3,12 +3,12 @@
 
 use std::collections::HashMap;
 use std::pin::pin;
-use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message as ActorMessage};
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use requests::context::context;
 use tokio::sync::oneshot;
 
 use super::batch::{Batch, BatchCalls, BatchReplies, Held, MAX_BATCH_CALLS};
@@ -115,9 +115,6 @@ impl Destination for ReplicaDestination {
     }
 }
 
-/// Replaces [`ReplicaLinks::CONTROL_TIMEOUT`] in this process.
-static CONTROL_TIMEOUT: OnceLock<Duration> = OnceLock::new();
-
 /// The links of a replica, which its [`Peers`] reach from any thread. Members come
 /// and go, so it makes links as they are asked for, and ends them when they are not
 /// any more.
@@ -152,11 +149,21 @@ impl ReplicaLinks {
     /// A long election timeout stands for distant members, whose heartbeats and votes take longer
     /// too. Only the first call counts.
     pub(crate) fn allow_for_distance(election_timeout: Duration) {
-        CONTROL_TIMEOUT.get_or_init(|| Self::CONTROL_TIMEOUT.max(election_timeout / 3));
+        context()
+            .settings
+            .least_control_timeout
+            .get_or_init(|| Self::CONTROL_TIMEOUT.max(election_timeout / 3));
     }
 
     fn control_timeout() -> Duration {
-        raised(CONTROL_TIMEOUT.get().copied().unwrap_or(Self::CONTROL_TIMEOUT))
+        raised(
+            context()
+                .settings
+                .least_control_timeout
+                .get()
+                .copied()
+                .unwrap_or(Self::CONTROL_TIMEOUT),
+        )
     }
 
     /// The links of `replica` on `node` of `cluster`.

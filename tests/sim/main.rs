@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod caspaxos;
+mod environment;
 mod exhaustive;
 mod raft;
 mod scripts;

@@ -72,6 +72,9 @@ pub enum Bug {
     /// A peer's countdown is applied to whichever lease the key has by now.
     #[cfg(feature = "planted-bugs")]
     LearnsCountdownByKey,
+    /// The wall clock that is furthest ahead decides whether a deadline has passed.
+    #[cfg(feature = "planted-bugs")]
+    TrustsOneClock,
     /// A withdrawn command is reported as failed, although an accept for it was sent.
     #[cfg(feature = "planted-bugs")]
     WithdrawalHidesAttempts,

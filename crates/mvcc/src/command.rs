@@ -283,7 +283,8 @@ impl Proposal {
         signed.unwrap_or((&[], &self.encoded))
     }
 
-    pub(crate) fn principal(&self) -> Result<Principal, Error> {
+    #[doc(hidden)]
+    pub fn principal(&self) -> Result<Principal, Error> {
         Principal::decode(self.split().0).map_err(|_| Error::InvalidAuthToken)
     }
 

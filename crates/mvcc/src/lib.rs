@@ -63,7 +63,7 @@ pub use history::History;
 pub use key_range::KeyRange;
 pub use lessor::Lessor;
 pub use machine::{Machine, Moment, Status};
-pub use planted::Bug;
+pub use planted::{Bug, is_planted};
 pub use query::over_budget;
 pub use reader::Reader;
 pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};

@@ -23,8 +23,15 @@ pub enum Bug {
     ElectionsKeepLeases,
     /// A page of a backlog has the newest revision in its header, as in etcd.
     HeaderOvertakesBacklog,
+    /// A failed Lock call withdraws its key only if it knows that its put was applied.
+    ForgetsUnknownLockPut,
+    /// A failed Lock call withdraws the key with which an earlier call holds the lock.
+    WithdrawsHeldLock,
+    /// The second attempt of a renewal is answered from the member's own state.
+    RetriesRenewalLocally,
 }
 
-pub(crate) fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {
+#[doc(hidden)]
+pub fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {
     cfg!(feature = "planted-bugs") && planted == Some(bug)
 }

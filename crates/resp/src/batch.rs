@@ -9,6 +9,7 @@ use kv::Key;
 use crate::draft::{Draft, Effect, Lifetime, State, Write};
 use crate::limits::MAX_REPLY_BYTES;
 use crate::origin::{Origin, Origins};
+use crate::planted::Bug;
 use crate::reply::Reply;
 use crate::request::{Request, Step, Verdict};
 use crate::script::interpreter::Interpreter;
@@ -144,8 +145,8 @@ impl Batch {
                 };
                 Some(self.evaluate_with(before, None, as_before).ok()?.replies)
             }
-            Some(evaluation) => Some(evaluation.ok()?.replies),
-            None => Some(self.evaluate_commands(before).replies),
+            Some(it) if !Bug::ForgetsEvaluations.is_planted() => Some(it.ok()?.replies),
+            _ => Some(self.evaluate_commands(before).replies),
         }
     }
 
@@ -278,8 +279,9 @@ fn run_member(
     draft: &mut Draft,
     lua: Option<&mut Interpreter>,
 ) -> Result<Reply, TooLong> {
+    let watched = request.watched.filter(|_| !Bug::IgnoresWatch.is_planted());
     match lua.filter(|_| request.runs_lua()) {
-        _ if request.watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),
+        _ if watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),
         None => run(request, draft, None),
         Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),
         Some(lua) => match run_scripts(request, draft, lua) {

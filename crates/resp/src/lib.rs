@@ -23,6 +23,7 @@ mod origin;
 mod parser;
 #[doc(hidden)]
 pub mod pipeline;
+mod planted;
 mod queues;
 mod reply;
 mod request;
@@ -43,6 +44,7 @@ pub use inspection::{ClientFilter, Inspection};
 pub use key::{KEY_PREFIX, escape_key, locate_key, unescape_key};
 pub use limits::{Budget, MAX_REPLY_BYTES, MAX_REQUEST_BYTES};
 pub use parser::{Parser, ProtocolError};
+pub use planted::Bug;
 pub use queues::Queues;
 pub use reply::{Protocol, Reply};
 pub use request::{Request, Verdict};

@@ -124,6 +124,7 @@ impl Request {
     pub(crate) fn first_ttl_effect(&self, value: Option<Origin>) -> Effect {
         match self.sender.as_ref().is_none_or(|sender| sender.follows(value)) {
             true => Effect::AddsTtl,
+            false if crate::Bug::GivesFirstTtlToAnyValue.is_planted() => Effect::AddsTtl,
             false => Effect::AddsTtlToNewer,
         }
     }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, Handler, StreamHandler};
+use requests::pauses::Moment;
+use requests::registers::Operation;
+use requests::{Submit, handoff};
 
-use super::messages::{OpenInbox, Operation, SubmitTimed};
+use super::messages::{OpenInbox, SubmitTimed};
 use super::{Client, Proposer, Responder};
-use crate::actors::handoff;
-use crate::actors::pauses::Moment;
-use crate::actors::service::Submit;
 use crate::caspaxos::Event;
 
 /// How often the proposer looks for abandoned writes, at most.
@@ -60,7 +60,7 @@ impl ClientCommand for SubmitTimed {
 impl Proposer {
     /// Keeps abandoned writes from being tried again: a late delete could free the lock of the
     /// next holder. It must precede the events that let rounds go on.
-    pub(super) fn withdraw_abandoned(&mut self, now: Duration) {
+    pub(crate) fn withdraw_abandoned(&mut self, now: Duration) {
         if now < self.withdraws_at {
             return;
         }

@@ -7,7 +7,6 @@ use actix::{Addr, Context, Handler};
 use super::Proposer;
 use super::messages::{LearnCountdowns, ListCountdowns};
 use super::shards::Shards;
-use crate::actors::AcceptorAdmin;
 use crate::kv::Key;
 use crate::rpc::{CountdownPage, InquiryClient};
 
@@ -19,8 +18,8 @@ const LONGEST_RETRY: Duration = Duration::from_secs(10);
 pub(crate) struct Countdowns([Addr<Proposer>; 1]);
 
 impl Countdowns {
-    pub fn of(acceptors: &AcceptorAdmin) -> Self {
-        Countdowns([acceptors.shards().proposers[0].clone()])
+    pub fn of(shards: Shards<'_>) -> Self {
+        Countdowns([shards.proposers[0].clone()])
     }
 
     /// The page after a key; `None` when the node stops.

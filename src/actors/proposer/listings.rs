@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use actix::{Context, Handler};
+use requests::List;
+use requests::Permit;
 
 use super::messages::{ListNodes, Lister};
 use super::{ListingUnderWay, Proposer};
-use crate::actors::permit::Permit;
-use crate::actors::service::List;
 use crate::caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
 use crate::kv::{Listed, Refusal, Scope};
 use crate::rpc::CallId;

@@ -5,37 +5,24 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use actix::Message;
+use requests::Permit;
+use requests::admission::Admission;
+use requests::handoff::Inbox;
+use requests::registers::Operation;
+use requests::subscription::Sink;
 use tokio::sync::oneshot;
 
-use crate::actors::handoff::Inbox;
-use crate::actors::keyspace::Admission;
-use crate::actors::permit::Permit;
-use crate::actors::subscription::Sink;
-use crate::caspaxos::{ChangeFunction, Countdown, Lease, Leases, Lifetime, ObserverSettings};
-use crate::identity::RestoreMark;
+use crate::caspaxos::{Countdown, Lease, Leases, ObserverSettings};
 use crate::kv::v2::{Failure, Indexed, Node, Ttl, Watch};
-use crate::kv::{Answer, Command, Key, Listed, Refusal, Submission};
+use crate::kv::{Answer, Key, Listed, Refusal};
 use crate::rpc::CountdownPage;
-
-/// What a [`SubmitTimed`] does.
-pub(super) enum Operation {
-    /// A command, with the restore that it belongs to, if any.
-    Command(Submission, Lifetime, Option<RestoreMark>),
-    Function(ChangeFunction),
-}
-
-impl From<Command> for Operation {
-    fn from(command: Command) -> Self {
-        Operation::Command(command.into(), Lifetime::Permanent, None)
-    }
-}
 
 /// A command that may set a TTL, and whose client wants to know the key's TTL.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct SubmitTimed {
     pub key: Key,
-    pub(super) operation: Operation,
+    pub(crate) operation: Operation,
     pub timeout: Duration,
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
     /// `None` for the reads of a backup, which limits its own concurrency.
@@ -47,11 +34,11 @@ pub(crate) struct SubmitTimed {
 /// Makes a proposer take commands from this inbox.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct OpenInbox<T: Send + 'static>(pub Inbox<T>);
+pub(crate) struct OpenInbox<T: Send + 'static>(pub Inbox<T>);
 
 /// What the first shard publishes to other threads.
 #[derive(Default)]
-pub(super) struct Published {
+pub(crate) struct Published {
     pub is_enabled: AtomicBool,
     pub tracked: AtomicU64,
     pub expired: AtomicU64,
@@ -65,7 +52,7 @@ pub(super) struct Published {
 /// Makes a proposer expire keys and serve watches.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct StartObserving {
+pub(crate) struct StartObserving {
     pub settings: ObserverSettings,
     pub own_acceptor: Option<crate::caspaxos::AcceptorId>,
     pub published: Arc<Published>,
@@ -74,7 +61,7 @@ pub(super) struct StartObserving {
 /// Asks how much of a lease is left.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct Remaining {
+pub(crate) struct Remaining {
     pub key: Key,
     pub lease: Lease,
     pub answer: oneshot::Sender<Ttl>,
@@ -83,7 +70,7 @@ pub(super) struct Remaining {
 /// Asks which leases of a key have run out.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct Overdue {
+pub(crate) struct Overdue {
     pub key: Key,
     pub answer: oneshot::Sender<Vec<Lease>>,
 }
@@ -91,7 +78,7 @@ pub(super) struct Overdue {
 /// Asks for the countdowns of the next keys, and where to continue.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct ListCountdowns {
+pub(crate) struct ListCountdowns {
     pub after: Option<Key>,
     pub answer: oneshot::Sender<CountdownPage>,
 }
@@ -99,13 +86,13 @@ pub(super) struct ListCountdowns {
 /// Countdowns that another node has reported.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct LearnCountdowns(pub Vec<Countdown>);
+pub(crate) struct LearnCountdowns(pub Vec<Countdown>);
 
 /// Has the first shard time the lease that a command left at another shard, and fill in the
 /// remaining times.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct TimeLeases {
+pub(crate) struct TimeLeases {
     pub key: Key,
     pub leases: Leases,
     pub answer: oneshot::Sender<Leases>,
@@ -113,13 +100,13 @@ pub(super) struct TimeLeases {
 
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct StartWatch {
+pub(crate) struct StartWatch {
     pub watch: Watch,
     pub sink: Sink,
     pub answer: oneshot::Sender<Result<Indexed<()>, Failure>>,
 }
 
-pub(super) struct Watcher {
+pub(crate) struct Watcher {
     pub sink: Sink,
     /// Taken when the watch is established.
     pub answer: Option<oneshot::Sender<Result<Indexed<()>, Failure>>>,
@@ -132,14 +119,14 @@ type NodesSender = oneshot::Sender<Result<Indexed<Vec<Node>>, Refusal>>;
 /// Lists a directory with its TTLs, so that a watch can resume from the result.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct ListNodes {
+pub(crate) struct ListNodes {
     pub name: String,
     pub admission: Admission,
     pub answer: NodesSender,
 }
 
 /// The client of a listing.
-pub(super) enum Lister {
+pub(crate) enum Lister {
     Records(oneshot::Sender<Result<Listed, Refusal>>),
     Nodes { name: String, connection: u64, answer: NodesSender },
 }

@@ -1,10 +1,9 @@
 //! Tells a node's proposers what other nodes ask of its acceptor.
 
-use actix::{Context, Handler, Message};
+use actix::{Addr, Context, Handler, Message};
+use requests::shard_of;
 
 use super::Proposer;
-use crate::actors::AcceptorAdmin;
-use crate::actors::service::shard_of;
 use crate::caspaxos::{Ballot, Call, RegisterRequest, Request};
 use crate::kv::Key;
 
@@ -32,8 +31,7 @@ impl RivalCall {
 }
 
 /// Passes each prepare and accept to the shard that has its key.
-pub(crate) fn overhear(calls: &[Call], acceptors: &AcceptorAdmin) {
-    let shards = acceptors.shards().proposers;
+pub(crate) fn overhear(calls: &[Call], shards: &[Addr<Proposer>]) {
     let mut parts = Vec::from_iter(shards.iter().map(|_| Vec::with_capacity(calls.len())));
     for call in calls.iter().filter_map(RivalCall::of) {
         parts[shard_of(&call.key, shards.len())].push(call);

@@ -5,22 +5,22 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{Addr, Handler, Message};
+use requests::admission::Admission;
+use requests::context::context;
+use requests::handoff::{self, Handoff};
+use requests::registers::Operation;
+use requests::shard_of;
 use tokio::sync::oneshot;
 
 use super::Proposer;
 use super::commands::ClientCommand;
-use super::messages::{
-    OpenInbox, Operation, Overdue, Published, Remaining, SubmitTimed, TimeLeases,
-};
-use crate::actors::handoff::{self, Handoff};
-use crate::actors::keyspace::Admission;
-use crate::actors::service::{Service, shard_of};
+use super::messages::{OpenInbox, Overdue, Published, Remaining, SubmitTimed, TimeLeases};
 use crate::caspaxos::{Lease, Leases, Lifetime};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Node, Ttl, Write};
 use crate::kv::{Answer, Command, Key, Refusal, Submission, Verdict};
 
-pub(super) const STOPPED: &str = "the node stopped before the request finished";
+pub(crate) const STOPPED: &str = "the node stopped before the request finished";
 
 /// While expiry lags by more than this, a write that creates a key with a TTL is answered later.
 const TOLERATED_LAG_MS: u64 = 1000;
@@ -35,7 +35,7 @@ pub(crate) struct Shards<'a> {
     /// One for each proposer, or none to use their mailboxes.
     pub handoffs: &'a [Handoff<SubmitTimed>],
     /// `None` unless the commands come from clients.
-    pub(super) published: Option<&'a Published>,
+    pub(crate) published: Option<&'a Published>,
 }
 
 impl<'a> Shards<'a> {
@@ -45,7 +45,8 @@ impl<'a> Shards<'a> {
     }
 
     /// A new hand-off to each proposer.
-    pub(super) fn open_inboxes<C: ClientCommand>(self) -> Vec<Handoff<C>> {
+    pub(crate) fn open_inboxes<C: ClientCommand>(self) -> Vec<Handoff<C>> {
+        handoff::attach();
         let open = |proposer: &Addr<Proposer>| {
             let (handoff, inbox) = handoff::channel();
             proposer.do_send(OpenInbox(inbox));
@@ -54,7 +55,7 @@ impl<'a> Shards<'a> {
         self.proposers.iter().map(open).collect()
     }
 
-    pub(super) async fn submit(
+    pub(crate) async fn submit(
         self,
         key: Key,
         operation: Operation,
@@ -62,7 +63,7 @@ impl<'a> Shards<'a> {
     ) -> Result<(Answer, Leases), Refusal> {
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
         let stopped = if is_read { Refusal::Failed } else { Refusal::Unknown };
-        let mut timeout = admission.map_or(Service::timeout(), |admission| admission.timeout);
+        let mut timeout = admission.map_or(context().timeout(), |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.proposers.len());
@@ -107,7 +108,7 @@ impl<'a> Shards<'a> {
         Some(Duration::from_millis(delay_ms).min(lease.ttl() / 10))
     }
 
-    pub(super) async fn ask_first<M, T>(
+    pub(crate) async fn ask_first<M, T>(
         self,
         message: impl FnOnce(oneshot::Sender<T>) -> M,
     ) -> Result<T, Refusal>
@@ -136,7 +137,7 @@ impl<'a> Shards<'a> {
         Ok(Indexed::new(node, answer.index, None))
     }
 
-    pub(super) async fn write(
+    pub(crate) async fn write(
         self,
         write: &Write,
         run: Option<RestoreMark>,
@@ -164,7 +165,7 @@ impl<'a> Shards<'a> {
     }
 }
 
-pub(super) fn key_of(write: &Write) -> Result<Key, Error> {
+pub(crate) fn key_of(write: &Write) -> Result<Key, Error> {
     let key = Key::try_from(write.name.as_str());
     key.map_err(|why| Error::new(ErrorCode::InvalidField, why.to_string(), 0))
 }

@@ -1,19 +1,21 @@
 //! Tells the proposer, and the node's Redis clients, what the acceptors' wall clocks show.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
+
+use requests::context::context;
 
 use crate::caspaxos::{AcceptorId, Effect, Proposer};
 use crate::raft::Clock;
-use crate::rpc::clocks;
 
 /// The least time between two readings. They happen only along with other events.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time that the clocks of a majority of the acceptors have reached.
 #[derive(Default)]
-pub(super) struct MajorityTime {
+pub(crate) struct MajorityTime {
     clock: Clock,
     /// That time in microseconds since 1970 when `clock` was at zero; 0 while it is unknown.
     origin_us: AtomicU64,
@@ -36,7 +38,7 @@ impl MajorityTime {
 }
 
 /// What the shard that expires keys needs in order to read the clocks.
-pub(super) struct ClockReader {
+pub(crate) struct ClockReader {
     own_acceptor: Option<AcceptorId>,
     next_at: Duration,
 }
@@ -62,7 +64,7 @@ impl ClockReader {
         // The proposer's time is taken after each reading, so that no clock seems to be ahead.
         let read = |id: &AcceptorId| match self.own_acceptor.as_ref() == Some(id) {
             true => std::time::UNIX_EPOCH.elapsed().ok(),
-            false => clocks::of_acceptor(id),
+            false => context().clocks.of_acceptor(id),
         };
         let acceptors = core.configuration().acceptors();
         let readings = BTreeMap::from_iter(acceptors.map(|id| (id.clone(), read(id))));

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use actix::{AsyncContext, Context, Handler, Message};
+use requests::context::context;
+use requests::subscription::Notification;
 
 use super::Proposer;
 use super::messages::{Overdue, Remaining, StartObserving, StartWatch, TimeLeases, Watcher};
-use crate::actors::subscription::Notification;
 use crate::caspaxos::{Event, Notice, WatcherId};
 use crate::identity::FeatureLevel;
 use crate::kv::v2::{self, Cursor};
@@ -71,7 +72,9 @@ impl Proposer {
             let Some(next) = self.core.next_event(id) else { return };
             if shared.get(number).is_none_or(|(previous, _)| *previous != next) {
                 shared.truncate(number);
-                shared.push((next.clone(), Notification::new(next.0, next.1)));
+                let (event, cursor) = next.clone();
+                shared
+                    .push((next, Notification::new(&context(), SystemTime::now(), event, cursor)));
             }
             if !watcher.sink.send(&shared[number].1) {
                 return self.end_watch(id);

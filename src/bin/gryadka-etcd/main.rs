@@ -45,7 +45,6 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use gryadka::actors::Service;
 use gryadka::config::{Deployment, EXIT_BAD_CONFIG, HttpUrl};
 use gryadka::identity::ReplicaId;
 use gryadka::node::{self, EtcdFront, StartError};
@@ -147,7 +146,6 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         rpc::prefer_tls();
     }
     rpc::wait_at_least(member.election_timeout());
-    Service::default_to_etcds_timeout(member.election_timeout());
 
     let (mut identity, has_data) = start::prepare(plan, &front)?;
     let (id, charter) = (identity.id, start::charter(layout));

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use etcd_proto::{self as pb, Code, Error, ResponseHeader, User};
+use etcd_proto as pb;
+use etcd_proto::{Code, Error, ResponseHeader, User};
 use mvcc::{Auth, AuthChange};
+use requests::clients;
 
-use crate::clients;
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
 use crate::grpc::error::api_error;
-use crate::http::request::credentials;
 use crate::raft::AUTH_LEVEL;
+use crate::serving::credentials;
 
 /// With a users file the token holds the name and password, which every node can verify, so there
 /// are no sessions to replicate or expire.

@@ -11,18 +11,18 @@ use etcd_proto::{
     MemberListResponse, MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest,
     MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse,
 };
-use tokio::time::Instant;
+use requests::context::context;
+use requests::raft_loop::Task;
 
-use crate::actors::Service;
 use crate::client;
 use crate::grpc::call::Call;
 use crate::grpc::error::api_error;
-use crate::http::api::members::{MAX_URL_BYTES, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::{
     Admission, ChangeError, LEARNER_LEVEL, MAX_LEARNERS, MemberChange, MemberRequest, Members,
     ReplicaId, TREE_LEVEL,
 };
+use crate::serving::body::{MAX_URL_BYTES, peer_url};
 
 const MAX_PEER_URLS: usize = 64;
 
@@ -136,8 +136,7 @@ async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
 
 /// A client that leaves does not interrupt the change between its steps.
 async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> {
-    let deadline = Instant::now() + Service::timeout();
-    call.v3().on_loop(async move |replica| replica.request_change(request, deadline).await).await?
+    call.v3().raft().ask(context().timeout(), |reply| Task::ChangeMembers(request, reply)).await?
 }
 
 /// Translates the leader's result. `otherwise` stands for a refusal that `check` does not explain.

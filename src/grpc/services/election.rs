@@ -11,14 +11,14 @@ use etcd_proto::{
 };
 use futures::StreamExt;
 use futures::stream::try_unfold;
+use requests::v3::{WatchStream, queue};
 
-use super::{kv, queue};
-use crate::actors::WatchStream;
+use super::{kv, lock};
 use crate::grpc::call::{Call, Messages};
 
 pub async fn campaign(call: Call, request: CampaignRequest) -> Result<CampaignResponse, Error> {
     let CampaignRequest { name, lease, value } = request;
-    let (entry, header) = queue::acquire(&call, &name, lease, value).await?;
+    let (entry, header) = lock::acquire(call, &name, lease, value).await?;
     let leader = LeaderKey { name, key: entry.key, rev: entry.create_revision, lease: entry.lease };
     Ok(CampaignResponse { header: Some(header), leader: Some(leader) })
 }

@@ -5,42 +5,47 @@ use etcd_proto::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, Error,
     PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
+use requests::clients::amend_audit;
+use requests::memory::Reserved;
 
-use crate::actors::memory::Reserved;
-use crate::clients::amend_audit;
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
+use crate::grpc::codec::WithMemory;
 use crate::grpc::range::Range;
 
-pub async fn range_reserved(call: Call, request: RangeRequest) -> Result<Reserved<Range>, Error> {
+pub async fn range_reserved(call: Call, request: RangeRequest) -> Result<WithMemory<Range>, Error> {
     call.authorize(Read, &request.key, &request.range_end)?;
     let Reserved { value, memory } = call.v3().range_reserved(request).await?;
-    Ok(Reserved { value: Range(value), memory })
+    Ok(WithMemory(Reserved { value: Range(value), memory }))
 }
 
-pub async fn put_reserved(call: Call, request: PutRequest) -> Result<Reserved<PutResponse>, Error> {
+pub async fn put_reserved(
+    call: Call,
+    request: PutRequest,
+) -> Result<WithMemory<PutResponse>, Error> {
     call.authorize(Write, &request.key, &[])?;
     call.authorize_lease(request.lease).await?;
-    call.v3().put_reserved(request).await
+    call.v3().put_reserved(request).await.map(WithMemory)
 }
 
 pub async fn delete_range_reserved(
     call: Call,
     request: DeleteRangeRequest,
-) -> Result<Reserved<DeleteRangeResponse>, Error> {
+) -> Result<WithMemory<DeleteRangeResponse>, Error> {
     call.authorize(Write, &request.key, &request.range_end)?;
     let response = call.v3().delete_range_reserved(request).await?;
     amend_audit(|entry| entry.deleted = Some(response.value.deleted));
-    Ok(response)
+    Ok(WithMemory(response))
 }
 
-pub async fn txn_reserved(call: Call, request: TxnRequest) -> Result<Reserved<TxnResponse>, Error> {
-    let mut leases = Vec::new();
-    call.authorize_txn(&request, &mut leases)?;
-    call.authorize_leases(&leases).await?;
+pub async fn txn_reserved(
+    call: Call,
+    request: TxnRequest,
+) -> Result<WithMemory<TxnResponse>, Error> {
+    call.authorize_txn(&request).await?;
     let response = call.v3().txn_reserved(request).await?;
     amend_audit(|entry| entry.take_branch(response.value.succeeded));
-    Ok(response)
+    Ok(WithMemory(response))
 }
 
 /// Compaction discards the history of all keys, so it needs write access to all of them.
@@ -52,18 +57,18 @@ pub async fn compact(call: Call, request: CompactionRequest) -> Result<Compactio
 // For the services that are built on KV, whose responses hold a key or two.
 
 pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse, Error> {
-    Ok(range_reserved(call, request).await?.value.0)
+    Ok(range_reserved(call, request).await?.0.value.0)
 }
 
 pub async fn delete_range(
     call: Call,
     request: DeleteRangeRequest,
 ) -> Result<DeleteRangeResponse, Error> {
-    Ok(delete_range_reserved(call, request).await?.value)
+    Ok(delete_range_reserved(call, request).await?.0.value)
 }
 
 pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> {
-    Ok(txn_reserved(call, request).await?.value)
+    Ok(txn_reserved(call, request).await?.0.value)
 }
 
 /// It needs no quorum, because the caller has had the revisions that it asks about from this member.

@@ -8,9 +8,9 @@ use etcd_proto::{
 };
 use futures::{StreamExt, stream};
 use mvcc::{Reader, Rights};
+use requests::clients;
+use requests::clients::audit::{self, Action};
 
-use crate::clients;
-use crate::clients::audit::{self, Action};
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::offload;

@@ -2,18 +2,38 @@
 
 use bytes::Bytes;
 use etcd_proto::{
-    DeleteRangeRequest, Error, LockRequest, LockResponse, UnlockRequest, UnlockResponse,
+    DeleteRangeRequest, Error, LockRequest, LockResponse, ResponseHeader, TxnRequest,
+    UnlockRequest, UnlockResponse,
 };
+use requests::v3::queue;
 
-use super::{kv, queue};
+use super::kv;
+use crate::config::Role;
 use crate::grpc::call::Call;
 
 pub async fn lock(call: Call, request: LockRequest) -> Result<LockResponse, Error> {
-    let (entry, header) = queue::acquire(&call, &request.name, request.lease, Bytes::new()).await?;
+    let (entry, header) = acquire(call, &request.name, request.lease, Bytes::new()).await?;
     Ok(LockResponse { header: Some(header), key: entry.key })
 }
 
 pub async fn unlock(call: Call, request: UnlockRequest) -> Result<UnlockResponse, Error> {
     let delete = DeleteRangeRequest { key: request.key, ..DeleteRangeRequest::default() };
     Ok(UnlockResponse { header: kv::delete_range(call, delete).await?.header })
+}
+
+/// Waits to be first in the queue of a lock or an election.
+pub async fn acquire(
+    call: Call,
+    name: &[u8],
+    lease: i64,
+    value: Bytes,
+) -> Result<(queue::Entry, ResponseHeader), Error> {
+    let keys = queue::first(name);
+    call.authorize(Role::Write, &keys.key, &keys.range_end)?;
+    call.authorize_lease(lease).await?;
+    let v3 = call.v3.clone();
+    queue::acquire(&v3, name, lease, value, async move |txn: &TxnRequest| {
+        call.authorize_txn(txn).await
+    })
+    .await
 }

@@ -10,16 +10,16 @@ use etcd_proto::{
     StatusRequest,
 };
 use mvcc::Command;
-use tokio::time::Instant;
+use requests::context::context;
+use requests::distances::unexplained;
+use requests::raft_loop::Task;
 
-use crate::actors::Service;
 use crate::config::Role;
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
 use crate::grpc::error::api_error;
 use crate::kv::SILENT;
 use crate::raft::AUTH_LEVEL;
-use crate::rpc::distances::{farthest, unexplained};
 
 pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusResponse, Error> {
     let replica = call.v3().replica();
@@ -115,12 +115,12 @@ pub async fn hash_kv(call: Call, request: HashKvRequest) -> Result<HashKvRespons
 pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentResponse, Error> {
     /// etcdctl gives up after five seconds.
     const PATIENCE: Duration = Duration::from_secs(4);
-    let (v3, deadline) = (call.v3(), Instant::now() + PATIENCE);
+    let v3 = call.v3();
     if v3.quota_bytes().is_some() {
         v3.try_catch_up().await?;
     }
     v3.reclaimed(v3.status().compacted).await?;
-    v3.on_loop(async move |it| it.defragment(deadline).await).await.map_err(|_| Error::Stopped)?;
+    v3.raft().ask(PATIENCE, Task::Defragment).await.map_err(|_| Error::Stopped)?;
     Ok(DefragmentResponse { header: Some(call.header()) })
 }
 
@@ -136,15 +136,13 @@ pub async fn move_leader(
     let silence = replica
         .contacts()
         .get(&target_id)
-        .map(|it| unexplained(it.silence, it.round_trip.min(farthest())));
+        .map(|it| unexplained(it.silence, it.round_trip.min(context().distances.farthest())));
     let is_down = silence >= Some(SILENT);
     if !is_voter(&call, target_id) || is_down {
         return Err(Error::BadLeaderTransferee);
     }
-    let deadline = Instant::now() + Service::timeout();
-    let moved =
-        call.v3().on_loop(async move |it| it.transfer_leadership(target_id, deadline).await);
-    if !moved.await.unwrap_or(false) {
+    let transfer = |reply| Task::TransferLeadership(target_id, reply);
+    if !call.v3().raft().ask(context().timeout(), transfer).await.unwrap_or(false) {
         return Err(Error::Timeout);
     }
     Ok(MoveLeaderResponse { header: Some(call.header()) })

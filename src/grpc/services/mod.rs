@@ -8,7 +8,6 @@ pub mod kv;
 pub mod lease;
 pub mod lock;
 pub mod maintenance;
-mod queue;
 pub mod range_stream;
 pub mod snapshot;
 pub mod watch;

@@ -3,8 +3,8 @@
 use etcd_proto::{Error, RangeRequest, RangeStreamResponse};
 use futures::{StreamExt, stream};
 use mvcc::RangeCursor;
+use requests::memory::Reserved;
 
-use crate::actors::memory::Reserved;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 

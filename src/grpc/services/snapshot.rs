@@ -14,7 +14,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use sha2::{Digest, Sha256};
 
 use crate::grpc::call::{Call, Messages};
-use crate::http::admin::backup::{Local, stream as stream_backup, stream_etcd};
+use crate::serving::backup::{Local, stream as stream_backup, stream_etcd};
 
 const SECTOR_BYTES: usize = 512;
 const SKIPPABLE_FRAME: u32 = 0x184d_2a50;

@@ -4,11 +4,11 @@ use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{Code, Error, WatchCancelRequest, WatchRequest};
 use futures::StreamExt;
 use futures::stream::{Fuse, try_unfold};
+use requests::clients;
+use requests::v3::WatchStream;
 use tokio::sync::watch::Receiver;
 
 use super::watchers::Watchers;
-use crate::actors::WatchStream;
-use crate::clients;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{Output, Response};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_proto::{Error, WatchCreateRequest, WatchResponse};
 use mvcc::{Auth, KeyRange, Principal};
-
-use crate::clients::{Grant, WATCHERS};
+use requests::clients::Grant;
+use requests::context::context;
 
 /// The watch ID of a progress notification for the whole stream.
 const WHOLE_STREAM: i64 = -1;
@@ -35,7 +35,11 @@ impl Watchers {
         // Copied, so that they keep no buffer of the connection alive.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let range = create.map_err(|error| reason(&error)).and_then(|it| {
-            match self.grant.get_or_insert_with(|| WATCHERS.nothing()).claim("watchers") {
+            match self
+                .grant
+                .get_or_insert_with(|| context().watchers.nothing())
+                .claim(&context().clients, "watchers")
+            {
                 true => Ok(KeyRange::new(copy(&it.key), copy(&it.range_end))),
                 false => Err(TOO_MANY.into()),
             }

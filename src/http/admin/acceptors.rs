@@ -6,14 +6,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::configuration::{PostedNode, check_known, node};
-use crate::actors::{AcceptorAdmin, RescanError, WipeError};
 use crate::caspaxos::{AcceptorAddress, AcceptorId, AcceptorStatus, ListKind};
 use crate::config::parse_acceptor_id;
 use crate::http::api::gryadka::{Refused, refuse};
-use crate::http::request::body;
 use crate::http::{ApiError, ClientState, Configurations, field_aliases};
 use crate::identity::ClusterId;
 use crate::kv::Key;
+use crate::operations::{AcceptorAdmin, RescanError, WipeError};
+use crate::serving::body;
 
 /// The largest body that names an acceptor: a host name has up to 253 bytes.
 const MAX_NODE_BYTES: usize = 4 << 10;

@@ -7,9 +7,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use requests::V3;
 
 use super::restore::is_empty;
-use crate::actors::V3;
 use crate::caspaxos::ListKind;
 use crate::http::{ApiError, ClientState};
 use crate::identity::{FeatureLevel, Raise, RestoreMark};
@@ -19,7 +19,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(50);
 impl ClientState {
     /// Rejects clients from now on, and extends that to the cluster once it has a quorum.
     pub(crate) fn await_restore(&mut self) {
-        self.service.await_restore();
+        self.service.awaits_restore = true;
         let state = self.clone();
         actix::spawn(async move {
             while state.hold_cluster().await.is_err() {

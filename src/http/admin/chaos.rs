@@ -9,9 +9,9 @@ use serde_json::{Map, json};
 
 use crate::chaos::{Chaos, ChaosError, ConnectionMatrix};
 use crate::ctl::{ChaosControl, ControlError};
-use crate::http::request::body;
 use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
+use crate::serving::body;
 
 /// The largest matrix is far smaller.
 const MAX_MATRIX_BYTES: usize = 1 << 20;

@@ -5,22 +5,23 @@ use std::net::IpAddr;
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::join_all;
+use requests::clients;
+use requests::context::context;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::page::{fetch, node_client};
-use crate::actors::memory::REQUESTS;
-use crate::clients;
 use crate::http::api::members;
-use crate::http::request::body;
 use crate::http::{ApiError, ClientState};
+use crate::serving::body;
 
 /// A node reports this many of its heaviest clients.
 const MAX_CLIENTS: usize = 1000;
 const MAX_REQUEST_BYTES: usize = 4096;
 
 fn describe(state: &ClientState) -> Value {
-    let mut all = clients::describe();
+    let node = state.service.context();
+    let mut all = clients::describe(&node.clients, &node.watchers);
     ctl::sort_clients(&mut all);
     let omitted = all.split_off(all.len().min(MAX_CLIENTS)).len();
     json!({ "node": state.node, "clients": all, "omitted": omitted })
@@ -68,8 +69,13 @@ pub async fn disconnect(
     request: HttpRequest,
     payload: web::Payload,
 ) -> Result<HttpResponse, ApiError> {
-    let (body, _) =
-        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_REQUEST_BYTES).await?;
+    let (body, _) = body::read_reserved(
+        &context().memory().requests,
+        request.headers(),
+        payload,
+        MAX_REQUEST_BYTES,
+    )
+    .await?;
     let Selection { user, address } =
         serde_json::from_slice(&body).map_err(|error| ApiError::Malformed(error.to_string()))?;
     if user.is_none() && address.is_none() {
@@ -80,7 +86,7 @@ pub async fn disconnect(
     let target = Vec::from_iter(names.into_iter().flatten()).join(", ");
     clients::update_audit(|entry| entry.set_target(format!("connections of {target}")));
     let own = clients::holder().connection;
-    let selected = clients::sessions().into_iter().filter(|session| {
+    let selected = context().clients.sessions().into_iter().filter(|session| {
         session.id != own
             && address.is_none_or(|address| address.to_canonical() == session.peer.ip())
             && (user.is_none() || session.account().user == user)

@@ -4,26 +4,23 @@ use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
+use requests::context::context;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::Semaphore;
 
-use crate::actors::{AcceptorAdmin, Location};
 use crate::caspaxos::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
     ReconfigurationError, UnsafeConfiguration,
 };
 use crate::config::{HttpUrl, RedisAddress, parse_acceptor_id};
 use crate::http::api::gryadka::{Refused, refuse};
-use crate::http::request::body;
 use crate::http::{ApiError, ClientState, Configurations};
+use crate::operations::{AcceptorAdmin, Location};
+use crate::serving::body;
 
 /// The largest body of `POST /configuration`: two lists of [`MAX_ACCEPTORS`], each
 /// with its name and a host name of 253 bytes.
 const MAX_BYTES: usize = 128 << 10;
-
-/// How many of the rescans that a step needs run at once: each reads every key.
-static RESCANS: Semaphore = Semaphore::const_new(1);
 
 /// `GET /configuration`.
 pub async fn read(state: web::Data<ClientState>) -> HttpResponse {
@@ -243,7 +240,7 @@ async fn make_step(
     let made = actix_web::rt::spawn(async move {
         let step = match says_nothing && needs_rescan(&known, &step) {
             true => {
-                let _only = RESCANS.try_acquire().map_err(|_| ReconfigurationError::Busy)?;
+                let _only = context().rescans.try_take(1).ok_or(ReconfigurationError::Busy)?;
                 acceptors.rescan_all(step.from).await?;
                 ConfigurationStep { is_rescanned: true, ..step }
             }

@@ -5,18 +5,16 @@ use std::num::NonZeroU32;
 use actix_web::{HttpRequest, HttpResponse, web};
 use mvcc::{AuthChange, AuthData, Import, Lease, Proposal};
 use serde::Deserialize;
-use tokio::time::Instant;
 
-use crate::actors::Service;
 use crate::backup::{Batch, Entry, Item, Loaded};
 use crate::http::api::{v2, v2_answer};
 use crate::http::request::authorization::Authorization;
-use crate::http::request::body;
 use crate::http::{ApiError, ClientState, Protocol};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{ErrorCode, Failure, MAX_TTL_SECONDS, Operation, Write};
 use crate::kv::{Consistency, Refusal};
 use crate::raft::{AUTH_LEVEL, MachineOutput, OVERSIZE_LEVEL, RestoreBatch};
+use crate::serving::body;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -153,9 +151,7 @@ async fn stage_users(
     state.upgrader().require(AUTH_LEVEL).await?;
     let invalid = |error| ApiError::Malformed(format!("invalid users or roles: {error}"));
     let batch = RestoreBatch::V3(Proposal::new(&AuthChange::Stage(auth).into()).map_err(invalid)?);
-    let deadline = Instant::now() + Service::timeout();
-    let restored = v3.on_loop(async move |replica| replica.restore(run, batch, deadline).await);
-    match restored.await??.value {
+    match v3.raft().restore(run, batch, state.service.admitter.admit(0).await?).await?.value {
         MachineOutput::V3(Err(error)) => Err(invalid(error)),
         _ => Ok(()),
     }

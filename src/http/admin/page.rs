@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, body, web};
+use charts::uplot;
 use futures::future::join_all;
+use requests::V3;
+use requests::context::context;
 use serde_json::{Map, Value, json};
 
-use crate::actors::V3;
 use crate::client::{Bounds, ErrorKind, http_client};
 use crate::config::User;
 use crate::http::ClientState;
 use crate::http::api::members;
 use crate::http::monitoring::figures;
 use crate::http::resources::{JSON, otherwise};
-use crate::rpc::distances;
-use charts::uplot;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -91,7 +91,7 @@ pub async fn viewer(request: HttpRequest, state: web::Data<ClientState>) -> Http
         "keys": listed.and_then(|it| it.user.keys.as_ref()),
         "etcdUser": login.map(|it| it.principal().name.to_string()),
         "etcdRoles": login.and_then(permissions_by_role),
-        "redis": state.service.redis_address().is_some(),
+        "redis": state.service.redis_address.is_some(),
         "replacesEtcd": etcd.is_etcd,
         "v2": !etcd.is_etcd || etcd.serves_v2,
         "v3": state.service.v3().is_some() && state.service.has_keyspace(),
@@ -150,7 +150,7 @@ pub(super) fn node_client(nodes: usize) -> awc::Client {
 
 /// A distant node gets round trips for TCP, for TLS, for the request and for its own probes.
 fn fetch_timeout() -> Duration {
-    TIMEOUT + 4 * distances::farthest()
+    TIMEOUT + 4 * context().distances.farthest()
 }
 
 /// The body of a node's successful response.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use etcd_proto::{AuthUserGrantRoleRequest, Error, User};
 use mvcc::AuthChange;
+use requests::V3;
 
-use crate::actors::V3;
 use crate::http::ClientState;
 use crate::raft::AUTH_LEVEL;
 use crate::rpc::RepeatedWarning;

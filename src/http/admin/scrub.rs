@@ -3,9 +3,9 @@
 use actix_web::{HttpResponse, web};
 use serde_json::json;
 
-use crate::actors::health_checks;
 use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
+use crate::operations::health_checks;
 
 /// `GET /v2/admin/scrub`.
 pub async fn show(state: web::Data<ClientState>) -> HttpResponse {

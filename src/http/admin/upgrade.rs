@@ -5,9 +5,9 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::http::request::body;
 use crate::http::{ApiError, ClientState};
 use crate::identity::{FeatureLevel, Raise};
+use crate::serving::body;
 
 const MAX_BODY_BYTES: usize = 1024;
 

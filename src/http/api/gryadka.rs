@@ -10,20 +10,20 @@ use std::collections::BTreeMap;
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::TryFutureExt;
+use requests::clients;
+use requests::clients::audit::Action;
+use requests::context::context;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use crate::actors::memory::REQUESTS;
-use crate::clients::{self, audit::Action};
-use crate::http::connection::sending;
-use crate::http::outcome::Outcome;
-use crate::http::request::body::MAX_JSON_BYTES;
-use crate::http::request::idempotency::request_id;
-use crate::http::request::{body, write_options};
+use crate::http::request::write_options;
 use crate::http::{ApiError, ClientState};
-use crate::kv::Refusal;
-use crate::kv::{Command, Key, Record, Submission, VersionedJson};
+use crate::kv::{Command, Key, Record, Refusal, Submission, VersionedJson};
+use crate::serving::body::{self, MAX_JSON_BYTES};
+use crate::serving::connection::sending;
+use crate::serving::idempotency::request_id;
+use crate::serving::outcome::Outcome;
 
 /// The largest body of `POST /register-change`; a function's text is refused anyway.
 const MAX_FUNCTION_BYTES: usize = 64 << 10;
@@ -87,8 +87,13 @@ pub async fn change(
     payload: web::Payload,
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
-    let (body, _memory) =
-        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_JSON_BYTES).await?;
+    let (body, _memory) = body::read_reserved(
+        &context().memory().requests,
+        request.headers(),
+        payload,
+        MAX_JSON_BYTES,
+    )
+    .await?;
     let change: Change = match serde_json::from_slice(&body) {
         Ok(change) => change,
         Err(error) => return Ok(malformed(&error)),

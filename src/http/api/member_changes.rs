@@ -2,16 +2,18 @@
 
 use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
+use requests::MemberView;
 use serde::Deserialize;
 
-use super::members::{MAX_URL_BYTES, Member, peer_url};
+use super::members::Member;
 use super::v2_answer::{Answerer, EtcdError, put_cluster};
-use crate::actors::MemberView;
 use crate::client;
-use crate::http::request::{body, guard, write_options};
+use crate::http::request::write_options;
 use crate::http::resources::not_here;
 use crate::http::{ApiError, ClientState};
 use crate::raft::{Changed, MemberChange, ReplicaId};
+use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
+use crate::serving::guard;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

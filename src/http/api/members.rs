@@ -5,22 +5,19 @@ use std::collections::BTreeMap;
 
 use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, ResponseError, web};
+use requests::MemberView;
 use serde::Serialize;
 use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::v2_answer::{Answerer, EtcdError, put_cluster};
-use crate::actors::MemberView;
 use crate::client;
-use crate::config::HttpUrl;
-use crate::http::request::{body, write_options};
+use crate::http::request::write_options;
 use crate::http::resources::not_here;
 use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
 use crate::raft::{Changed, MemberChange, ReplicaId};
-
-/// The largest body of `POST /{id}`: a URL has a host name of up to 253 bytes.
-pub const MAX_URL_BYTES: usize = 1024;
+use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
 
 /// A member as etcd 3.4 shows it; `isLearner` is from its v3 API, and left out
 /// for members that vote.
@@ -103,14 +100,6 @@ fn member_id(name: &str) -> Result<ReplicaId, ApiError> {
              and keys are deleted at /v2/keys/"
         ))
     })
-}
-
-/// The URL in a body: with a slash or a line's end after it, or without.
-pub fn peer_url(body: &[u8]) -> Result<String, ApiError> {
-    let text = String::from_utf8_lossy(body);
-    let text = text.trim();
-    let url: Result<HttpUrl, _> = text.strip_suffix('/').unwrap_or(text).parse();
-    url.map(|url| url.to_string()).map_err(|bad| ApiError::Malformed(format!("the body: {bad}")))
 }
 
 /// `GET /v2/members`.

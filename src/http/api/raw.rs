@@ -2,18 +2,19 @@
 
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
+use requests::context::context;
 use serde_json::json;
 
 use super::indices::Indices;
 use super::{members, v2_answer};
-use crate::actors::memory::REQUESTS;
-use crate::http::connection::sending;
 use crate::http::request::condition::Condition;
-use crate::http::request::idempotency::request_id;
-use crate::http::request::{body, etag};
+use crate::http::request::etag;
 use crate::http::{ApiError, ClientState};
 use crate::kv::v2::{ErrorCode, Failure, Write};
 use crate::kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
+use crate::serving::body;
+use crate::serving::connection::sending;
+use crate::serving::idempotency::request_id;
 
 /// What someone finds who only has the address.
 const GUIDE: &str = "a gryadka node: PUT and GET /KEY, etcd's v2 API at /v2/keys/, \
@@ -54,8 +55,13 @@ async fn put(
     key: Key,
 ) -> Result<HttpResponse, ApiError> {
     let request_id = request_id(request)?;
-    let (value, _memory) =
-        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_VALUE_BYTES).await?;
+    let (value, _memory) = body::read_reserved(
+        &context().memory().requests,
+        request.headers(),
+        payload,
+        MAX_VALUE_BYTES,
+    )
+    .await?;
     let (condition, ttl_seconds) = Condition::from_query(request.query_string())?;
     let operation = condition.with_headers(request)?.put()?;
     state.check_not_restoring().await?;

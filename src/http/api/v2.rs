@@ -17,21 +17,22 @@ mod watch;
 use actix_web::http::Method;
 use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
+use requests::context::context;
+use requests::memory::Reservation;
 
 use self::parameters::Parameters;
-use super::indices;
 use super::v2_answer::{Answerer, BYTES, EtcdError, put_cursor};
-use super::v2_json;
-use crate::actors::memory::{REQUESTS, Reservation};
-use crate::http::connection::activity::withdraw_if_abandoned;
-use crate::http::connection::sending;
-use crate::http::request::body::{self, MAX_FORM_BYTES};
+use super::{indices, v2_json};
 use crate::http::request::form::Form;
-use crate::http::request::{guard, prefer};
+use crate::http::request::prefer;
 use crate::http::resources::not_here;
 use crate::http::{ClientState, Protocol};
 use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Operation, Write};
 use crate::kv::{Consistency, Refusal};
+use crate::serving::body::{self, MAX_FORM_BYTES};
+use crate::serving::connection::activity::withdraw_if_abandoned;
+use crate::serving::connection::sending;
+use crate::serving::guard;
 
 const NO_IN_ORDER_KEYS: &str = "in-order keys need an order across keys, which CASPaxos does not \
                                 have; use PUT with prevExist=false, or a Raft cluster";
@@ -210,8 +211,13 @@ async fn read_form(
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
     let is_form = media_type.trim().eq_ignore_ascii_case(FORM);
-    let (body, memory) =
-        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_FORM_BYTES).await?;
+    let (body, memory) = body::read_reserved(
+        &context().memory().requests,
+        request.headers(),
+        payload,
+        MAX_FORM_BYTES,
+    )
+    .await?;
     let body = match *request.method() {
         Method::PUT | Method::POST if is_form || body.is_empty() => body,
         Method::PUT | Method::POST => {

@@ -8,10 +8,10 @@ use serde::Serialize;
 use super::indices::Indices;
 use super::v2_json::{self, line};
 use crate::http::ApiError;
-use crate::http::outcome::Outcome;
 use crate::identity::OwnCluster;
 use crate::kv::Refusal;
 use crate::kv::v2::{Action, Cursor, Error, ErrorCode, Event, Failure, Indexed, Node};
+use crate::serving::outcome::Outcome;
 
 /// The header that carries the cluster's id.
 const CLUSTER_HEADER: HeaderName = HeaderName::from_static("x-etcd-cluster-id");

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
+use requests::context::context;
+use requests::{MemberView, V3};
 use serde_json::{Map, Value, json};
 
 use super::redundancy::Redundancy;
-use crate::actors::health_checks;
-use crate::actors::{MemberView, V3};
 use crate::http::admin::configuration;
-use crate::http::field_aliases;
-use crate::http::{ApiError, ClientState, Configurations};
+use crate::http::{ApiError, ClientState, Configurations, field_aliases};
 use crate::kv::{Consistency, Listed};
+use crate::operations::health_checks;
 use crate::store::Usage;
 
 /// What is not shown among all: it reads all keys.
@@ -111,8 +111,8 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
     all.insert("restoring".into(), state.is_restoring().into());
     all.insert("underWay".into(), state.service.describe());
     all.insert("addressProblems".into(), resolver::problems().into());
-    all.insert("clockLeadMs".into(), json!(crate::rpc::clocks::leads(state.etcd().is_etcd)));
-    all.insert("memory".into(), crate::actors::memory::describe());
+    all.insert("clockLeadMs".into(), json!(context().clocks.leads(state.etcd().is_etcd)));
+    all.insert("memory".into(), context().memory().describe());
     if let Some(disk) = &state.disk {
         let Usage { segments, written_bytes, live_bytes } = disk.usage();
         let is_full = disk.is_full();

@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use actix_web::{HttpRequest, HttpResponse, web};
+use requests::context::context;
 use serde_json::{Value, json};
 
 use super::redundancy::Redundancy;
 use crate::http::{ClientState, Configurations};
 use crate::kv::Refusal;
 use crate::raft::TREE_LEVEL;
-use crate::rpc::distances;
 use crate::store::Disk;
 
 /// How long a nearby quorum may take to answer a health check.
@@ -23,7 +23,7 @@ const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
 /// that ask for the members first find this node among them. With `?verbose` it says what
 /// was looked at, a line each. `/readyz` also fails while this node's own store does not count.
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    let timeout = MAX_TIMEOUT.min(TIMEOUT + 3 * distances::farthest());
+    let timeout = MAX_TIMEOUT.min(TIMEOUT + 3 * context().distances.farthest());
     let mut checked = check_quorum(&state, timeout).await;
     let store = if checked.is_ok() { check_store(&state).await } else { Ok(()) };
     if request.path() == "/readyz" {
@@ -138,7 +138,7 @@ pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
         "protocol": state.protocol,
         "pid": std::process::id(),
     });
-    if let Some(address) = state.service.redis_address() {
+    if let Some(address) = state.service.redis_address {
         shown["redis"] = address.to_string().into();
     }
     HttpResponse::Ok().json(shown)

@@ -3,7 +3,5 @@
 pub mod debug;
 pub mod figures;
 pub mod health;
-pub mod metrics;
-pub mod operations;
 pub mod probes;
 mod redundancy;

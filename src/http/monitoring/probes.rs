@@ -7,10 +7,11 @@ use std::fmt::Write;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use etcd_proto::AlarmType;
+use requests::Service;
+use requests::v3::COUNTERS;
 use serde_json::json;
 
 use super::health;
-use crate::actors::{COUNTERS, Service};
 use crate::http::{ApiError, ClientState};
 use crate::kv::Key;
 use crate::store::Disk;

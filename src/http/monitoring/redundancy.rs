@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use requests::context::context;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::actors::AcceptorAdmin;
 use crate::caspaxos::AcceptorStatus;
 use crate::http::{ClientState, Configurations};
 use crate::identity::ClusterId;
 use crate::kv::SILENT;
-use crate::rpc::distances;
+use crate::operations::AcceptorAdmin;
 
 const UNCONFIRMED: &str = "its data is not confirmed to be current";
 const UNREACHABLE: &str = "unreachable";
@@ -56,7 +56,7 @@ impl Redundancy {
 
     async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Option<Redundancy> {
         let configuration = admin.configuration();
-        let limit = SILENT + 3 * distances::farthest();
+        let limit = SILENT + 3 * context().distances.farthest();
         let probes = configuration.acceptors().map(async |id| {
             (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
         });

@@ -5,10 +5,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{NOT_A_NODE, PeerState};
-use crate::actors::{AcceptorAdmin, Countdowns};
-use crate::http::request::body;
+use crate::actors::Countdowns;
 use crate::http::resources::otherwise;
+use crate::operations::AcceptorAdmin;
 use crate::rpc::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, decode, encode};
+use crate::serving::body;
 use crate::tls::Caller;
 
 /// Enough for a key and the name of a cluster.
@@ -32,7 +33,7 @@ async fn page(
     state: web::Data<PeerState>,
 ) -> HttpResponse {
     respond(&request, payload, &state, async |acceptors, after| {
-        Countdowns::of(acceptors).page(after).await
+        Countdowns::of(acceptors.shards()).page(after).await
     })
     .await
 }

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use super::body::percent_decode;
 use crate::http::ApiError;
 use crate::kv::v2::MAX_TTL_SECONDS;
+use crate::serving::body::percent_decode;
 
 /// The most parameters of a request. The API knows some fifteen; a body has room for
 /// a million, each of which takes a hundred bytes.

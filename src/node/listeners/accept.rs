@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, LocalBoxFuture};
+use requests::clients::{Crowd, Traits};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
@@ -17,7 +18,6 @@ use tokio_util::sync::CancellationToken;
 use super::caps::{Cap, CountedSocket};
 use super::dispatch::{Entrance, Server};
 use super::sockets::Socket;
-use crate::clients::{Crowd, Traits};
 use crate::node::threads::{Placement, Pool};
 
 /// How long nothing is accepted after an error.

@@ -6,7 +6,9 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::actors::{MAX_WATCHERS, memory};
+use requests::context::context;
+use requests::subscription::MAX_WATCHERS;
+
 use crate::http::{Connections, Metrics};
 
 /// Caps of a node: for clients, peers and operators.
@@ -48,7 +50,7 @@ impl Descriptors {
 
     fn cap_with(self, watchers: usize, metrics: Option<&Metrics>) -> Cap {
         let gauge = metrics.map(Metrics::connections);
-        let borrowable = (memory::total_bytes() / BUDGET_BYTES_PER_CONNECTION) as usize;
+        let borrowable = (context().memory().total_bytes / BUDGET_BYTES_PER_CONNECTION) as usize;
         Cap {
             connections: Connections::with_watch_cap(
                 self.connections(),

@@ -10,6 +10,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
+use requests::clients::{self, Session};
+use requests::context::context;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -23,12 +25,11 @@ use super::caps::Cap;
 use super::hosts;
 use super::relay::{Http1, Relay};
 use crate::chaos::Chaos;
-use crate::clients::{self, Session};
 use crate::grpc;
 use crate::grpc::http2::Others;
-use crate::http::connection::connections::Connection;
 use crate::http::{self, Portions, Stream};
 use crate::rpc::RepeatedWarning;
+use crate::serving::connection::connections::Connection;
 use crate::tls::{self, Caller, Callers, Tls};
 
 /// How long a client may take to send the head of a request.
@@ -200,7 +201,7 @@ impl Entrance {
 
     /// Serves an established connection for its client, until either of them ends.
     async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
-        let session = (self.name != PEER_LISTENER).then(|| Session::open(peer));
+        let session = (self.name != PEER_LISTENER).then(|| Session::open(&context().clients, peer));
         let ended = async {
             let Some(session) = &session else { return pending().await };
             session.ended().await;

@@ -18,23 +18,25 @@ use actix_web::middleware::from_fn;
 use actix_web::{App, Error, web};
 use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
+use requests::clients;
 
 use super::dispatch::{Entrance, HEAD_TIMEOUT, Server};
 use super::hosts;
-use crate::clients;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
 use crate::http::admin::page::V3_READS;
-use crate::http::connection::activity::ABANDONED;
-use crate::http::connection::presence;
 use crate::http::root_access::{Gate, require_root};
 use crate::http::{
     self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
-    Recorder, Route,
+    Route,
 };
 use crate::kv::Refusal;
 use crate::node::threads::PerThread;
+use crate::serving::connection::activity::ABANDONED;
+use crate::serving::connection::persistence::Persistence;
+use crate::serving::connection::presence;
+use crate::serving::metrics::Recorder;
 
 /// How long a connection may take to end.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -166,7 +168,7 @@ impl Checks {
         // The gateway records metrics per v3 method.
         let began = (v3.is_none() && self.recorder.is_some()).then(Instant::now);
         let accounting = self.begin_accounting(&request, v3.is_some());
-        let persistence = http::Persistence::of(request.head());
+        let persistence = Persistence::of(request.head());
         let write = writes_keys(request.head(), v3.is_some()).then(|| request.uri().clone());
         let response = match (self.check(&request, v3.is_some()), v3) {
             (Ok(()), None) => Either::Left(routes.call(request)),

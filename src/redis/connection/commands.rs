@@ -3,19 +3,19 @@
 use std::io;
 use std::time::{Duration, Instant};
 
+use requests::clients;
 use resp::{Action, Protocol, Reply, Request, Scan, State, Task, WITHDRAWN};
 
 use super::{Client, Next};
-use crate::clients;
 use crate::config::{Role, User};
-use crate::http::connection::presence;
-use crate::http::outcome::Outcome;
 use crate::kv::Refusal;
 use crate::redis::accounting::Subject;
 use crate::redis::errors::{REVOKED, explain};
 use crate::redis::info::Info;
 use crate::redis::inspection;
 use crate::redis::login::{self, Login};
+use crate::serving::connection::presence;
+use crate::serving::outcome::Outcome;
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 /// Clients recognize this wording, and continue without a password.
@@ -130,7 +130,7 @@ impl Client {
         let began = Instant::now();
         let result = match (self.authorize(&mut request), request.key()) {
             (Ok(()), Some(key)) => {
-                let state = self.server.api.service.read_register(key.clone()).await;
+                let state = self.server.api.queues.registers.read(key.clone()).await;
                 state.map(|it| {
                     self.session.watched(&State { value: it.value, index: it.index, ttl_ms: None })
                 })

@@ -3,10 +3,10 @@
 use std::collections::VecDeque;
 use std::future::pending;
 
+use requests::redis::Delivery;
 use resp::Protocol;
 use tokio::sync::oneshot;
 
-use crate::actors::Delivery;
 use crate::redis::accounting::Subject;
 
 /// What a reply needs besides its contents.

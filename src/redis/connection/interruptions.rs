@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::{self, LocalBoxStream, SelectAll};
-
-use crate::actors::pauses;
-use crate::clients::Session;
+use requests::clients::Session;
+use requests::pauses;
 
 pub(super) enum Interruption {
     /// An admin or a limit has ended the session.

@@ -25,20 +25,8 @@ pub enum Flaw {
     RescansNothing,
     /// The operator rescans one key of all.
     RescansOneKey,
-    /// A Redis command whose outcome is unknown is reported as failed.
-    HidesUnknownCommits,
-    /// A Redis batch is evaluated again for its replies, although a request was withdrawn since.
-    ForgetsEvaluations,
-    /// A Redis transaction commits whatever became of the key that it watched.
-    IgnoresWatch,
-    /// An `EXPIRE` is withdrawn once its client has gone, even if the key has no TTL.
-    DropsFirstTtl,
-    /// A connection's rules take an unknown outcome for a failure.
-    ReleasesAfterUnknown,
-    /// An absolute deadline is stored as a plain TTL.
-    ForgetsDeadlines,
-    /// One acceptor's wall clock decides whether a deadline has passed.
-    TrustsOneClock,
+    /// A bug of the Redis API.
+    Redis(resp::Bug),
     /// A bug of self-repair.
     Repairer(Bug),
     /// A repaired acceptor promises without a rescan.
@@ -49,7 +37,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 46] = [
+    pub const ALL: [Flaw; 48] = [
         Flaw::Repairer(Bug::RepairsTwoAtOnce),
         Flaw::Repairer(Bug::DiscardsLastCopy),
         Flaw::VotesBeforeFetching,
@@ -88,13 +76,15 @@ impl Flaw {
         Flaw::ComesBackEmpty,
         Flaw::RescansNothing,
         Flaw::RescansOneKey,
-        Flaw::HidesUnknownCommits,
-        Flaw::ForgetsEvaluations,
-        Flaw::IgnoresWatch,
-        Flaw::DropsFirstTtl,
-        Flaw::ReleasesAfterUnknown,
-        Flaw::ForgetsDeadlines,
-        Flaw::TrustsOneClock,
+        Flaw::Redis(resp::Bug::HidesUnknownCommits),
+        Flaw::Redis(resp::Bug::ForgetsEvaluations),
+        Flaw::Redis(resp::Bug::IgnoresWatch),
+        Flaw::Redis(resp::Bug::DropsFirstTtl),
+        Flaw::Redis(resp::Bug::ReleasesAfterUnknown),
+        Flaw::Redis(resp::Bug::ForgetsDeadlines),
+        Flaw::Redis(resp::Bug::ExtendsAnyLock),
+        Flaw::Redis(resp::Bug::GivesFirstTtlToAnyValue),
+        Flaw::Proposer(Bug::TrustsOneClock),
         Flaw::Proposer(Bug::WithdrawalHidesAttempts),
     ];
 
@@ -121,13 +111,13 @@ impl Flaw {
                 | Bug::LearnsCountdownByKey
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
-            Flaw::HidesUnknownCommits | Flaw::ForgetsEvaluations | Flaw::IgnoresWatch => {
-                Focus::Coordination
-            }
-            Flaw::DropsFirstTtl
-            | Flaw::ReleasesAfterUnknown
-            | Flaw::ForgetsDeadlines
-            | Flaw::TrustsOneClock => Focus::RedisConnections,
+            Flaw::Redis(
+                resp::Bug::HidesUnknownCommits
+                | resp::Bug::ForgetsEvaluations
+                | resp::Bug::IgnoresWatch
+                | resp::Bug::ExtendsAnyLock,
+            ) => Focus::Coordination,
+            Flaw::Redis(_) | Flaw::Proposer(Bug::TrustsOneClock) => Focus::RedisConnections,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,
             Flaw::Repairer(_) | Flaw::VotesBeforeFetching | Flaw::DuringRepairs(_) => {
                 Focus::Repairs

@@ -71,6 +71,9 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("writes that kept a countdown", seen.countdowns_kept),
         ("countdowns that a peer reported", seen.countdowns_learned * 4),
         ("replies to Redis clients", seen.redis_replies),
+        ("Redis locks", seen.redis_locks * 2),
+        ("extensions of Redis locks", seen.redis_extensions * 4),
+        ("releases of Redis locks", seen.redis_releases * 8),
         ("events of watches", seen.events_watched),
         ("expiries", seen.expiries_watched * 4),
         ("restores", seen.restores * 4),
@@ -354,39 +357,49 @@ fn finds_a_learned_countdown_that_shortens_a_later_lease() {
 
 #[test]
 fn finds_a_redis_increment_that_fails_and_counts() {
-    shows(Flaw::HidesUnknownCommits, &["counter is too high"]);
+    shows(Flaw::Redis(resp::Bug::HidesUnknownCommits), &["counter is too high"]);
 }
 
 #[test]
 fn finds_a_withdrawn_redis_increment_that_counts() {
-    let flaw = Flaw::ForgetsEvaluations;
+    let flaw = Flaw::Redis(resp::Bug::ForgetsEvaluations);
     let symptoms = ["counter is too high", "increment was lost"];
     shows(flaw, &symptoms);
 }
 
 #[test]
 fn finds_a_redis_transaction_that_ignores_its_watch() {
-    shows(Flaw::IgnoresWatch, &["increment was lost"]);
+    shows(Flaw::Redis(resp::Bug::IgnoresWatch), &["increment was lost"]);
 }
 
 #[test]
 fn finds_a_first_ttl_that_is_dropped_with_its_client() {
-    shows(Flaw::DropsFirstTtl, &["left without its TTL"]);
+    shows(Flaw::Redis(resp::Bug::DropsFirstTtl), &["left without its TTL"]);
+}
+
+#[test]
+fn finds_a_first_ttl_that_ends_another_clients_value() {
+    shows(Flaw::Redis(resp::Bug::GivesFirstTtlToAnyValue), &["has got a late TTL"]);
+}
+
+#[test]
+fn finds_an_extension_of_another_clients_redis_lock() {
+    shows(Flaw::Redis(resp::Bug::ExtendsAnyLock), &["Redis lock has two holders"]);
 }
 
 #[test]
 fn finds_a_release_that_overtakes_an_unknown_write() {
-    shows(Flaw::ReleasesAfterUnknown, &["the write before it is unknown"]);
+    shows(Flaw::Redis(resp::Bug::ReleasesAfterUnknown), &["the write before it is unknown"]);
 }
 
 #[test]
 fn finds_a_deadline_that_a_restart_forgets() {
-    shows(Flaw::ForgetsDeadlines, &["outlives its deadline"]);
+    shows(Flaw::Redis(resp::Bug::ForgetsDeadlines), &["outlives its deadline"]);
 }
 
 #[test]
 fn finds_a_deadline_that_one_wrong_clock_ends() {
-    shows(Flaw::TrustsOneClock, &["ends before its deadline"]);
+    shows(Flaw::Proposer(Bug::TrustsOneClock), &["ends before its deadline"]);
 }
 
 #[test]

@@ -74,6 +74,9 @@ seeds::statistics! {
     /// Countdowns that a peer reported.
     countdowns_learned,
     redis_replies,
+    redis_locks,
+    redis_extensions,
+    redis_releases,
     pipelined_replies,
     watches_started,
     events_watched,

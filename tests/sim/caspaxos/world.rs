@@ -377,8 +377,8 @@ impl World {
             return Err(format!("nothing happens any more; {} wait", self.running.len()));
         };
         self.now = at;
-        self.set_redis_clocks();
         self.step += 1;
+        self.set_redis_clocks();
         let happening = self.happenings.remove(&number).expect("it was planned");
         match happening {
             Happening::Request { asker, life, acceptor, token, call } => {

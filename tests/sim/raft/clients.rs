@@ -5,7 +5,7 @@ use std::rc::Rc;
 use futures::future::join_all;
 use kv::{Answer, Compare, Key, Record, Refusal, RequestId, Submission};
 use linearizability::{End, Observation, Seen};
-use raft::{MachineCommand, ReplicaId, to_answer};
+use raft::ReplicaId;
 use rand::Rng;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom;
@@ -145,17 +145,11 @@ async fn ask_once(
         let machines = world.machines.borrow();
         let down = || Refusal::Failed("it is down".into());
         let life = machines[&id].life.as_ref().ok_or_else(down)?;
-        let replica = life.replica.get().ok_or_else(down)?.clone();
+        let api = life.api.get().ok_or_else(down)?.clone();
         let (key, submission) = (key.clone(), submission.clone());
         world.note(|| format!("client {client} asks {id}: {submission:?} {key}"));
-        let inbox = life.inbox.clone();
         life.spawn(async move {
-            let result = if submission.is_read() {
-                replica.submit(key, submission, deadline).await
-            } else {
-                let command = MachineCommand::Submit(key, submission);
-                inbox.execute(&replica, command, timeout).await.and_then(to_answer)
-            };
+            let result = api.submit(key, submission, timeout).await;
             // A client that is gone changes nothing.
             let _ = answer.send(result);
         });

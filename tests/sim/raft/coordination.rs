@@ -145,9 +145,9 @@ async fn send(world: &World, mut write: Write) -> Option<Event> {
             };
             let is_implicit = matches!(command, MachineCommand::ImplicitWrite(_));
             world.count(|counts| counts.implicit_writes += u64::from(is_implicit));
-            let inbox = life.inbox.clone();
+            let api = life.api.get()?.clone();
             life.spawn(async move {
-                let executed = inbox.execute(&replica, command, TIMEOUT).await;
+                let executed = api.execute(command, TIMEOUT).await;
                 drop(response.send(executed.map_err(Failure::from).and_then(to_event)));
             });
         } else {

@@ -61,7 +61,7 @@ pub enum Focus {
 
 impl Focus {
     /// Every focus that a test uses, besides [`Focus::Anything`].
-    pub const NARROW: [Focus; 20] = [
+    pub const NARROW: [Focus; 21] = [
         Focus::Only(Workload::Keys, Scenario::Any),
         Focus::Only(Workload::Keys, Scenario::Blinking),
         Focus::Only(Workload::Keys, Scenario::Parted),
@@ -71,6 +71,7 @@ impl Focus {
         Focus::Only(Workload::Locks, Scenario::Behind),
         Focus::Only(Workload::V3, Scenario::Blinking),
         Focus::Only(Workload::V3, Scenario::Behind),
+        Focus::Only(Workload::V3, Scenario::Parted),
         Focus::Only(Workload::Restores, Scenario::Any),
         Focus::Only(Workload::Restores, Scenario::Parted),
         Focus::OtherDisks(OtherDisk::OldCopy),

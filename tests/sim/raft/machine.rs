@@ -1,7 +1,7 @@
 //! A machine: a disk, a directory, and the replica that runs on them between
 //! one crash and the next.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -15,19 +15,20 @@ use raft::{
     SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
 };
 use rand::Rng;
+use requests::environment::Environment;
 use seeds::volume::Volume;
 use store::{Disk, SimulatedDirectory, StoreError};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
+use super::api::{self, Api};
 use super::directories;
-use super::inbox::Inbox;
 use super::limits::{Limit, is_mistaken_for_copy};
 use super::network::{Caller, Line};
-use super::v3::Services;
 use super::watcher::Watcher;
 use super::world::World;
+use crate::environment::Simulated;
 
 pub type Replica = raft::Replica;
 
@@ -69,15 +70,15 @@ pub struct Life {
     pub disk: Disk,
     cluster: OwnCluster,
     pub watcher: Watcher,
-    pub inbox: Inbox,
-    /// Only in seeds that use etcd v3, or have a liveness phase.
-    pub v3: Option<Services>,
+    pub environment: Arc<Simulated>,
+    pub has_installed_snapshot: Cell<bool>,
     pauses: mpsc::UnboundedSender<Duration>,
     /// All that the replica does: what is not here has stopped.
     tasks: Rc<LocalSet>,
     runner: AbortHandle,
     /// Empty until it has started.
     pub replica: OnceCell<Replica>,
+    pub api: OnceCell<Api>,
 }
 
 impl Life {
@@ -88,6 +89,7 @@ impl Life {
 
     /// Suspends all its tasks.
     pub fn pause(&self, duration: Duration) {
+        self.environment.note_pause_until(self.environment.now() + duration);
         self.pauses.send(duration).expect("the runner lasts as long as the life");
     }
 }
@@ -184,18 +186,21 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     store.observe(watcher.clone());
     let has_leases = world.parameters.uses_v3 || world.parameters.lasting_cut.is_some();
-    let v3 = has_leases.then(|| Services::attach(world, &mut store, clock));
+    let started = Instant::now();
+    let environment = Simulated::new(nonce.0, move || started.elapsed());
+    let admitter = environment.admitter(api::TIMEOUT);
+    let v3 = has_leases.then(|| api::attach_v3(world, &admitter, &mut store, clock));
     check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
-    let inbox = Inbox::default();
     let cluster = OwnCluster::new(store.cluster().or(record.cluster));
     let life = Rc::new(Life {
         number,
         disk,
         cluster: cluster.clone(),
         watcher,
-        inbox,
-        v3,
+        environment,
+        has_installed_snapshot: Cell::new(false),
+        api: OnceCell::new(),
         pauses,
         tasks,
         runner,
@@ -233,9 +238,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
                         life.spawn(scrub(world.clone(), id, replica.clone()));
-                        if let Some(services) = life.v3.clone() {
-                            life.spawn(services.timers.expire(replica.clone()));
-                        }
+                        let _ =
+                            life.api.set(Api::start(&replica, life.cluster.clone(), admitter, v3));
                     }
                     match replica.ended().await {
                         End::Removed => leave(&world, id),
@@ -339,6 +343,10 @@ async fn write(
         let hash = hash.expect("the replica has survived");
         world.check(|invariants| invariants.states_agree.holds(caller.id, &hash));
         if installs {
+            world.machines.borrow()[&caller.id]
+                .life
+                .iter()
+                .for_each(|it| it.has_installed_snapshot.set(true));
             world.check(|_| watcher.check());
         }
         world.observe(caller.id);

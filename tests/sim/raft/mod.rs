@@ -19,6 +19,7 @@
 //! SIM_SEED=1234 cargo test --workspace --test sim -- raft::replay --ignored --nocapture
 //! ```
 
+mod api;
 mod batches;
 mod clients;
 mod coordination;
@@ -29,7 +30,6 @@ mod filling;
 mod focus;
 mod healing;
 mod identities;
-mod inbox;
 mod invariants;
 mod lasting;
 mod leases;
@@ -106,7 +106,10 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("v3 transactions", seen.v3_transactions),
         ("v3 events", seen.v3_events),
         ("v3 progress responses", seen.v3_progress_responses),
-        ("v3 history pages", seen.v3_history_pages),
+        ("v3 reads on blocking threads", seen.v3_blocking_reads),
+        ("v3 locks", seen.v3_locks),
+        ("failed v3 locks", seen.v3_failed_locks),
+        ("v3 renewals", seen.v3_renewals),
         ("v3 compacted watchers", seen.v3_compacted_watchers),
         ("v3 expiries", seen.v3_expiries),
     ];

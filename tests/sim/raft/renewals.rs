@@ -11,9 +11,8 @@ use mvcc::Command;
 use raft::{MachineCommand, Replica, ReplicaId, to_event};
 use tokio::time::{Instant, sleep};
 
-use super::inbox::Inbox;
+use super::api::Api;
 use super::limits::Limit;
-use super::v3::propose;
 use super::world::World;
 
 const INTERVAL: Duration = Duration::from_millis(400);
@@ -131,19 +130,19 @@ impl<'a> Renewals<'a> {
 
 /// Grants (`Set`), renews (`Update`) or deletes through a member. Returns whether that was done.
 async fn send(world: &World, id: ReplicaId, lease: Lease, operation: Operation) -> bool {
-    let request = async move |replica: Replica, inbox: Inbox| match lease {
+    let request = async move |_: Replica, api: Api| match lease {
         Lease::V3(id) => {
             let command = match operation {
                 Operation::Set => Command::Grant(LeaseGrantRequest { id, ttl: 2 }),
                 _ => Command::Renew(id),
             };
-            matches!(propose(&replica, &inbox, &command).await, Ok(Ok(_)))
+            api.v3().execute(command).await.is_ok()
         }
         Lease::V2(name, seconds) => {
             let mut write = Write::new(name, operation.clone(), "".into());
             write.refresh = operation == Operation::Update;
             write.ttl_seconds = (operation != Operation::Delete).then_some(seconds);
-            let executed = inbox.execute(&replica, MachineCommand::Write(write), TIMEOUT).await;
+            let executed = api.execute(MachineCommand::Write(write), TIMEOUT).await;
             executed.is_ok_and(|it| to_event(it).is_ok())
         }
     };

@@ -88,7 +88,11 @@ seeds::statistics! {
     v3_rejections,
     v3_events,
     v3_progress_responses,
-    v3_history_pages,
+    /// Mostly pages of history for watchers.
+    v3_blocking_reads,
+    v3_locks,
+    v3_failed_locks,
+    v3_renewals,
     v3_compacted_watchers,
     v3_expiries,
     /// Expiries that had no effect because a renewal came first.

@@ -1,14 +1,14 @@
-//! etcd v3 under faults: transactions, compaction, watches, leases, users and alarms.
+//! etcd v3 under faults: transactions, compaction, watches, leases, locks, users and alarms.
 //!
-//! The replicas run the shipped state machine, watch hub and lessor. An independent [`Model`]
+//! The replicas run the shipped state machine and request layer. An independent [`Model`]
 //! applies each entry just before the first replica does, and every response is compared with it.
 
 mod access;
 mod clients;
+mod locks;
 mod model;
 mod operator;
 mod outage;
-mod services;
 mod watchers;
 
 use std::cell::OnceCell;
@@ -21,9 +21,7 @@ use raft::ReplicaId;
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
-pub use clients::propose;
 pub use model::Model;
-pub use services::Services;
 
 use super::faults::{change_members, disturb, pause_replicas};
 use super::world::World;
@@ -49,9 +47,12 @@ pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<Replica
         spawn_local(pause_replicas(world.clone())),
         spawn_local(change_members(world.clone(), directory.into())),
     ];
-    world.heal_after(works).await?;
+    let contenders = spawn_local(locks::contend(world.clone()));
+    let members = world.heal_after(works).await?;
+    locks::await_withdrawals(world, &members, &contenders.await.ok()?).await;
     let expired = async {
-        while world.model.borrow().has_leases() {
+        while world.model.borrow().leases().next().is_some() {
+            locks::revoke_leases(world).await;
             sleep(Duration::from_millis(50)).await;
         }
     };

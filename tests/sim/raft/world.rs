@@ -16,13 +16,13 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{Duration, Instant};
 
+use super::api::Api;
 use super::clients::ask;
 use super::coordination::{change_directories, contend, settle};
 use super::faults::{LAST_ID, blink, change_members, disturb};
 use super::filling::fill_disks;
 use super::focus::Focus;
 use super::healing::{READER, heal};
-use super::inbox::Inbox;
 use super::invariants::Invariants;
 use super::leases::Leases;
 use super::liveness::endure;
@@ -448,14 +448,14 @@ impl World {
     pub async fn within<T: 'static>(
         &self,
         id: ReplicaId,
-        task: impl AsyncFnOnce(Replica, Inbox) -> T + 'static,
+        task: impl AsyncFnOnce(Replica, Api) -> T + 'static,
     ) -> Option<T> {
         let (response, result) = oneshot::channel();
         {
             let life = self.machines.borrow()[&id].life.clone()?;
             let replica = life.replica.get()?.clone();
-            let inbox = life.inbox.clone();
-            life.spawn(async move { drop(response.send(task(replica, inbox).await)) });
+            let api = life.api.get()?.clone();
+            life.spawn(async move { drop(response.send(task(replica, api).await)) });
         }
         result.await.ok()
     }

@@ -150,7 +150,9 @@ impl Proposer {
     ) -> Option<Duration> {
         let mut clocks = Vec::from_iter(self.context.configuration.acceptors().map(clock_of));
         clocks.sort_unstable();
-        let time = (*clocks.get(clocks.len().checked_sub(1)? / 2)?)?;
+        let last = clocks.len().checked_sub(1)?;
+        let trusts_one = crate::planted::is_planted!(self.context.planted, TrustsOneClock);
+        let time = clocks[if trusts_one { last } else { last / 2 }]?;
         self.step(now, effects, |Proposer { observer, .. }| {
             if let Some(observer) = observer {
                 observer.has_news |= observer.expiry.on_majority_time(now, time);

@@ -66,6 +66,12 @@ impl Hub {
         Hub { shared, streams: Streams::default() }
     }
 
+    #[doc(hidden)]
+    pub fn planting(mut self, bug: Option<Bug>) -> Self {
+        self.shared.bug = bug;
+        self
+    }
+
     /// Opens a stream, without demand.
     pub fn open(&mut self, id: StreamId) {
         self.streams.by_id.entry(id).or_insert_with(|| Stream::new(id));

@@ -24,7 +24,7 @@ use kv::Refusal;
 use super::node::Node;
 use super::order::{Turn, WriteOrder, is_unknown};
 use crate::origin::{Origin, Sender};
-use crate::{Effect, Reply, Request, Verdict, WITHDRAWN};
+use crate::{Bug, Effect, Reply, Request, Verdict, WITHDRAWN};
 
 /// A client has this part of the timeout to learn of an unknown outcome.
 const LEARNING_FRACTION: u32 = 3;
@@ -57,7 +57,7 @@ struct Write {
 
 impl Write {
     fn verdict(&self, effect: Effect) -> Verdict {
-        if effect == Effect::AddsTtl {
+        if effect == Effect::AddsTtl && !Bug::DropsFirstTtl.is_planted() {
             return Verdict::Run;
         }
         if self.is_stale(effect) {
@@ -79,6 +79,7 @@ impl Write {
             }
         }
         match self.shared.order.latest_unknown() > self.learned {
+            true if Bug::ReleasesAfterUnknown.is_planted() => Verdict::Run,
             true => Verdict::Withdraw,
             false => Verdict::Run,
         }

@@ -5,10 +5,10 @@ use actix_web::HttpRequest;
 use super::parameters::Parameters;
 use crate::http::api::v2_answer::EtcdError;
 use crate::http::api::v2_json::{self, MAX_LISTING_DEPTH, Shown};
-use crate::http::request::body;
 use crate::http::{ClientState, Connections};
 use crate::kv::Refusal;
 use crate::kv::v2::{Failure, Indexed, Listing, Page, PageRequest};
+use crate::serving::body;
 
 /// A whole directory, or its first `limit` keys; `None` if it does not exist.
 pub async fn whole(

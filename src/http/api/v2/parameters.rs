@@ -5,12 +5,12 @@ use actix_web::http::Method;
 
 use crate::http::ApiError;
 use crate::http::api::v2_answer::EtcdError;
-use crate::http::request::body;
 use crate::http::request::condition::{self, Condition};
 use crate::http::request::form::{Form, parse_flag, parse_number, parse_ttl};
-use crate::http::request::idempotency::request_id;
 use crate::kv::v2::{Cursor, MAX_TTL_SECONDS, Operation, Since, Watch, Write};
 use crate::kv::{Compare, Consistency, Key};
+use crate::serving::body;
+use crate::serving::idempotency::request_id;
 
 pub struct Parameters {
     pub recursive: bool,

@@ -7,14 +7,16 @@ use std::task::{Context, Poll, ready};
 use actix_web::body::{BodySize, MessageBody};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use bytes::Bytes;
+use requests::V3;
+use requests::subscription::{Notification, Subscription};
+use requests::v3::{Login, Requirement};
 
-use crate::actors::{Login, Notification, Requirement, Subscription, V3};
 use crate::http::api::v2_answer::{Answerer, EtcdError};
 use crate::http::api::v2_json;
-use crate::http::connection::activity::{Streaming, UNBUFFERED};
 use crate::http::request::authorization::Authorization;
 use crate::http::{ClientState, Connections};
 use crate::kv::v2::Watch;
+use crate::serving::connection::activity::{Streaming, UNBUFFERED};
 
 pub async fn start(
     request: &HttpRequest,

@@ -114,7 +114,7 @@ impl World {
         if self.restoring.awaits(id) {
             return self.on_restore_answer(id, result);
         }
-        if self.redis.awaits(id) {
+        if self.redis.nodes.awaits(id) {
             return self.on_redis_answer(id, result);
         }
         if self.counting.awaits(id) {

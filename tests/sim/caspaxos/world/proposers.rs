@@ -79,11 +79,13 @@ impl World {
         self.note(|_| format!("p{proposer} takes {event:?}"));
         let is_running = |id: &CommandId| self.running.contains_key(id);
         let options = match event {
-            Event::Submitted { id, .. } => CommandOptions {
-                lifetime: self.locking.lifetime_of(id),
-                run: self.restoring.run_of(id),
-                function: self.counting.function_of(id).or_else(|| self.redis.function_of(id)),
-            },
+            Event::Submitted { id, .. } => {
+                self.redis.nodes.options_of(id).unwrap_or_else(|| CommandOptions {
+                    lifetime: self.locking.lifetime_of(id),
+                    run: self.restoring.run_of(id),
+                    function: self.counting.function_of(id),
+                })
+            }
             _ => CommandOptions::default(),
         };
         let host = &mut self.proposers[proposer];
@@ -122,7 +124,7 @@ impl World {
                 self.proposers[proposer].serving.remove(&id);
                 let leases = self.proposers[proposer].core().take_leases(id);
                 self.counting.note_leases(id, leases);
-                self.redis.latest_leases = leases;
+                self.redis.nodes.latest_leases = leases;
                 self.on_answer(id, result)
             }
             Effect::Identified(cluster) => {

@@ -29,16 +29,16 @@ impl Access {
         self.users.get(name) == Some(&true)
     }
 
-    /// Transactions are signed by [`USER`], and all other commands by a member.
     pub fn admits(&self, proposal: &Proposal, command: &Command) -> bool {
-        let is_permitted = match command {
-            Command::CountDown(_) | Command::Auth(_) | Command::Alarm(_) => return true,
-            Command::Txn(_) => proposal.needs_access_control() && self.is_root(USER),
-            _ => proposal.needs_access_control(),
-        };
+        let principal = proposal.principal().expect("it is valid");
+        let is_permitted = !self.is_enabled || principal.is_member || self.is_root(&principal.name);
         let is_alarmed = self.alarms.contains(&AlarmType::Corrupt)
             || (self.alarms.contains(&AlarmType::Nospace) && proposal.may_grow());
-        (is_permitted || !self.is_enabled) && (!is_alarmed || matches!(command, Command::Renew(_)))
+        match command {
+            Command::CountDown(_) => true,
+            Command::Auth(_) | Command::Alarm(_) | Command::Renew(_) => is_permitted,
+            _ => is_permitted && !is_alarmed,
+        }
     }
 
     pub fn change(&mut self, change: AuthChange) {

@@ -1,7 +1,6 @@
 //! Clients that run transactions, read, compact and hold leases.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use etcd_proto::compare::{CompareTarget, TargetUnion};
 use etcd_proto::request_op::Request;
@@ -10,23 +9,22 @@ use etcd_proto::{
     Compare, DeleteRangeRequest, Error, KeyValue, LeaseGrantRequest, PutRequest, RangeRequest,
     RequestOp, TxnRequest,
 };
-use kv::Refusal;
-use mvcc::{Command, Principal, Proposal};
-use raft::{MachineCommand, Replica, ReplicaId, to_v3_output};
+use mvcc::Command;
+use raft::ReplicaId;
 use rand::Rng;
+use requests::v3::{Login, Requirement};
 use seeds::pick;
 use tokio::time::{Instant, timeout};
 
 use super::access::USER;
 use super::model::{Outcome, TTL};
+use crate::raft::api::{Api, TIMEOUT};
 use crate::raft::coordination::{knowing_a_leader, pause};
-use crate::raft::inbox::Inbox;
 use crate::raft::network::Caller;
 use crate::raft::parameters::Span;
 use crate::raft::world::World;
 
 const THINK: Span = Span(1, 60);
-pub const TIMEOUT: Duration = Duration::from_millis(200);
 /// The second span makes a renewal race with the expiry, which an idle lessor finds late.
 const RENEWAL_INTERVALS: [Span; 2] = [Span(100, 700), Span(1_950, 2_280)];
 /// Transactions write all but the last.
@@ -60,8 +58,27 @@ pub async fn hold_lease(world: Rc<World>, id: i64) {
     while began.elapsed() < TTL / 4 {
         let interval = *pick(&mut world.random(), &RENEWAL_INTERVALS);
         pause(&world, interval).await;
-        execute(&world, Command::Renew(id)).await;
+        renew(&world, id).await;
     }
+}
+
+/// Renews a lease as a keep-alive stream does, and checks the response.
+pub async fn renew(world: &World, lease: i64) {
+    let Some(id) = knowing_a_leader(world) else { return };
+    let sent = Instant::now();
+    let response = world.within(id, async move |_, api| api.v3().renew(vec![lease]).await).await;
+    world.note(|| format!("{id} renews lease {lease}: {response:?}"));
+    let Some(ttl) = response.and_then(|(mut ttls, _)| ttls.pop()) else { return };
+    world.count(|counts| counts.v3_renewals += 1);
+    world.check(|_| match world.model.borrow().renewed_at(lease) {
+        Some(at) if at < sent => {
+            Err(format!("lease {lease} was not renewed, and has the TTL {ttl}"))
+        }
+        None if ttl > 0 && sent.elapsed() < TTL => {
+            Err(format!("lease {lease} has ended, and has a TTL"))
+        }
+        _ => Ok(()),
+    });
 }
 
 fn all_keys() -> RangeRequest {
@@ -102,16 +119,17 @@ async fn write(world: &World, known: &[KeyValue]) -> Option<Outcome> {
     // Above the number of keys, so that as a limit it has no effect.
     let id = 100 + world.tick() as i64;
     let txn = draw_txn(world, id, known);
-    let result = ask(world, async move |replica, inbox| {
-        let _keeps_history = replica.state().v3();
-        let output = propose(&replica, &inbox, &Command::Txn(txn.clone())).await?;
-        Ok(output.map(|output| replica.state().v3().txn_response(&txn, &output)))
+    let result = ask(world, async move |api| {
+        // The common name of a certificate needs no password.
+        api.v3().acting_for(Login::new(Requirement::User, None, Some(USER))).txn(txn).await
     });
     let outcome = match result.await? {
         // A member that has not applied the transaction cannot render its response.
-        Err(Refusal::Unknown(_)) | Ok(Ok(Err(_))) => return None,
-        Err(_) | Ok(Err(_)) => None,
-        Ok(Ok(Ok(mut response))) => {
+        Err(error) if error == Error::Timeout || error.to_string().starts_with("applied at") => {
+            return None;
+        }
+        Err(_) => None,
+        Ok(mut response) => {
             let Some(Response::ResponseRange(range)) =
                 response.responses.pop().and_then(|it| it.response)
             else {
@@ -135,12 +153,13 @@ async fn read(world: &World) {
     let past = (least - world.random().random_range(0..5)).max(1);
     let Some(id) = knowing_a_leader(world) else { return };
     let Some(life) = world.machines.borrow()[&id].life.as_ref().map(|it| it.number) else { return };
-    let read = ask_replica(world, id, async move |replica, _| {
-        replica.catch_up(Instant::now() + TIMEOUT).await?;
-        let reader = replica.state().v3();
-        Ok([0, past].map(|revision| reader.range(&RangeRequest { revision, ..all_keys() })))
+    let read = ask_replica(world, id, async move |api| {
+        let current = api.v3().range(all_keys()).await;
+        let earlier = RangeRequest { revision: past, serializable: true, ..all_keys() };
+        let has_quorum = !matches!(current, Err(Error::Timeout | Error::NoLeader | Error::Stopped));
+        if has_quorum { Some([current, api.v3().range(earlier).await]) } else { None }
     });
-    let Some(Ok([current, earlier])) = read.await else { return };
+    let Some(Some([current, earlier])) = read.await else { return };
     if world.is_crashing(Caller { id, life }) && (current.is_err() || earlier.is_err()) {
         return;
     }
@@ -155,41 +174,24 @@ async fn read(world: &World) {
     });
 }
 
-/// Sends a command whose effect the model checks in the replicas' state.
-pub async fn execute(world: &World, command: Command) {
+/// Sends a command whose effect the model checks in the replicas' state. Returns whether it is done.
+pub async fn execute(world: &World, command: Command) -> bool {
     world.note(|| format!("a client sends {command:?}"));
-    ask(world, async move |replica, inbox| propose(&replica, &inbox, &command).await).await;
-}
-
-/// As a node does, it signs a command only if its replica knows that authentication is enabled.
-/// The operator's commands are always signed, so that the model need not tell them apart.
-pub async fn propose(
-    replica: &Replica,
-    inbox: &Inbox,
-    command: &Command,
-) -> Result<Result<mvcc::Output, Error>, Refusal> {
-    let mut proposal = Proposal::new(command).expect("it is valid");
-    let auth = replica.state().pin_v3().auth().clone();
-    if auth.is_enabled() || matches!(command, Command::Auth(_) | Command::Alarm(_)) {
-        let epoch = auth.account(USER).map_or(0, |account| account.epoch);
-        let is_member = !matches!(command, Command::Txn(_));
-        proposal = proposal.signed(&Principal { name: USER.into(), epoch, is_member });
-    }
-    to_v3_output(inbox.execute(replica, MachineCommand::V3(proposal), TIMEOUT).await?)
+    matches!(ask(world, async move |api| api.v3().execute(command).await).await, Some(Ok(_)))
 }
 
 /// Runs a request in any replica. `None` if there is no response.
 pub async fn ask<T: 'static>(
     world: &World,
-    request: impl AsyncFnOnce(Replica, Inbox) -> Result<T, Refusal> + 'static,
-) -> Option<Result<T, Refusal>> {
+    request: impl AsyncFnOnce(Api) -> T + 'static,
+) -> Option<T> {
     ask_replica(world, knowing_a_leader(world)?, request).await
 }
 
 async fn ask_replica<T: 'static>(
     world: &World,
     id: ReplicaId,
-    request: impl AsyncFnOnce(Replica, Inbox) -> Result<T, Refusal> + 'static,
-) -> Option<Result<T, Refusal>> {
-    timeout(2 * TIMEOUT, world.within(id, request)).await.ok()?
+    request: impl AsyncFnOnce(Api) -> T + 'static,
+) -> Option<T> {
+    timeout(2 * TIMEOUT, world.within(id, async |_, api| request(api).await)).await.ok()?
 }

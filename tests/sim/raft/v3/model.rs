@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::access::Access;
 
-/// The TTL of all simulated leases, and the shortest possible.
+/// The TTL of the leases that expire, and the shortest possible.
 pub const TTL: Duration = Duration::from_secs(2);
 
 /// The result of a transaction that ends by reading all keys.
@@ -55,8 +55,19 @@ impl Model {
         self.states.len() as i64 + 1
     }
 
-    pub fn has_leases(&self) -> bool {
-        !self.leases.is_empty()
+    pub fn leases(&self) -> impl Iterator<Item = i64> {
+        self.leases.keys().copied()
+    }
+
+    pub fn created_at(&self, key: &Bytes) -> Option<i64> {
+        self.keys.get(key).map(|kv| kv.create_revision)
+    }
+
+    /// The oldest key that had a prefix at a revision.
+    pub fn oldest_at(&self, revision: i64, prefix: &str) -> Option<&Bytes> {
+        let kvs =
+            self.states.get(&revision)?.iter().filter(|kv| kv.key.starts_with(prefix.as_bytes()));
+        kvs.min_by_key(|kv| kv.create_revision).map(|kv| &kv.key)
     }
 
     /// When a lease was last granted or renewed, unless it has ended.
@@ -97,6 +108,7 @@ impl Model {
             Command::Grant(grant) if !self.leases.contains_key(&grant.id) => self.stamp(grant.id),
             Command::Renew(id) if self.leases.contains_key(&id) => self.stamp(id),
             Command::Put(_) | Command::Grant(_) | Command::Renew(_) | Command::Time(_) => {}
+            Command::Revoke(id) => self.revoke(id),
             Command::Compact(revision) => _ = self.compactions.insert(revision),
             Command::CountDown(countdown) => self.expire(countdown)?,
             Command::Auth(command) => self.access.change(command.change.expect("it is valid")),
@@ -109,13 +121,21 @@ impl Model {
 
     fn txn(&mut self, txn: TxnRequest) -> Result<(), String> {
         let holds = |compare: &Compare| {
-            let revision = self.keys.get(&compare.key).map_or(0, |kv| kv.mod_revision);
-            compare.target_union == Some(TargetUnion::ModRevision(revision))
+            let kv = self.keys.get(&compare.key).cloned().unwrap_or_default();
+            let facts = [
+                TargetUnion::ModRevision(kv.mod_revision),
+                TargetUnion::CreateRevision(kv.create_revision),
+                TargetUnion::Version(kv.version),
+            ];
+            facts.map(Some).contains(&compare.target_union)
         };
         let (succeeded, mut id) = (txn.compare.iter().all(holds), 0);
         for operation in if succeeded { txn.success } else { txn.failure } {
             match operation.request {
                 Some(Request::RequestPut(put)) => self.put(put),
+                Some(Request::RequestDeleteRange(it)) if it.range_end.is_empty() => {
+                    self.delete(|kv| kv.key == it.key)
+                }
                 Some(Request::RequestDeleteRange(it)) => {
                     self.delete(|kv| it.key <= kv.key && kv.key < it.range_end);
                 }
@@ -124,6 +144,10 @@ impl Model {
             }
         }
         self.end_revision();
+        // The transactions of locks have no ID.
+        if id == 0 {
+            return Ok(());
+        }
         let (revision, kvs) = (self.revision(), self.keys.values().cloned().collect());
         match self.outcomes.insert(id, Some(Outcome { revision, succeeded, kvs })) {
             None => Ok(()),
@@ -173,9 +197,13 @@ impl Model {
             return Err(format!("lease {id} expired early, after {:?}", renewed.elapsed()));
         }
         self.expiries += 1;
+        self.revoke(id);
+        Ok(())
+    }
+
+    fn revoke(&mut self, id: i64) {
         self.leases.remove(&id);
         self.delete(|kv| kv.lease == id);
-        Ok(())
     }
 
     /// A replica must have the model's revision and leases for its applied index.

@@ -14,7 +14,8 @@ use rand::Rng;
 use seeds::pick;
 
 use super::access::{ROOT, USER};
-use super::clients::{TIMEOUT, ask, execute};
+use super::clients::{ask, execute};
+use crate::raft::api::TIMEOUT;
 use crate::raft::coordination::pause;
 use crate::raft::parameters::Span;
 use crate::raft::world::World;
@@ -76,5 +77,5 @@ async fn add_users(world: &World) {
 async fn write_without_a_user(world: &World) {
     let key = Key::try_from("unsigned").expect("a valid key");
     let command = MachineCommand::Submit(key, kv::Command::Add(1).into());
-    ask(world, async move |replica, inbox| inbox.execute(&replica, command, TIMEOUT).await).await;
+    ask(world, async move |api| api.execute(command, TIMEOUT).await).await;
 }

@@ -2,17 +2,18 @@
 
 use std::cell::OnceCell;
 use std::rc::Rc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use etcd_proto::watch_request::RequestUnion;
-use etcd_proto::{Event, WatchCreateRequest, WatchProgressRequest, WatchResponse};
-use mvcc::watch::{Fetch, StreamId};
-use raft::{ReplicaId, State};
+use etcd_proto::{Error, Event, WatchCreateRequest, WatchProgressRequest, WatchResponse};
+use futures::FutureExt;
+use raft::ReplicaId;
 use rand::Rng;
 use rand::seq::IteratorRandom;
+use requests::v3::WatchStream;
 use seeds::pick;
 
 use super::model::Model;
-use super::services::Services;
 use crate::raft::coordination::pause;
 use crate::raft::network::Caller;
 use crate::raft::parameters::Span;
@@ -37,103 +38,73 @@ pub async fn follow(world: Rc<World>, healed: Rc<OnceCell<Vec<ReplicaId>>>) {
         };
         match &mut connection {
             Some(open) if world.lives(open.replica) && stays(open.replica.id) => {
-                world.check(|_| match open.step(&world, &mut watchers) {
-                    Err(why) if why.contains("fsync failed") && world.is_crashing(open.replica) => {
-                        Ok(())
-                    }
-                    stepped => stepped,
-                });
+                if let Err(error) = open.step(&world, &mut watchers).await
+                    && !world.is_crashing(open.replica)
+                {
+                    world.fail(format!("a watch stream has failed: {error}"));
+                }
             }
-            _ => connection = Connection::open(&world, &watchers),
+            _ => connection = Connection::open(&world, &watchers).await,
         }
     }
 }
 
 struct Connection {
     replica: Caller,
-    state: State,
-    services: Services,
-    stream: StreamId,
-    fetch: Option<Fetch>,
-    has_demand: bool,
+    stream: WatchStream,
+}
+
+/// Often picks the replica that is furthest behind.
+fn pick_replica(world: &World) -> Option<Caller> {
+    let machines = world.machines.borrow();
+    let mut random = world.random();
+    let running = machines.iter().filter_map(|(id, it)| Some((*id, it.replica()?.state())));
+    let (id, _) = match random.random_bool(0.5) {
+        true => running.min_by_key(|(_, state)| state.v3_status().revision)?,
+        false => running.choose(&mut *random)?,
+    };
+    Some(Caller { id, life: machines[&id].life.as_ref()?.number })
 }
 
 impl Connection {
-    /// Often picks the replica that is furthest behind.
-    fn open(world: &World, watchers: &[Watcher]) -> Option<Self> {
-        let (machines, mut random) = (world.machines.borrow(), world.random());
-        let running = machines.iter().filter_map(|(id, it)| Some((*id, it.replica()?.state())));
-        let (id, state) = match random.random_bool(0.5) {
-            true => running.min_by_key(|(_, state)| state.v3_status().revision)?,
-            false => running.choose(&mut *random)?,
-        };
-        let life = machines[&id].life.as_ref()?;
-        let (services, stream) = (life.v3.clone()?, world.tick());
-        services.lock().hub.open(stream);
-        watchers.iter().for_each(|watcher| services.lock().hub.request(stream, &watcher.create()));
-        let (replica, state) = (Caller { id, life: life.number }, state.clone());
-        Some(Connection { replica, state, services, stream, fetch: None, has_demand: false })
+    async fn open(world: &World, watchers: &[Watcher]) -> Option<Self> {
+        let replica = pick_replica(world)?;
+        let stream = world.within(replica.id, async |_, api| api.v3().watches().open()).await?;
+        for watcher in watchers {
+            stream.request(watcher.create()).await.ok()?;
+        }
+        Some(Connection { replica, stream })
     }
 
-    fn step(&mut self, world: &World, watchers: &mut [Watcher]) -> Result<(), String> {
-        for response in self.receive(world)? {
+    /// Takes the responses that have arrived, and so asks for more.
+    async fn step(&mut self, world: &World, watchers: &mut [Watcher]) -> Result<(), Error> {
+        if let Some(life) = &world.machines.borrow()[&self.replica.id].life {
+            world.count(|it| {
+                it.v3_blocking_reads += life.environment.blocking_jobs.swap(0, Relaxed)
+            });
+        }
+        if world.random().random_bool(0.2) {
+            self.stream.request(RequestUnion::ProgressRequest(WatchProgressRequest {})).await?;
+        }
+        while let Some(response) = self.stream.next().now_or_never() {
+            let response = response?.decode();
             let id = response.watch_id;
             world.count(|counts| counts.v3_events += response.events.len() as u64);
             world.count(|counts| counts.v3_progress_responses += u64::from(id == -1));
             for watcher in watchers.iter_mut().filter(|it| [-1, it.request.watch_id].contains(&id))
             {
-                watcher.check(&world.model.borrow(), &response).map_err(|why| {
-                    format!(
-                        "{why}: {} sent {response:?} for {:?}",
-                        self.replica.id, watcher.request
-                    )
-                })?;
+                if let Err(why) = watcher.check(&world.model.borrow(), &response) {
+                    let from = self.replica.id;
+                    world
+                        .fail(format!("{why}: {from} sent {response:?} for {:?}", watcher.request));
+                }
                 if response.canceled {
                     world.count(|counts| counts.v3_compacted_watchers += 1);
-                    self.services.lock().hub.request(self.stream, &watcher.create());
+                    self.stream.request(watcher.create()).await?;
                 }
             }
         }
         Ok(())
-    }
-
-    /// Runs a random part of what the hub's actor has to do.
-    fn receive(&mut self, world: &World) -> Result<Vec<WatchResponse>, String> {
-        let (mut actors, chance) = (self.services.lock(), |p| world.random().random_bool(p));
-        if chance(0.7) {
-            actors.run();
-        }
-        if chance(0.1) {
-            actors.hub.notify_progress();
-        }
-        if chance(0.2) {
-            actors
-                .hub
-                .request(self.stream, &RequestUnion::ProgressRequest(WatchProgressRequest {}));
-        }
-        if let Some(fetch) = self.fetch.take_if(|_| chance(0.8)) {
-            world.count(|counts| counts.v3_history_pages += 1);
-            let page = fetch.run(&self.state.v3()).map_err(|error| error.to_string())?;
-            actors.hub.fetched(self.stream, page);
-        }
-        if !self.has_demand {
-            actors.hub.demand(self.stream);
-        }
-        let mut responses = Vec::new();
-        for delivery in actors.receive(self.stream) {
-            self.fetch = delivery.fetch.or(self.fetch.take());
-            responses.extend(delivery.responses.iter().map(|response| response.decode()));
-        }
-        self.has_demand = responses.is_empty();
-        Ok(responses)
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        if !std::thread::panicking() {
-            self.services.lock().hub.close(self.stream);
-        }
     }
 }
 

@@ -3,20 +3,24 @@
 //! Each job has keys of its own, whose replies must fit the [`Model`] of one Redis. Besides:
 //!
 //! - A key whose `PEXPIRE` was sent ends up with a TTL, unless its commit failed.
+//! - That TTL never applies to a value that another client stores after the first has gone.
 //! - A lock is not released before the write that it protects has ended, nor if that write's
 //!   outcome was still unknown to the client, nor after the client has gone.
 //! - A key lives until its deadline, although one clock is wrong, and not much longer, although all
 //!   nodes restart.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 use kv::Refusal;
 use rand::Rng;
 use resp::{Reply, WITHDRAWN};
 
 use super::super::{Happening, World};
-use super::connections::{DISGUISED, EPOCH};
 use super::model::{Model, Operation};
+use super::nodes::{parse, session};
+use crate::environment::EPOCH;
 
 const APPLICATIONS: usize = 2;
 /// How many jobs share the connection of an application.
@@ -53,6 +57,8 @@ struct KeyState {
     /// The commands that have no reply yet.
     unanswered: VecDeque<Operation>,
     must_expire: bool,
+    /// Whether another client has stored a value without a TTL.
+    is_taken_over: Rc<Cell<bool>>,
     deadline: Option<u64>,
     /// The step at which its latest command ended.
     ended_at: u64,
@@ -107,7 +113,7 @@ impl Clients {
         let reply = match result {
             Ok(reply) if *reply != WITHDRAWN => reply,
             Ok(_) => return Ok(()),
-            Err(Refusal::Failed(why)) if why != DISGUISED => return Ok(()),
+            Err(Refusal::Failed(_)) => return Ok(()),
             Err(_) => {
                 state.model.on_unknown(sent.operation);
                 state.must_expire &= sent.operation != Operation::Delete;
@@ -119,6 +125,9 @@ impl Clients {
             (Operation::Delete, _) => state.must_expire = false,
             (Operation::Persist, Reply::Integer(0)) if state.must_expire => {
                 return Err(format!("{key} is left without its TTL"));
+            }
+            (Operation::Persist, Reply::Integer(1)) if state.is_taken_over.get() => {
+                return Err(format!("another client's value of {key} has got a late TTL"));
             }
             (Operation::Get, Reply::Bulk(_))
                 if state.deadline.is_some() && self.are_deadlines_over =>
@@ -168,10 +177,11 @@ impl World {
     fn run_application(&mut self, index: usize) {
         let node = self.random.random_range(0..self.proposers.len());
         let connections = &mut self.redis.connections;
-        let application = &mut self.redis.clients.applications[index];
+        let application = &self.redis.clients.applications[index];
         let Some(connection) = application.connection.filter(|it| connections.is_open(*it)) else {
-            let connection = (!self.is_settling).then(|| connections.open(node)).flatten();
-            *application = Application { connection, ..Application::default() };
+            let connection = (!self.is_settling).then(|| self.open_connection(node)).flatten();
+            self.redis.clients.applications[index] =
+                Application { connection, ..Application::default() };
             return;
         };
         if self.is_settling {
@@ -189,7 +199,29 @@ impl World {
         if self.random.random_ratio(1, 25) {
             self.note(|_| format!("connection {connection} is closed"));
             self.redis.connections.close(connection);
+            if self.random.random() {
+                self.take_over_keys(connection, node);
+            }
         }
+    }
+
+    /// Another client overwrites, with equal bytes, the keys whose TTLs a closed connection awaits.
+    fn take_over_keys(&mut self, connection: usize, node: usize) {
+        let awaits_ttl = |state: &KeyState| {
+            state.connection == connection
+                && state.unanswered.back() == Some(&Operation::Expire)
+                && !state.unanswered.contains(&Operation::Increment)
+        };
+        let queues = self.redis_node(node).queues.clone();
+        let mut writes = Vec::new();
+        for (key, state) in self.redis.clients.keys.iter_mut().filter(|it| awaits_ttl(it.1)) {
+            state.model.on_unknown(Operation::Set { expires: false });
+            let request = parse(&mut session(), ["SET", key, "1"]).expect("it has a key");
+            let queues = queues.clone();
+            let is_taken_over = state.is_taken_over.clone();
+            writes.push(async move { is_taken_over.set(queues.run(request).await.is_ok()) });
+        }
+        self.redis_node(node).tasks.spawn_local(futures::future::join_all(writes));
     }
 
     fn send_to_redis(&mut self, connection: usize, sent: Sent) {
@@ -238,7 +270,7 @@ impl World {
             self.run_for(TOLERANCE_US)?;
         }
         self.redis.clients.are_deadlines_over = true;
-        if let Some(connection) = self.redis.connections.open(0) {
+        if let Some(connection) = self.open_connection(0) {
             for key in Vec::from_iter(self.redis.clients.keys.keys().cloned()) {
                 self.send_to_redis(connection, Sent::new(Operation::Get, "GET", &key, ""));
                 self.send_to_redis(connection, Sent::new(Operation::Persist, "PERSIST", &key, ""));

@@ -1,0 +1,210 @@
+//! Admits commands and listings. Those that do not fit wait for their client's turn, within their
+//! deadline, and are rejected before they have begun.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use kv::Refusal;
+use tokio::time::Instant;
+
+use crate::admission_limit::AdmissionLimit;
+use crate::clients::Limit;
+use crate::context::{Context, MAX_TIMEOUT};
+use crate::memory::Queue;
+use crate::permit::Permit;
+
+pub(crate) const MAX_COMMANDS: usize = 4096;
+pub(crate) const MAX_LISTINGS: usize = 4;
+/// A command keeps this much of its time for running, or half if it has less than twice that. One
+/// that started later would risk an unknown outcome instead of a rejection.
+const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
+
+/// What an admitted request may use.
+pub struct Admission {
+    /// How long the client waits.
+    pub timeout: Duration,
+    /// Held until the work is done.
+    pub permit: Permit,
+    /// As in [`kv::v2::Watch::connection`]; set for listings only.
+    pub connection: u64,
+}
+
+impl Admission {
+    /// Lengthens the timeout to `wait`, within [`MAX_TIMEOUT`].
+    pub(crate) fn extended_to(self, wait: Duration) -> Admission {
+        Admission { timeout: self.timeout.max(wait.min(MAX_TIMEOUT)), ..self }
+    }
+}
+
+/// Bounds the work in flight of all APIs of one protocol.
+pub struct Admitter {
+    pub context: Arc<Context>,
+    pub(crate) commands: Limit,
+    /// As many again for refreshes alone, so that overload does not end TTLs and locks.
+    refreshes: Limit,
+    pub(crate) values: AdmissionLimit,
+    pub(crate) listings: Limit,
+    /// Those that wait for any of these.
+    pub(crate) queue: Queue,
+    is_closed: AtomicBool,
+}
+
+impl Admitter {
+    pub fn new(context: Arc<Context>) -> Arc<Admitter> {
+        Arc::new(Admitter {
+            context,
+            commands: Limit::new(MAX_COMMANDS),
+            refreshes: Limit::new(MAX_COMMANDS),
+            values: AdmissionLimit::default(),
+            listings: Limit::new(MAX_LISTINGS),
+            queue: Queue::new("requests in flight".into()),
+            is_closed: AtomicBool::new(false),
+        })
+    }
+
+    /// Admits a command with a value of this size.
+    pub fn admit(&self, bytes: usize) -> impl Future<Output = Result<Admission, Refusal>> {
+        self.admit_within(bytes, self.context.timeout_for(bytes))
+    }
+
+    /// The same with a timeout, of which the admission has what is left.
+    pub async fn admit_within(
+        &self,
+        bytes: usize,
+        timeout: Duration,
+    ) -> Result<Admission, Refusal> {
+        self.check_open()?;
+        match self.try_admit_command(bytes) {
+            Some(permit) => Ok(Admission { timeout, permit, connection: 0 }),
+            // Boxed to keep the futures of ordinary requests small.
+            None => Box::pin(self.wait_for_admission(bytes, timeout)).await,
+        }
+    }
+
+    fn try_admit_command(&self, bytes: usize) -> Option<Permit> {
+        let count = self.commands.try_take(1)?;
+        let value = if bytes > 0 { Some(self.values.take(bytes)?) } else { None };
+        Some(Permit::new(count, value))
+    }
+
+    async fn wait_for_admission(
+        &self,
+        bytes: usize,
+        timeout: Duration,
+    ) -> Result<Admission, Refusal> {
+        let arrived = Instant::now();
+        let turn = async {
+            // The value first, so that those waiting for it keep no other command out.
+            let value = if bytes > 0 { Some(self.values.take_in_turn(bytes).await?) } else { None };
+            Ok(Permit::new(self.commands.take(1).await?, value))
+        };
+        let deadline = arrived + timeout - MIN_RUN_TIME.min(timeout / 2);
+        let permit = self.queue.wait(deadline, turn).await?;
+        self.check_open()?;
+        Ok(Admission { timeout: timeout.saturating_sub(arrived.elapsed()), permit, connection: 0 })
+    }
+
+    /// Admits a refresh. It competes only with other refreshes, also while it waits.
+    pub(crate) async fn admit_refresh(&self) -> Result<Admission, Refusal> {
+        let deadline = Instant::now() + self.context.timeout();
+        let turn = match self.refreshes.try_take(1) {
+            Some(turn) => turn,
+            None => {
+                Box::pin(self.queue.wait(deadline - MIN_RUN_TIME, self.refreshes.take(1))).await?
+            }
+        };
+        self.check_open()?;
+        let permit = Permit::new(turn, None);
+        Ok(Admission { timeout: deadline - Instant::now(), permit, connection: 0 })
+    }
+
+    /// Admits a scan of many keys that holds up to this many bytes.
+    pub(crate) async fn scan_permit(&self, bytes: usize) -> Result<Permit, Refusal> {
+        let deadline = Instant::now() + self.context.timeout();
+        let memory = self.context.memory().listings.reserve(bytes, deadline).await?;
+        let turn = self.queue.wait(deadline, self.listings.take(1)).await?;
+        self.check_open()?;
+        Ok(Permit::with_memory(turn, memory))
+    }
+
+    /// Waits until an admitted request may read much.
+    pub(crate) async fn admit_large_read(&self) -> Result<Permit, Refusal> {
+        Ok(Permit::new(self.listings.take(1).await.map_err(|_| self.queue.reject())?, None))
+    }
+
+    /// A permit that counts toward no limit, for work that is bounded otherwise.
+    pub(crate) fn exempt(&self) -> Permit {
+        Permit::new(self.commands.nothing(), None)
+    }
+
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    pub fn check_open(&self) -> Result<(), Refusal> {
+        if self.is_closed.load(Ordering::Relaxed) { Err(Refusal::Stopping) } else { Ok(()) }
+    }
+
+    pub(crate) async fn drained(&self, timeout: Duration) {
+        let commands = self.commands.take(MAX_COMMANDS);
+        let listings = self.listings.take(MAX_LISTINGS);
+        let refreshes = self.refreshes.take(MAX_COMMANDS);
+        let all = futures::future::join3(commands, listings, refreshes);
+        if tokio::time::timeout(timeout, all).await.is_err() {
+            let under_way = self.commands.used();
+            log::warn!("{under_way} commands are still in flight after {timeout:?}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::poll;
+
+    use super::*;
+    use crate::context::{TIMEOUT, context};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_command_waits_for_a_permit_and_that_counts_towards_its_timeout() {
+        let (admitter, second) = (Admitter::new(context()), Duration::from_secs(1));
+        let mut held = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(0)));
+        assert_eq!(held.len(), MAX_COMMANDS);
+        let mut waiting = Box::pin(admitter.admit_within(1, 3 * second));
+        assert!(poll!(&mut waiting).is_pending());
+        tokio::time::advance(second).await;
+        held.pop();
+        assert!(admitter.try_admit_command(0).is_none(), "a newcomer does not overtake");
+        assert_eq!(waiting.await.unwrap().timeout, 2 * second);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_value_that_cannot_start_in_time_is_rejected_before_its_deadline() {
+        let (admitter, bytes) = (Admitter::new(context()), 1 << 20);
+        let _held = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(bytes)));
+        let (arrived, timeout) = (Instant::now(), context().timeout_for(bytes));
+        assert_eq!(admitter.admit_within(bytes, timeout).await.err(), Some(Refusal::Overloaded));
+        assert!((timeout - MIN_RUN_TIME..timeout).contains(&arrived.elapsed()));
+        assert_eq!(admitter.admit_within(100, timeout).await.unwrap().timeout, timeout);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_can_only_lengthen_a_timeout_and_only_so_far() {
+        let admitter = Admitter::new(context());
+        for (wait, timeout) in [(Duration::ZERO, TIMEOUT), (Duration::MAX, MAX_TIMEOUT)] {
+            assert_eq!(admitter.admit_refresh().await.unwrap().extended_to(wait).timeout, timeout);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn refreshes_have_a_limit_that_other_commands_cannot_exhaust() {
+        let admitter = Admitter::new(context());
+        let _commands = Vec::from_iter(std::iter::from_fn(|| admitter.try_admit_command(0)));
+        let mut refreshes = Vec::new();
+        while let Ok(admission) = admitter.admit_refresh().await {
+            assert_eq!(admission.timeout, TIMEOUT);
+            refreshes.push(admission);
+        }
+        assert_eq!(refreshes.len(), MAX_COMMANDS);
+    }
+}

@@ -1,0 +1,196 @@
+//! A limit that all clients share fairly, on any thread.
+
+use std::sync::{Arc, Mutex};
+
+use raft::lock;
+use tokio::sync::oneshot;
+
+use super::current::{holder, note_rejection};
+use super::registry::{Registry, Session};
+use super::scheduler::{Claim, Holder, Scheduler, Ticket};
+
+type Waiter = oneshot::Sender<Grant>;
+
+/// An amount of something. Whoever takes a part is the client of the current request. Clones
+/// share it.
+#[derive(Clone)]
+pub struct Limit(Arc<Mutex<Scheduler<Waiter>>>);
+
+/// A part of a [`Limit`], until it is dropped.
+pub struct Grant {
+    limit: Limit,
+    holder: Holder,
+    amount: usize,
+}
+
+/// Too many requests wait, and this one's client has the most of them.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Rejected;
+
+impl Limit {
+    /// More than the calls of one gRPC connection, so that one client's burst fits.
+    pub const MAX_WAITING: usize = 16_384;
+
+    pub fn new(capacity: usize) -> Limit {
+        Limit::with_queue(capacity, Limit::MAX_WAITING)
+    }
+
+    pub fn with_queue(capacity: usize, max_waiting: usize) -> Limit {
+        Limit(Arc::new(Mutex::new(Scheduler::new(capacity, max_waiting))))
+    }
+
+    /// A limit that rejects nobody, for work whose number is bounded elsewhere.
+    pub fn with_unbounded_queue(capacity: usize) -> Limit {
+        Limit::with_queue(capacity, usize::MAX)
+    }
+
+    pub fn used(&self) -> usize {
+        lock(&self.0).used()
+    }
+
+    pub(super) fn held_by(&self, client: u64) -> usize {
+        lock(&self.0).held_by(client)
+    }
+
+    /// An empty grant, which can grow.
+    pub fn nothing(&self) -> Grant {
+        Grant { limit: self.clone(), holder: holder(), amount: 0 }
+    }
+
+    /// Takes an amount if that needs no waiting.
+    pub fn try_take(&self, amount: usize) -> Option<Grant> {
+        let mut grant = self.nothing();
+        grant.try_grow_to(amount).then_some(grant)
+    }
+
+    /// Waits for an amount. Dropping the future gives up its place.
+    pub async fn take(&self, amount: usize) -> Result<Grant, Rejected> {
+        self.take_for(holder(), amount).await
+    }
+
+    /// The same on behalf of another holder than the current request's.
+    pub async fn take_for(&self, holder: Holder, amount: usize) -> Result<Grant, Rejected> {
+        let (waiter, granted) = oneshot::channel();
+        // Dropping a rejected waiter tells it.
+        let (ticket, _) = self.change(|scheduler| scheduler.enqueue(holder, amount, waiter));
+        let _place = Place(self, ticket);
+        granted.await.map_err(|_| Rejected)
+    }
+
+    /// Closes the connections whose slow transfers keep the next request waiting. With
+    /// `spares_own`, it closes none of that request's own client.
+    pub fn evict_slow_holders(&self, clients: &Registry, spares_own: bool, why: &str) {
+        let is = |holder: Holder, question: fn(&Session) -> bool| {
+            clients.session(holder.connection).as_deref().is_some_and(question)
+        };
+        let obstacles = lock(&self.0).obstacles(
+            |it| is(it, Session::is_slow),
+            spares_own,
+            |it| !is(it, Session::follows_eviction),
+        );
+        obstacles.into_iter().for_each(|holder| clients.end_connection(holder.connection, why));
+    }
+
+    /// Changes the scheduler, and serves the requests for which that has made room.
+    fn change<T>(&self, change: impl FnOnce(&mut Scheduler<Waiter>) -> T) -> T {
+        let mut scheduler = lock(&self.0);
+        let (result, mut served) = (change(&mut scheduler), Vec::new());
+        served.extend(std::iter::from_fn(|| scheduler.serve_next()));
+        // A grant whose request has just left is dropped here, which takes the lock.
+        drop(scheduler);
+        for (holder, amount, waiter) in served {
+            let _ = waiter.send(Grant { limit: self.clone(), holder, amount });
+        }
+        result
+    }
+}
+
+/// A request's place in the queue.
+struct Place<'a>(&'a Limit, Ticket);
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        self.0.change(|scheduler| scheduler.cancel(self.1));
+    }
+}
+
+impl Grant {
+    pub fn amount(&self) -> usize {
+        self.amount
+    }
+
+    /// Grows without waiting, unless it is as large already. A failure changes nothing.
+    #[must_use]
+    pub fn try_grow_to(&mut self, amount: usize) -> bool {
+        let more = amount.saturating_sub(self.amount);
+        let has_grown = more == 0 || lock(&self.limit.0).try_take(self.holder, more);
+        self.amount += if has_grown { more } else { 0 };
+        has_grown
+    }
+
+    /// The same for a small amount that does not fit: see [`Scheduler::try_borrow`].
+    #[must_use]
+    pub fn try_borrow_to(&mut self, amount: usize, reserve: usize) -> bool {
+        let more = amount.saturating_sub(self.amount);
+        let has_grown = lock(&self.limit.0).try_borrow(self.holder, more, reserve);
+        self.amount += if has_grown { more } else { 0 };
+        has_grown
+    }
+
+    /// Frees what it has beyond `amount`.
+    pub fn shrink_to(&mut self, amount: usize) {
+        let excess = self.amount.saturating_sub(amount);
+        if excess > 0 {
+            self.amount = amount;
+            self.limit.change(|scheduler| scheduler.release(self.holder, excess));
+        }
+    }
+
+    /// Grows by one unit of something that is kept for long: see [`Scheduler::claim`]. The log calls
+    /// it `resource`.
+    #[must_use]
+    pub fn claim(&mut self, clients: &Registry, resource: &str) -> bool {
+        let claim = lock(&self.limit.0).claim(self.holder);
+        match claim {
+            Claim::Granted => {}
+            Claim::Displaces(other) => {
+                clients.end_connection(other.connection, &format!("it has the most {resource}"));
+            }
+            Claim::Rejected => note_rejection(resource),
+        }
+        self.amount += usize::from(claim != Claim::Rejected);
+        claim != Claim::Rejected
+    }
+}
+
+impl Drop for Grant {
+    fn drop(&mut self) {
+        self.shrink_to(0);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::poll;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_full_queue_rejects_its_heaviest_client_and_the_newcomer_is_served_next() {
+        let [greedy, modest] = [1, 2].map(|client| Holder { client, connection: client });
+        let limit = Limit::with_queue(2, 2);
+        let _kept = limit.take_for(greedy, 1).await;
+        let held = limit.take_for(greedy, 1).await;
+        let mut waiting = [greedy, greedy, modest].map(|it| Box::pin(limit.take_for(it, 1)));
+        for request in &mut waiting {
+            assert!(poll!(request).is_pending());
+        }
+        let [mut first, second, newcomer] = waiting;
+        assert_eq!(second.await.err(), Some(Rejected));
+        drop(held);
+        let granted = newcomer.await;
+        assert!(granted.is_ok() && poll!(&mut first).is_pending());
+        drop((granted, first));
+        assert_eq!(limit.used(), 1, "a grant that nobody has taken returns");
+    }
+}

@@ -1,0 +1,136 @@
+//! What belongs to one node: its limits, its clients, its environment and what it knows of its peers.
+//!
+//! This crate passes the context along. The code around the sockets has released signatures without
+//! one, so it asks for that of its thread with [`context`].
+
+use std::cell::RefCell;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use config::MemoryBudget;
+use kv::Refusal;
+use tokio::sync::oneshot;
+
+use crate::clients::{Limit, Registry, SlowLog};
+use crate::clocks::Clocks;
+use crate::distances::Distances;
+use crate::environment::{Environment, System};
+use crate::memory::{self, Memory};
+
+/// How long a command may take by default, and at most.
+pub const TIMEOUT: Duration = Duration::from_secs(3);
+pub const MAX_TIMEOUT: Duration = Duration::from_secs(60);
+/// What each byte of a value adds to that, because a busy disk takes long for many of them.
+const TIME_PER_BYTE: Duration = Duration::from_micros(3);
+/// A value of this size or more gets this much time per byte if a link is slow or distant. That is
+/// enough to reach the leader and then a follower at 1 Mbit/s.
+const LARGE_BYTES: usize = 32 << 10;
+const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(24);
+
+thread_local! {
+    static CURRENT: RefCell<Arc<Context>> = Context::new(Arc::new(System)).into();
+}
+
+/// The context of the node that this thread works for. A thread has a new one until it
+/// [enters](Context::enter) another.
+pub fn context() -> Arc<Context> {
+    CURRENT.with_borrow(Arc::clone)
+}
+
+pub struct Context {
+    pub environment: Arc<dyn Environment>,
+    pub settings: Settings,
+    pub clients: Arc<Registry>,
+    pub slow_log: SlowLog,
+    pub clocks: Clocks,
+    pub distances: Distances,
+    memory: OnceLock<Memory>,
+    /// The watchers of all APIs.
+    pub watchers: Limit,
+    /// gRPC streams and waiting calls.
+    pub streams: Limit,
+    /// The threads that encode and decode large messages.
+    pub codec_threads: Limit,
+    /// Each backup and each rescan reads all keys.
+    pub backups: Limit,
+    pub rescans: Limit,
+}
+
+/// What a program may set once, before its node starts.
+#[derive(Default)]
+pub struct Settings {
+    /// Replaces [`TIMEOUT`].
+    pub request_timeout: OnceLock<Duration>,
+    /// The least time for connecting to another node, and for calling it.
+    pub least_peer_timeout: OnceLock<Duration>,
+    /// The least time for a heartbeat or a vote.
+    pub least_control_timeout: OnceLock<Duration>,
+    pub grpc_keepalive_interval: OnceLock<Duration>,
+}
+
+impl Context {
+    pub fn new(environment: Arc<dyn Environment>) -> Arc<Context> {
+        Arc::new(Context {
+            clocks: Clocks::new(environment.clone()),
+            environment,
+            settings: Settings::default(),
+            clients: Arc::default(),
+            slow_log: SlowLog::default(),
+            distances: Distances::default(),
+            memory: OnceLock::new(),
+            watchers: Limit::new(100_000),
+            streams: Limit::new(65_536),
+            codec_threads: Limit::with_unbounded_queue(4),
+            backups: Limit::new(2),
+            rescans: Limit::new(1),
+        })
+    }
+
+    /// Makes the current thread work for this node.
+    pub fn enter(self: Arc<Self>) {
+        CURRENT.set(self);
+    }
+
+    pub fn memory(&self) -> &Memory {
+        self.memory_within(None)
+    }
+
+    /// Sets the memory budget, unless the memory has been used already.
+    pub fn memory_within(&self, setting: Option<MemoryBudget>) -> &Memory {
+        self.memory.get_or_init(|| Memory::new(memory::total_for(setting), &self.clients))
+    }
+
+    /// How long a command may take.
+    pub fn timeout(&self) -> Duration {
+        self.settings.request_timeout.get().copied().unwrap_or(TIMEOUT)
+    }
+
+    /// How long a command with a value of this size may take.
+    pub fn timeout_for(&self, bytes: usize) -> Duration {
+        let is_slow = bytes >= LARGE_BYTES && self.distances.has_slow_link();
+        let time_per_byte = if is_slow { SLOW_TIME_PER_BYTE } else { TIME_PER_BYTE };
+        self.timeout() + time_per_byte * bytes as u32
+    }
+
+    pub(crate) fn random<const BYTES: usize>(&self) -> [u8; BYTES] {
+        let mut bytes = [0; BYTES];
+        self.environment.fill_random(&mut bytes);
+        bytes
+    }
+
+    /// Runs work on a thread that may block. `held` is kept until it is done, even if the caller
+    /// leaves. It fails only if the node stops.
+    pub async fn blocking<T: Send + 'static>(
+        &self,
+        held: impl Send + 'static,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let (reply, result) = oneshot::channel();
+        self.environment.spawn_blocking(Box::new(move || {
+            let output = work();
+            drop(held);
+            let _ = reply.send(output);
+        }));
+        result.await.map_err(|_| Refusal::Stopping)
+    }
+}

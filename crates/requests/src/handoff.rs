@@ -1,0 +1,354 @@
+//! Hands requests from connection threads to a consensus loop, and wake-ups back, in batches.
+//!
+//! Waking another thread costs more than a small request. So an [attached](attach) thread collects
+//! what it sends during one turn of its event loop, and delivers it with one lock and one wake-up.
+//! Replies use ordinary channels; only the wakers of their receivers travel back, the same way.
+//! On the loop that owns the [`Inbox`], a send is a push onto a queue, and a wait is a plain poll.
+//!
+//! Nothing here is bounded: every item must hold an admission permit, or be bounded otherwise.
+
+mod pace;
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::mem::take;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker, ready};
+use std::thread::{self, ThreadId};
+
+use futures::{Stream, StreamExt};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use self::pace::{Counted, InFlight, MAX_WAIT, Pace};
+
+thread_local! {
+    static THREAD: ThreadId = thread::current().id();
+    static TURN: RefCell<Option<Turn>> = const { RefCell::new(None) };
+}
+
+/// Creates a queue whose inbox is served by the current thread, which should be [attached](attach).
+pub fn channel<T>() -> (Handoff<T>, Inbox<T>) {
+    let state = Queued { items: Vec::new(), wanted: 1, receiver: None, is_closed: false };
+    let (home, in_flight) = (THREAD.with(|id| *id), InFlight::default());
+    let pace = Pace::new(in_flight.clone());
+    let queue = Arc::new(Queue { home, in_flight, state: Mutex::new(state) });
+    (Handoff(queue.clone()), Inbox { queue, pace, timer: None })
+}
+
+/// Makes the current thread batch what it sends, for as long as its `LocalSet` lives.
+pub fn attach() {
+    if TURN.with_borrow(Option::is_some) {
+        return;
+    }
+    let (wakers, mut woken) = channel::<Waker>();
+    TURN.set(Some(Turn { outboxes: Vec::new(), flusher: None, wakers }));
+    let attachment = Attachment;
+    // Once woken, it runs after the tasks that are ready by then, which is the end of the turn.
+    tokio::task::spawn_local(poll_fn(move |context| {
+        while let Poll::Ready(Some(wakers)) = woken.poll_next_unpin(context) {
+            wakers.into_iter().for_each(Waker::wake);
+        }
+        attachment.flush(context.waker());
+        Poll::<()>::Pending
+    }));
+}
+
+/// Sends items to an [`Inbox`] from any thread. Those of one thread arrive in order.
+pub struct Handoff<T>(Arc<Queue<T>>);
+
+impl<T> Clone for Handoff<T> {
+    fn clone(&self) -> Self {
+        Handoff(self.0.clone())
+    }
+}
+
+impl<T: Send + 'static> Handoff<T> {
+    /// Queues an item, or drops it if the inbox is gone.
+    pub fn send(&self, item: T) {
+        let mut item = Some(item);
+        if !self.is_home() {
+            with_turn(|turn| turn.outbox(&self.0).extend(item.take()));
+        }
+        if item.is_some() {
+            self.0.deliver(item, false);
+        }
+    }
+
+    /// Waits for a reply that the inbox's thread completes, sharing a wake-up with other replies.
+    pub fn wait<F: Future + Unpin>(&self, reply: F) -> Relayed<F> {
+        let home = if self.is_home() { None } else { with_turn(|turn| turn.wakers.clone()) };
+        let _counted = home.is_some().then(|| self.0.in_flight.enter());
+        Relayed { reply, home, relay: None, _counted }
+    }
+
+    fn is_home(&self) -> bool {
+        THREAD.with(|id| *id == self.0.home)
+    }
+}
+
+/// Yields all items that have arrived, at least one at a time. It never ends.
+///
+/// While many requests of other threads are in flight, it waits for a larger batch: see [`Pace`].
+pub struct Inbox<T> {
+    queue: Arc<Queue<T>>,
+    pace: Pace,
+    /// Ends that wait.
+    timer: Option<Pin<Box<Sleep>>>,
+}
+
+impl<T> Stream for Inbox<T> {
+    type Item = Vec<T>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Vec<T>>> {
+        let Inbox { queue, pace, timer } = self.get_mut();
+        let mut state = queue.lock();
+        while state.items.len() < state.wanted {
+            state.receiver = Some(context.waker().clone());
+            drop(state);
+            let Some(running) = timer else { return Poll::Pending };
+            ready!(running.as_mut().poll(context));
+            *timer = None;
+            pace.forget();
+            state = queue.lock();
+            state.wanted = 1;
+        }
+        let (items, wanted) = (take(&mut state.items), pace.next_size());
+        state.wanted = wanted;
+        drop(state);
+        *timer = (wanted > 1).then(|| Box::pin(sleep_until(Instant::now() + MAX_WAIT)));
+        Poll::Ready(Some(items))
+    }
+}
+
+impl<T> Drop for Inbox<T> {
+    fn drop(&mut self) {
+        let mut state = self.queue.lock();
+        state.is_closed = true;
+        let items = take(&mut state.items);
+        // Dropping an item may send another.
+        drop(state);
+        drop(items);
+    }
+}
+
+struct Queue<T> {
+    home: ThreadId,
+    in_flight: InFlight,
+    state: Mutex<Queued<T>>,
+}
+
+struct Queued<T> {
+    items: Vec<T>,
+    /// The receiver is woken for this many items, which is at least one.
+    wanted: usize,
+    receiver: Option<Waker>,
+    is_closed: bool,
+}
+
+impl<T> Queue<T> {
+    fn lock(&self) -> MutexGuard<'_, Queued<T>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Unless the items `may_wait` for a larger batch, the receiver is woken now.
+    fn deliver(&self, items: impl IntoIterator<Item = T>, may_wait: bool) {
+        let mut state = self.lock();
+        if state.is_closed {
+            // The items are dropped after the lock, as parameters are.
+            return;
+        }
+        state.items.extend(items);
+        if !may_wait {
+            state.wanted = 1;
+        }
+        let is_due = state.items.len() >= state.wanted;
+        let receiver = state.receiver.take_if(|_| is_due);
+        drop(state);
+        receiver.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// What an attached thread has collected during this turn.
+struct Turn {
+    outboxes: Vec<Box<dyn Deliver>>,
+    /// The task that delivers it, unless that has been woken already.
+    flusher: Option<Waker>,
+    /// Where other threads send the wakers of this one's tasks.
+    wakers: Handoff<Waker>,
+}
+
+impl Turn {
+    fn outbox<T: Send + 'static>(&mut self, to: &Arc<Queue<T>>) -> &mut Vec<T> {
+        self.flusher.take().into_iter().for_each(Waker::wake);
+        let found = self.outboxes.iter().position(|outbox| {
+            let outbox: &dyn Any = &**outbox;
+            outbox.downcast_ref::<Outbox<T>>().is_some_and(|it| Arc::ptr_eq(&it.to, to))
+        });
+        let at = found.unwrap_or_else(|| {
+            self.outboxes.push(Box::new(Outbox { to: to.clone(), items: Vec::new() }));
+            self.outboxes.len() - 1
+        });
+        let outbox: &mut dyn Any = &mut *self.outboxes[at];
+        &mut outbox.downcast_mut::<Outbox<T>>().expect("it was found by its type").items
+    }
+}
+
+/// `None` on a thread that is not attached, or is exiting.
+fn with_turn<R>(work: impl FnOnce(&mut Turn) -> R) -> Option<R> {
+    TURN.try_with(|turn| turn.borrow_mut().as_mut().map(work)).ok().flatten()
+}
+
+struct Outbox<T> {
+    to: Arc<Queue<T>>,
+    items: Vec<T>,
+}
+
+/// An [`Outbox`] of any type.
+trait Deliver: Any {
+    fn deliver(self: Box<Self>);
+}
+
+impl<T: 'static> Deliver for Outbox<T> {
+    fn deliver(self: Box<Self>) {
+        self.to.deliver(self.items, true);
+    }
+}
+
+/// Detaches the thread when its event loop ends, so that its last replies still wake their tasks.
+struct Attachment;
+
+impl Attachment {
+    fn flush(&self, flusher: &Waker) {
+        let outboxes = with_turn(|turn| {
+            turn.flusher = Some(flusher.clone());
+            take(&mut turn.outboxes)
+        });
+        outboxes.into_iter().flatten().for_each(Deliver::deliver);
+    }
+}
+
+impl Drop for Attachment {
+    fn drop(&mut self) {
+        let turn = TURN.try_with(RefCell::take).ok().flatten();
+        turn.into_iter().flat_map(|turn| turn.outboxes).for_each(Deliver::deliver);
+    }
+}
+
+/// The future of [`Handoff::wait`].
+pub struct Relayed<F> {
+    reply: F,
+    home: Option<Handoff<Waker>>,
+    relay: Option<Arc<Relay>>,
+    _counted: Option<Counted>,
+}
+
+impl<F: Future + Unpin> Future for Relayed<F> {
+    type Output = F::Output;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let Relayed { reply, home, relay, .. } = &mut *self;
+        let Some(home) = home else { return Pin::new(reply).poll(context) };
+        let task = context.waker();
+        relay.take_if(|relay| !relay.task.will_wake(task));
+        let new = || Arc::new(Relay { home: home.clone(), task: task.clone() });
+        let waker = Waker::from(relay.get_or_insert_with(new).clone());
+        Pin::new(reply).poll(&mut Context::from_waker(&waker))
+    }
+}
+
+/// Wakes a task by sending its waker to its own thread.
+struct Relay {
+    home: Handoff<Waker>,
+    task: Waker,
+}
+
+impl Wake for Relay {
+    fn wake(self: Arc<Self>) {
+        self.home.send(self.task.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+    use futures::future::join_all;
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    type Request = (u32, oneshot::Sender<u32>);
+
+    fn ask(handoff: &Handoff<Request>, number: u32) -> Relayed<oneshot::Receiver<u32>> {
+        let (answer, reply) = oneshot::channel();
+        handoff.send((number, answer));
+        handoff.wait(reply)
+    }
+
+    #[actix::test]
+    async fn the_own_loop_sends_and_replies_without_a_turn() {
+        attach();
+        let (handoff, mut inbox) = channel();
+        let mut reply = ask(&handoff, 1);
+        assert!((&mut reply).now_or_never().is_none());
+        let (number, answer) = inbox.next().now_or_never().flatten().unwrap().remove(0);
+        answer.send(number + 1).unwrap();
+        assert!(with_turn(|turn| turn.outboxes.is_empty()).unwrap());
+        assert_eq!(reply.now_or_never(), Some(Ok(2)));
+    }
+
+    #[actix::test]
+    async fn a_turn_of_another_thread_arrives_as_one_batch_and_is_woken_as_one() {
+        attach();
+        let (handoff, mut inbox) = channel();
+        let (waiting, is_waiting) = oneshot::channel();
+        let client = thread::spawn(move || {
+            actix::System::new().block_on(async {
+                attach();
+                let mut replies = Vec::from_iter((0..20).map(|number| ask(&handoff, number)));
+                let mut replies = join_all(&mut replies);
+                assert!(futures::poll!(&mut replies).is_pending());
+                waiting.send(()).unwrap();
+                replies.await
+            })
+        });
+        is_waiting.await.unwrap();
+        let batch = inbox.next().await.unwrap();
+        assert_eq!(Vec::from_iter(batch.iter().map(|it| it.0)), Vec::from_iter(0..20));
+        batch.into_iter().for_each(|(number, answer)| answer.send(2 * number).unwrap());
+        assert_eq!(with_turn(|turn| turn.outboxes.len()), Some(1), "the wakers wait together");
+        let replies = tokio::task::spawn_blocking(|| client.join().unwrap()).await.unwrap();
+        assert_eq!(replies, Vec::from_iter((0..20).map(|number| Ok(2 * number))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn under_load_a_batch_waits_until_it_is_large_or_overdue() {
+        let (Handoff(queue), mut inbox) = channel();
+        let _load = Vec::from_iter((0..40).map(|_| queue.in_flight.enter()));
+        let mut deliver = |count, may_wait| {
+            queue.deliver(0..count, may_wait);
+            inbox.next().now_or_never().flatten().map(|batch| batch.len())
+        };
+        assert_eq!(deliver(1, true), Some(1), "the first one never waits");
+        assert_eq!([deliver(29, true), deliver(1, true)], [None, Some(30)]);
+        assert_eq!([deliver(1, true), deliver(1, false)], [None, Some(2)]);
+        assert_eq!(deliver(1, true), None);
+        assert_eq!(inbox.next().await, Some(vec![0]), "the timer ends the wait");
+        queue.deliver([7], true);
+        assert_eq!(inbox.next().now_or_never(), Some(Some(vec![7])));
+    }
+
+    #[test]
+    fn requests_fail_once_the_loop_has_ended() {
+        let (handoff, inbox) = actix::System::new().block_on(async {
+            attach();
+            channel()
+        });
+        assert!(with_turn(|_| ()).is_none(), "the thread is detached");
+        let queued = ask(&handoff, 1);
+        drop(inbox);
+        assert!(matches!(queued.now_or_never(), Some(Err(_))));
+        assert!(matches!(ask(&handoff, 2).now_or_never(), Some(Err(_))));
+    }
+}

@@ -1,0 +1,84 @@
+//! The interface through which the v2 API reads, writes and watches on either protocol.
+
+use futures::future::LocalBoxFuture;
+use identity::RestoreMark;
+use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
+use kv::{Consistency, Key};
+
+use crate::admission::Admission;
+use crate::subscription::Sink;
+
+/// The eventual result of a request. A write whose future is dropped may still take effect.
+pub type Reply<'a, T> = LocalBoxFuture<'a, Result<Indexed<T>, Failure>>;
+
+/// Counts of keys with a time to live.
+#[derive(Clone, Copy, Default)]
+pub struct TtlCounts {
+    /// Keys and directories whose TTL this node tracks.
+    pub tracked: u64,
+    /// Expiries that this node has applied (Raft) or proposed successfully (CASPaxos).
+    pub expired: u64,
+}
+
+/// The keys of a cluster, with TTLs, directories and watches.
+pub trait Keyspace: Send + Sync {
+    /// Whether this node knows that the cluster's feature level permits all this. Until then
+    /// plain requests run as commands on single keys. Called for every request.
+    fn is_enabled(&self) -> bool;
+
+    /// Applies a write.
+    fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event>;
+
+    /// Applies writes to distinct keys, and returns the errors of those that were rejected. If it
+    /// fails with an unknown outcome, any of them may have been applied. None is applied once
+    /// the restore mark has risen above `run`.
+    fn load(
+        &self,
+        run: RestoreMark,
+        writes: Vec<Write>,
+        admission: Admission,
+    ) -> Reply<'_, Vec<Error>>;
+
+    /// Likewise for an import or a merge into the v3 keyspace. Returns the number of written keys.
+    fn import(
+        &self,
+        run: RestoreMark,
+        import: mvcc::Proposal,
+        admission: Admission,
+    ) -> Reply<'_, u64>;
+
+    /// The restore mark as this node knows it. Called for every request.
+    fn restore_mark(&self) -> RestoreMark;
+
+    /// Reads the key of this name, or else the stored directory.
+    fn get(
+        &self,
+        key: Key,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Option<Node>>;
+
+    /// Lists a directory. Unless `recursive`, the contents of stored subdirectories may be
+    /// omitted.
+    fn list(
+        &self,
+        name: String,
+        recursive: bool,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Listing>;
+
+    /// Lists part of a directory. It works at every feature level.
+    fn page(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Page>;
+
+    /// Starts a watch, and resolves once no later change can be missed.
+    fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()>;
+
+    /// Counts for the metrics. Must not wait.
+    fn ttl_counts(&self) -> TtlCounts;
+}

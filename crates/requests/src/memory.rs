@@ -1,0 +1,169 @@
+//! The memory that requests, responses and events in transit may hold.
+//!
+//! One total per node is divided into fixed shares, so that no kind of load can take another's
+//! memory. Work reserves its bytes in one step before it allocates them, and waits for its
+//! client's turn if its share is used up. Nothing waits for a share while holding part of it, and work
+//! that needs several takes them in the order requests, responses, listings. So waiting cannot
+//! deadlock.
+
+mod budget;
+mod machine;
+mod queue;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::MemoryBudget;
+use kv::Refusal;
+use serde_json::{Map, Value, json};
+use tokio::time::Instant;
+
+pub use self::budget::{Budget, Reservation};
+pub use self::queue::Queue;
+use crate::clients::Registry;
+
+/// Messages up to this size need no reservation, so that large ones cannot keep them out. The
+/// limits on connections and calls bound them.
+pub const SMALL_BYTES: usize = 16 << 10;
+/// How long a v3 response may wait for memory. A client's own deadline ends the wait earlier.
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_DEFAULT_BYTES: u64 = 1 << 30;
+
+/// The shares of a node.
+pub struct Memory {
+    pub total_bytes: u64,
+    /// Large client requests, from their first bytes until they have been executed.
+    pub requests: Arc<Budget>,
+    /// Bytes that already exist and wait for another share, or for their stream's handler.
+    pub backlog: Arc<Budget>,
+    /// Lease renewals that have arrived but not been processed.
+    pub renewals: Arc<Budget>,
+    /// Requests of v3 watch streams that have arrived but not been processed.
+    pub watch_requests: Arc<Budget>,
+    /// Large batches from other nodes, until they have been served.
+    pub peers: Arc<Budget>,
+    /// Large responses to reads, until they have been sent.
+    pub read_responses: Arc<Budget>,
+    /// Large responses to writes, until they have been sent.
+    pub write_responses: Arc<Budget>,
+    /// Directory listings that are being built.
+    pub listings: Arc<Budget>,
+    /// Events queued for v2 watchers.
+    pub v2_watchers: Arc<Budget>,
+    /// Large pages of history for lagging v3 watchers.
+    pub v3_watchers: Arc<Budget>,
+}
+
+impl Memory {
+    pub(crate) fn new(total_bytes: u64, clients: &Arc<Registry>) -> Memory {
+        let share = |name, thirty_seconds: u64| {
+            let bytes = (total_bytes / 32 * thirty_seconds).try_into().unwrap_or(usize::MAX);
+            Budget::new(name, bytes, clients.clone())
+        };
+        Memory {
+            total_bytes,
+            requests: share("requests", 5).with_room_for_small().into(),
+            backlog: share("backlog", 2).with_room_for_small().into(),
+            renewals: share("renewals", 1).into(),
+            watch_requests: share("watch_requests", 1).into(),
+            peers: share("peers", 4).into(),
+            read_responses: share("read_responses", 7).into(),
+            write_responses: share("write_responses", 2).into(),
+            listings: share("listings", 4).into(),
+            v2_watchers: share("v2_watchers", 4).into(),
+            v3_watchers: share("v3_watchers", 2).into(),
+        }
+    }
+
+    fn shares(&self) -> [&Budget; 10] {
+        [
+            &self.requests,
+            &self.backlog,
+            &self.renewals,
+            &self.watch_requests,
+            &self.peers,
+            &self.read_responses,
+            &self.write_responses,
+            &self.listings,
+            &self.v2_watchers,
+            &self.v3_watchers,
+        ]
+    }
+
+    /// Logs the total, and warns if the machine has less.
+    pub fn announce(&self, node: &str, setting: Option<MemoryBudget>) {
+        let total = self.total_bytes;
+        let source = match setting {
+            _ if total != total_for(setting) => "set earlier in this process",
+            Some(_) => "configured",
+            None => "default",
+        };
+        log::info!("{node}: memory budget for data in transit: {} MiB ({source})", total >> 20);
+        if let Some(available) = machine::limit_bytes(Path::new("/")).filter(|it| total >= *it) {
+            log::warn!(
+                "{node}: this process may use only {} MiB, so overload can exhaust its memory; \
+                 lower the memory budget or raise the limit",
+                available >> 20
+            );
+        }
+    }
+
+    /// The total and the state of each share, for the metrics.
+    pub fn describe(&self) -> Value {
+        let shares = self.shares().map(|share| (share.name().to_owned(), share.describe()));
+        json!({ "totalBytes": self.total_bytes, "shares": Map::from_iter(shares) })
+    }
+
+    /// Adjusts a reservation to a response that has been built. If that means waiting, the response
+    /// counts against the backlog meanwhile.
+    pub async fn fit(
+        &self,
+        mut memory: Reservation,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<Reservation, Refusal> {
+        if memory.try_resize(if bytes > SMALL_BYTES { bytes } else { 0 }) {
+            return Ok(memory);
+        }
+        let _waiting = self.backlog.try_reserve(bytes).ok_or_else(|| self.backlog.reject())?;
+        memory.shrink_to(0);
+        memory.budget().reserve(bytes, deadline).await
+    }
+}
+
+pub(crate) fn total_for(setting: Option<MemoryBudget>) -> u64 {
+    setting.map_or_else(|| default_bytes(machine::limit_bytes(Path::new("/"))), MemoryBudget::bytes)
+}
+
+/// A quarter of the available memory, because the stored keys and the caches need the rest.
+fn default_bytes(available_bytes: Option<u64>) -> u64 {
+    let quarter = available_bytes.unwrap_or(u64::MAX) / 4;
+    quarter.clamp(MemoryBudget::MIN.bytes(), MAX_DEFAULT_BYTES) >> 20 << 20
+}
+
+/// A response, with the memory that was reserved before it was built.
+pub struct Reserved<T> {
+    pub value: T,
+    pub memory: Reservation,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shares_add_up_to_the_total() {
+        let memory = Memory::new(1 << 30, &Arc::default());
+        assert_eq!(memory.shares().map(Budget::limit_bytes).iter().sum::<usize>(), 1 << 30);
+    }
+
+    #[test]
+    fn the_default_is_a_quarter_of_the_memory_within_bounds() {
+        for (available_mib, expected_mib) in
+            [(None, 1024), (Some(65_536), 1024), (Some(1001), 250), (Some(100), 64)]
+        {
+            assert_eq!(default_bytes(available_mib.map(|mib| mib << 20)), expected_mib << 20);
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Bounds how long requests wait for a resource, and counts them.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+
+use kv::Refusal;
+use tokio::time::{Instant, timeout_at};
+
+use crate::clients::{self, Rejected};
+
+/// Counts the waiters of a resource. Its limit keeps their order, and bounds their number.
+pub struct Queue {
+    /// What the log calls the resource.
+    resource: String,
+    waiting: AtomicUsize,
+    rejected: AtomicU64,
+}
+
+impl Queue {
+    pub fn new(resource: String) -> Queue {
+        Queue { resource, waiting: AtomicUsize::new(0), rejected: AtomicU64::new(0) }
+    }
+
+    /// Waits for `turn`. Fails if that is rejected or the deadline passes.
+    pub async fn wait<T>(
+        &self,
+        deadline: Instant,
+        turn: impl Future<Output = Result<T, Rejected>>,
+    ) -> Result<T, Refusal> {
+        self.waiting.fetch_add(1, Relaxed);
+        let _place = Place(self);
+        timeout_at(deadline, turn).await.unwrap_or(Err(Rejected)).map_err(|_| self.reject())
+    }
+
+    /// Counts a request that is rejected for lack of the resource.
+    pub fn reject(&self) -> Refusal {
+        self.rejected.fetch_add(1, Relaxed);
+        clients::note_rejection(&self.resource);
+        Refusal::Overloaded
+    }
+
+    pub fn waiting(&self) -> usize {
+        self.waiting.load(Relaxed)
+    }
+
+    pub fn rejected(&self) -> u64 {
+        self.rejected.load(Relaxed)
+    }
+}
+
+struct Place<'a>(&'a Queue);
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, Relaxed);
+    }
+}

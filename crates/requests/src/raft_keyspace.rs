@@ -1,0 +1,242 @@
+//! The v2 API on a Raft replica: writes go to its event loop, reads come from the applied
+//! state, and applied changes go to the watch hub.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use identity::RestoreMark;
+use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
+use kv::{Consistency, Key, Refusal};
+use raft::{MachineCommand, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL, to_event};
+use tokio::sync::Notify;
+
+use crate::admission::Admission;
+use crate::context::Context;
+use crate::failed_proposals::FAILED_PROPOSALS;
+use crate::keyspace::{Keyspace, Reply, TtlCounts};
+use crate::permit::Permit;
+use crate::raft_loop::{RaftLoop, name_silent};
+use crate::subscription::Sink;
+use crate::watch_hub::WatchHub;
+
+/// How long events keep their previous node after the last watcher left: a long-polling
+/// client returns for what it missed.
+const WATCHED_FOR: Duration = Duration::from_secs(60);
+
+/// A recursive delete is one atomic step without visible progress, and may remove every row.
+const TIME_PER_DELETED_ROW: Duration = Duration::from_micros(50);
+
+/// Passes the changes of a store to a watch hub.
+#[derive(Clone)]
+pub struct Feed {
+    hub: WatchHub,
+    /// Whether a watch has begun since the last batch of changes.
+    has_new_watch: Arc<AtomicBool>,
+    watched_at: Option<Instant>,
+    /// Signals a change while there are watchers.
+    pub activity: Arc<Notify>,
+}
+
+impl Feed {
+    /// Starts a hub for a store that is not yet applying entries.
+    pub fn attach(context: Arc<Context>, store: &mut Store) -> Self {
+        let hub = WatchHub::start(context, store.state().summary().applied.changes);
+        let feed =
+            Feed { hub, has_new_watch: Arc::default(), watched_at: None, activity: Arc::default() };
+        store.observe(feed.clone());
+        feed
+    }
+
+    /// A leader delays entries to followers that no client waits for. So a follower tells it
+    /// while it has watchers and keys are changing.
+    pub async fn keep_prompt(self, replica: raft::Replica) {
+        loop {
+            self.activity.notified().await;
+            replica.expedite().await;
+        }
+    }
+}
+
+impl Observer for Feed {
+    fn changed(&mut self, events: Vec<Event>) {
+        if self.hub.has_watchers() {
+            self.activity.notify_one();
+        }
+        self.hub.publish(events);
+    }
+
+    fn skipped_to(&mut self, index: u64) {
+        self.hub.reset(index);
+    }
+
+    fn raised_to(&mut self, index: u64) {
+        self.hub.skip_to(index);
+    }
+
+    fn needs_previous(&mut self) -> bool {
+        if self.has_new_watch.swap(false, Relaxed) || self.hub.has_watchers() {
+            self.watched_at = Some(Instant::now());
+        }
+        self.watched_at.is_some_and(|at| at.elapsed() < WATCHED_FOR)
+    }
+}
+
+/// The keys of a Raft cluster, as one replica serves them.
+pub struct ReplicaKeyspace {
+    pub context: Arc<Context>,
+    pub raft: RaftLoop,
+    pub feed: Feed,
+    /// Whether its writes leave their parents implicit.
+    pub implicit_directories: bool,
+}
+
+impl ReplicaKeyspace {
+    fn state(&self) -> &raft::State {
+        self.raft.replica().state()
+    }
+
+    /// Waits until the applied state is recent enough, and hands the permit back.
+    async fn prepare_read(
+        &self,
+        consistency: Consistency,
+        Admission { timeout, permit, .. }: Admission,
+    ) -> Result<Permit, Refusal> {
+        let replica = self.raft.replica();
+        if consistency == Consistency::Stale && replica.has_caught_up() {
+            return Ok(permit);
+        }
+        self.raft.catch_up(timeout, permit).await.map_err(|refusal| name_silent(replica, refusal))
+    }
+
+    /// Applies a batch of a restore, and takes its result from the output.
+    fn restore<T: Send + 'static>(
+        &self,
+        run: RestoreMark,
+        batch: RestoreBatch,
+        admission: Admission,
+        result_of: fn(MachineOutput) -> Result<T, Refusal>,
+    ) -> Reply<'_, T> {
+        Box::pin(async move {
+            let result = self.raft.restore(run, batch, admission).await;
+            let output = result.map_err(|refusal| name_silent(self.raft.replica(), refusal))?;
+            Ok(Indexed::new(result_of(output.value)?, output.index, output.position))
+        })
+    }
+
+    /// Runs a large read on a thread that may block.
+    async fn scan<T: Send + 'static>(
+        &self,
+        consistency: Consistency,
+        admission: Admission,
+        read: impl FnOnce(raft::State) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let permit = self.prepare_read(consistency, admission).await?;
+        let state = self.state().clone();
+        self.context.blocking(permit, move || read(state)).await?
+    }
+}
+
+impl Keyspace for ReplicaKeyspace {
+    fn is_enabled(&self) -> bool {
+        self.state().feature_level() >= TREE_LEVEL
+    }
+
+    fn write(&self, write: Write, mut admission: Admission) -> Reply<'_, Event> {
+        if write.recursive {
+            let rows = self.state().row_count().try_into().unwrap_or(u32::MAX);
+            admission.timeout += TIME_PER_DELETED_ROW * rows;
+        }
+        let replica = self.raft.replica();
+        let command = match self.implicit_directories {
+            true => replica.implicit_write(write),
+            false => MachineCommand::Write(write),
+        };
+        let executed = self.raft.execute(command, admission.timeout, admission.permit);
+        Box::pin(async move {
+            let (output, _) = executed.await.map_err(|refusal| name_silent(replica, refusal))?;
+            let event = to_event(output);
+            if let Err(Failure::Refused(refusal)) = &event
+                && !matches!(refusal, Refusal::IdReused | Refusal::Superseded)
+            {
+                FAILED_PROPOSALS.inc();
+            }
+            event
+        })
+    }
+
+    fn load(
+        &self,
+        run: RestoreMark,
+        writes: Vec<Write>,
+        admission: Admission,
+    ) -> Reply<'_, Vec<Error>> {
+        self.restore(run, RestoreBatch::Nodes(writes), admission, |output| match output {
+            MachineOutput::Loaded(errors) => Ok(errors),
+            other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
+        })
+    }
+
+    fn import(
+        &self,
+        run: RestoreMark,
+        import: mvcc::Proposal,
+        admission: Admission,
+    ) -> Reply<'_, u64> {
+        self.restore(run, RestoreBatch::V3(import), admission, |output| match output {
+            MachineOutput::V3(Ok(output)) => Ok(output.imported + output.nested_successes()),
+            MachineOutput::V3(Err(error)) => Err(Refusal::Failed(error.to_string())),
+            other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
+        })
+    }
+
+    fn restore_mark(&self) -> RestoreMark {
+        self.state().restore_mark()
+    }
+
+    fn get(
+        &self,
+        key: Key,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Option<Node>> {
+        Box::pin(async move {
+            let _permit = self.prepare_read(consistency, admission).await?;
+            Ok(self.state().get_node(&key)?.map(Some))
+        })
+    }
+
+    fn list(
+        &self,
+        name: String,
+        recursive: bool,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Listing> {
+        Box::pin(self.scan(consistency, admission, move |state| state.list_nodes(&name, recursive)))
+    }
+
+    fn page(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Page> {
+        Box::pin(self.scan(consistency, admission, move |state| Ok(state.page(request)?)))
+    }
+
+    fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()> {
+        self.feed.has_new_watch.store(true, Relaxed);
+        Box::pin(async move {
+            let mut started = self.feed.hub.watch(watch, sink).await?;
+            started.position = self.state().summary().applied.position();
+            Ok(started)
+        })
+    }
+
+    fn ttl_counts(&self) -> TtlCounts {
+        let state = self.state();
+        TtlCounts { tracked: state.ttl_count(), expired: state.expired_count() }
+    }
+}

@@ -1,0 +1,249 @@
+//! The way from any thread to the replica actor, on whose event loop all of Raft's futures run.
+//!
+//! The requests of one turn arrive as one message. A request carries its permit and gets it back
+//! with the reply, so a client that leaves frees nothing early.
+
+use std::pin::pin;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use futures::FutureExt;
+use identity::{Raise, RestoreMark};
+use kv::v2::Indexed;
+use kv::{Answer, Key, Refusal, Submission};
+use raft::{
+    ChangeError, CommandBatch, MachineCommand, MachineOutput, MemberRequest, Replica, ReplicaId,
+    RestoreBatch, to_answer,
+};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::admission::Admission;
+use crate::context::Context;
+use crate::failed_proposals::FAILED_PROPOSALS;
+use crate::handoff::{self, Handoff, Inbox};
+use crate::permit::Permit;
+
+const STOPPED: &str = "the node stopped before it had a response";
+
+/// A handle to the replica actor, for any thread.
+#[derive(Clone)]
+pub struct RaftLoop {
+    replica: Replica,
+    requests: Handoff<Request>,
+    /// Separate, so that a batch of reads does not wait for the clients of slower writes.
+    reads: Handoff<Request>,
+}
+
+/// What the replica actor receives, in batches.
+pub enum Request {
+    Execute(MachineCommand, Duration, Client<Indexed<MachineOutput>>),
+    CatchUp(Duration, Client<()>),
+    /// Their senders bound how many there are.
+    Task(Box<Task>, Instant),
+}
+
+/// A request that shares no work with others. Each has a deadline.
+pub enum Task {
+    /// Like [`Request::CatchUp`], without a permit. It ends with its client.
+    CatchUp(oneshot::Sender<Result<(), Refusal>>),
+    ChangeMembers(MemberRequest, oneshot::Sender<Result<(), ChangeError>>),
+    /// Starts a comparison of the members' states.
+    Compare(oneshot::Sender<Result<u64, Refusal>>),
+    Defragment(oneshot::Sender<()>),
+    Raise(Raise, oneshot::Sender<Result<(), ChangeError>>),
+    /// Applies a batch of the restore with this mark.
+    Restore(RestoreMark, RestoreBatch, Client<Indexed<MachineOutput>>),
+    TransferLeadership(ReplicaId, oneshot::Sender<bool>),
+}
+
+impl Task {
+    async fn run(self, replica: Replica, deadline: Instant) {
+        match self {
+            Task::CatchUp(mut reply) => tokio::select! {
+                biased;
+                result = replica.catch_up(deadline) => drop(reply.send(result)),
+                () = reply.closed() => {}
+            },
+            Task::ChangeMembers(request, reply) => {
+                _ = reply.send(replica.request_change(request, deadline).await)
+            }
+            Task::Compare(reply) => _ = reply.send(replica.start_comparison(deadline).await),
+            Task::Defragment(reply) => {
+                _ = replica.defragment(deadline).map(|()| reply.send(())).await
+            }
+            Task::Raise(raise, reply) => _ = reply.send(replica.raise(raise, deadline).await),
+            Task::Restore(run, batch, client) => {
+                client.respond(replica.restore(run, batch, deadline).await)
+            }
+            Task::TransferLeadership(to, reply) => {
+                _ = reply.send(replica.transfer_leadership(to, deadline).await)
+            }
+        }
+    }
+}
+
+/// Starts the requests of one turn, on the replica's event loop. They share the work: one read index
+/// for all reads, and one task for each batch of commands.
+pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) {
+    let mut writes = Vec::new();
+    let mut reads = Vec::<(Duration, Vec<Client<()>>)>::new();
+    for request in requests {
+        match request {
+            Request::Execute(command, timeout, client) => {
+                CommandBatch::add(&mut writes, command, timeout, client);
+            }
+            Request::CatchUp(timeout, client) => match reads.last_mut() {
+                Some((shared, clients)) if *shared == timeout => clients.push(client),
+                _ => reads.push((timeout, vec![client])),
+            },
+            Request::Task(task, deadline) => _ = actix::spawn(task.run(replica.clone(), deadline)),
+        }
+    }
+    for CommandBatch { commands, tags: clients, timeout, .. } in writes {
+        let replica = replica.clone();
+        let clock = context.environment.clone();
+        let deadline = Instant::now() + timeout;
+        actix::spawn(async move {
+            let arrived = clock.now();
+            let was_paused =
+                || clock.latest_pause(clock.now()).is_some_and(|it| it.resumed_at > arrived);
+            let is_withdrawn = |at: usize| clients[at].reply.is_closed() || was_paused();
+            let results = replica.execute_all(commands, deadline, &is_withdrawn).await;
+            FAILED_PROPOSALS.inc_by(results.iter().filter(|it| it.is_err()).count() as u64);
+            clients.into_iter().zip(results).for_each(|(client, it)| client.respond(it));
+        });
+    }
+    for (timeout, clients) in reads {
+        let replica = replica.clone();
+        let deadline = Instant::now() + timeout;
+        actix::spawn(async move {
+            let result = replica.catch_up(deadline).await;
+            clients.into_iter().for_each(|client| client.respond(result.clone()));
+        });
+    }
+}
+
+impl Request {
+    /// The request for a command on one key, and its result. A read is served by whoever awaits it.
+    pub fn submit(
+        replica: &Replica,
+        key: Key,
+        submission: Submission,
+        timeout: Duration,
+        permit: Permit,
+    ) -> (Request, impl Future<Output = Result<Answer, Refusal>>) {
+        let explain = |refusal| name_silent(replica, refusal);
+        if submission.is_read() {
+            let (client, caught_up) = Client::new(permit, Refusal::Failed);
+            let read = caught_up.map(move |result| {
+                let ((), _permit) = result.map_err(explain)?;
+                replica.state().get(&key)
+            });
+            return (Request::CatchUp(timeout, client), read.left_future());
+        }
+        let (client, executed) = Client::new(permit, Refusal::Unknown);
+        let written = executed.map(move |result| to_answer(result.map_err(explain)?.0));
+        let command = MachineCommand::Submit(key, submission);
+        (Request::Execute(command, timeout, client), written.right_future())
+    }
+}
+
+/// The way back for a request.
+pub struct Client<T> {
+    permit: Permit,
+    reply: oneshot::Sender<Result<(T, Permit), Refusal>>,
+}
+
+impl<T> Client<T> {
+    /// Also returns the reply, which is `stopped` if the node stops first.
+    fn new(
+        permit: Permit,
+        stopped: fn(String) -> Refusal,
+    ) -> (Self, impl Future<Output = Result<(T, Permit), Refusal>> + Unpin) {
+        let (reply, result) = oneshot::channel();
+        (Client { permit, reply }, result.map(move |it| it.map_err(|_| stopped(STOPPED.into()))?))
+    }
+
+    fn respond(self, result: Result<T, Refusal>) {
+        // The client may have gone.
+        let _ = self.reply.send(result.map(|value| (value, self.permit)));
+    }
+}
+
+impl RaftLoop {
+    /// A handle, and the inboxes for the actor, which must run on the current thread.
+    pub fn new(replica: Replica) -> (Self, [Inbox<Request>; 2]) {
+        LazyLock::force(&FAILED_PROPOSALS);
+        let ((requests, inbox), (reads, read_inbox)) = (handoff::channel(), handoff::channel());
+        (RaftLoop { replica, requests, reads }, [inbox, read_inbox])
+    }
+
+    /// The replica. Its futures must not be polled on another thread: see [`RaftLoop::ask`].
+    pub fn replica(&self) -> &Replica {
+        &self.replica
+    }
+
+    /// Runs a command. It is handed over at once, whatever becomes of the future.
+    pub fn execute(
+        &self,
+        command: MachineCommand,
+        timeout: Duration,
+        permit: Permit,
+    ) -> impl Future<Output = Result<(Indexed<MachineOutput>, Permit), Refusal>> + use<> {
+        let (client, executed) = Client::new(permit, Refusal::Unknown);
+        self.requests.send(Request::Execute(command, timeout, client));
+        self.requests.wait(executed)
+    }
+
+    /// Waits until the replica has applied all writes that completed before the call.
+    pub async fn catch_up(&self, timeout: Duration, permit: Permit) -> Result<Permit, Refusal> {
+        let (client, caught_up) = Client::new(permit, Refusal::Failed);
+        self.reads.send(Request::CatchUp(timeout, client));
+        Ok(self.reads.wait(caught_up).await?.1)
+    }
+
+    /// Runs a command on one key. A read is served on the calling thread.
+    pub async fn submit(
+        &self,
+        key: Key,
+        submission: Submission,
+        timeout: Duration,
+        permit: Permit,
+    ) -> Result<Answer, Refusal> {
+        let handoff = if submission.is_read() { &self.reads } else { &self.requests };
+        let (request, answered) = Request::submit(&self.replica, key, submission, timeout, permit);
+        handoff.send(request);
+        handoff.wait(pin!(answered)).await
+    }
+
+    /// Applies a batch of a restore, whatever becomes of the future after its first poll.
+    pub async fn restore(
+        &self,
+        run: RestoreMark,
+        batch: RestoreBatch,
+        admission: Admission,
+    ) -> Result<Indexed<MachineOutput>, Refusal> {
+        let (client, restored) = Client::new(admission.permit, Refusal::Unknown);
+        let task = Task::Restore(run, batch, client);
+        self.requests.send(Request::Task(task.into(), Instant::now() + admission.timeout));
+        Ok(self.requests.wait(restored).await?.0)
+    }
+
+    /// Sends a task, and waits for its reply. The outcome is unknown if the node stops first.
+    pub async fn ask<T>(
+        &self,
+        timeout: Duration,
+        task: impl FnOnce(oneshot::Sender<T>) -> Task,
+    ) -> Result<T, Refusal> {
+        let (reply, result) = oneshot::channel();
+        self.requests.send(Request::Task(task(reply).into(), Instant::now() + timeout));
+        self.requests.wait(result).await.map_err(|_| Refusal::Unknown(STOPPED.into()))
+    }
+}
+
+/// Says which of the others do not answer, where that may be why there is no outcome.
+pub fn name_silent(replica: &Replica, refusal: Refusal) -> Refusal {
+    let contacts = replica.contacts().into_iter();
+    refusal.naming_silent("replica", contacts.map(|(id, contact)| (id, contact.silence)))
+}

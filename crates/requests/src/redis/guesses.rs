@@ -1,0 +1,52 @@
+//! The states that keys had a moment ago.
+//!
+//! They tell a node that a `SET NX` will probably fail, so that a read suffices and the lock's
+//! holder keeps its ballot. They also save a script its first read. No reply rests on one unchecked.
+
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+use kv::{Cache, Key, Weighed};
+use resp::State;
+use tokio::time::Instant;
+
+const CACHE_BYTES: usize = 4 << 20;
+/// Locks and counters are small.
+const MAX_VALUE_BYTES: usize = 4 << 10;
+/// A script takes a countdown that began after its guess to be new, so `PTTL` may overstate by this.
+const MAX_AGE: Duration = Duration::from_secs(1);
+
+struct Guess(State, Instant);
+
+impl Weighed for Guess {
+    fn size_bytes(&self) -> usize {
+        self.0.value.as_ref().map_or(0, |value| value.len())
+    }
+}
+
+pub(super) struct Guesses(Mutex<Cache<Guess>>);
+
+impl Guesses {
+    pub fn new() -> Guesses {
+        Guesses(Mutex::new(Cache::new(CACHE_BYTES)))
+    }
+
+    pub fn take(&self, key: &Key) -> Option<State> {
+        let Guess(state, seen_at) = self.lock().take(key)?;
+        let age = Some(seen_at.elapsed()).filter(|age| *age < MAX_AGE)?.as_millis() as u64;
+        Some(State { ttl_ms: state.ttl_ms.map(|ms| ms.saturating_sub(age).max(1)), ..state })
+    }
+
+    pub fn put(&self, key: &Key, state: State) {
+        let Some(value) = state.value.filter(|value| value.len() <= MAX_VALUE_BYTES) else {
+            return;
+        };
+        // A copy does not keep a larger buffer alive.
+        let state = State { value: Some(value.to_vec().into()), ..state };
+        self.lock().insert(key.clone(), Guess(state, Instant::now()));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Cache<Guess>> {
+        self.0.lock().expect("a panic ends the process")
+    }
+}

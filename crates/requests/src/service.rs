@@ -1,0 +1,484 @@
+//! What stands between the client APIs and a protocol: the messages that its actor
+//! takes, what can be read without one, and how much may be under way.
+
+mod importing;
+mod nodes;
+mod probing;
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Message, Recipient};
+use config::EtcdOptions;
+use identity::{FeatureLevel, Raise};
+use kv::{
+    Answer, Command, Consistency, Key, Listed, MAX_LISTING_BYTES, Record, Refusal, Scope,
+    Submission,
+};
+use raft::{ChangeError, Changed, MemberChange};
+use tokio::sync::oneshot;
+
+use crate::admission::{self, Admission, Admitter};
+use crate::context::{self, Context};
+use crate::handoff::Handoff;
+use crate::keyspace::Keyspace;
+use crate::local_view::{LocalView, MemberView};
+use crate::permit::Permit;
+use crate::quorum_monitor::QuorumMonitor;
+use crate::raft_loop::{RaftLoop, Task};
+use crate::registers::{Proposers, Registers};
+use crate::subscription::Subscriptions;
+use crate::v3::V3;
+
+/// A command for the protocol actor. It carries its way back and the permit it was let in with.
+/// If its client goes away, a write may still take effect but is not tried again.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct Submit {
+    /// The key.
+    pub key: Key,
+    /// The command, and the name of the request.
+    pub submission: Submission,
+    /// How long the client waits.
+    pub timeout: Duration,
+    /// The way back.
+    pub answer: oneshot::Sender<Result<Answer, Refusal>>,
+    /// Held until the command is answered.
+    pub permit: Permit,
+}
+
+/// A listing for the protocol actor.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct List {
+    /// What the keys begin with.
+    pub prefix: String,
+    /// Every record, or whether there is one.
+    pub scope: Scope,
+    /// How long the client waits while nothing of it comes.
+    pub timeout: Duration,
+    /// The way back.
+    pub answer: oneshot::Sender<Result<Listed, Refusal>>,
+    /// Held until the listing is answered.
+    pub permit: Permit,
+}
+
+/// A change of members for a protocol actor that can make one.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub struct ChangeMembers {
+    /// How to change them.
+    pub change: MemberChange,
+    /// How long the client waits.
+    pub timeout: Duration,
+    /// The way back.
+    pub answer: oneshot::Sender<Result<Changed, ChangeError>>,
+    /// Held until the change is answered.
+    pub permit: Permit,
+}
+
+/// What the client APIs know of a protocol: where to send commands, how many
+/// at once, and what else it offers.
+#[derive(Clone)]
+pub struct Service {
+    route: Route,
+    list: Recipient<List>,
+    replica: Option<Local>,
+    keyspace: Option<Arc<dyn Keyspace>>,
+    v3: Option<V3>,
+    #[doc(hidden)]
+    pub etcd: Arc<EtcdOptions>,
+    subscriptions: Arc<Subscriptions>,
+    #[doc(hidden)]
+    pub quorum: Arc<QuorumMonitor>,
+    #[doc(hidden)]
+    pub admitter: Arc<Admitter>,
+    proposers: Option<Arc<dyn Proposers>>,
+    /// Whether the client APIs reject requests until the cluster has had a restore.
+    #[doc(hidden)]
+    pub awaits_restore: bool,
+    /// Where this node listens for Redis clients. The other nodes ask for it.
+    #[doc(hidden)]
+    pub redis_address: Option<SocketAddr>,
+    before_adding: Option<Arc<Precondition>>,
+}
+
+/// How commands on single keys reach the protocol. Several actors share the keys by [`shard_of`].
+#[derive(Clone)]
+enum Route {
+    Mailboxes(Arc<[Recipient<Submit>]>),
+    Proposers(Arc<[Handoff<Submit>]>),
+    Replica(RaftLoop),
+}
+
+/// Says what is missing, unless it holds.
+type Precondition = dyn Fn() -> Result<(), String> + Send + Sync;
+
+/// The replica of this node, whose cluster can change its members while it runs.
+#[derive(Clone)]
+struct Local {
+    view: Arc<dyn LocalView>,
+    change: Recipient<ChangeMembers>,
+}
+
+impl Service {
+    /// The most commands in flight; more wait for their turn.
+    pub const MAX_COMMANDS: usize = admission::MAX_COMMANDS;
+    /// Listings under way at once: each may hold tens of MiB.
+    pub const MAX_LISTINGS: usize = admission::MAX_LISTINGS;
+    /// How long a command may take by default, and each page of a listing.
+    pub const TIMEOUT: Duration = context::TIMEOUT;
+
+    /// The service of protocol actors that share the keys, one at least; `list` knows
+    /// all of them.
+    pub fn new(submit: Vec<Recipient<Submit>>, list: Recipient<List>) -> Self {
+        Service {
+            route: Route::Mailboxes(submit.into()),
+            list,
+            replica: None,
+            keyspace: None,
+            v3: None,
+            etcd: Arc::default(),
+            subscriptions: Subscriptions::new(context::context()),
+            quorum: Arc::default(),
+            admitter: Admitter::new(context::context()),
+            proposers: None,
+            awaits_restore: false,
+            redis_address: None,
+            before_adding: None,
+        }
+    }
+
+    /// The same, but that this actor serves all keys.
+    pub fn through(&self, submit: Recipient<Submit>) -> Self {
+        Service { route: Route::Mailboxes([submit].into()), ..self.clone() }
+    }
+
+    /// Serves CASPaxos's keys. `handoffs` has one for each shard, in their order.
+    #[doc(hidden)]
+    pub fn with_proposers(
+        self,
+        keys: Arc<impl Keyspace + Proposers + 'static>,
+        handoffs: Vec<Handoff<Submit>>,
+    ) -> Self {
+        let route = Route::Proposers(handoffs.into());
+        Service { route, keyspace: Some(keys.clone()), proposers: Some(keys), ..self }
+    }
+
+    /// Serves Raft's keys.
+    #[doc(hidden)]
+    pub fn with_raft(self, keys: Arc<dyn Keyspace>, v3: V3) -> Self {
+        let route = Route::Replica(v3.raft().clone());
+        Service { route, keyspace: Some(keys), etcd: v3.options().clone(), v3: Some(v3), ..self }
+    }
+
+    /// Serves stale reads from this node's replica, and lets clients see the members
+    /// and change them. Without it reads are linearizable and the members fixed.
+    pub fn with_replica(self, view: Arc<dyn LocalView>, change: Recipient<ChangeMembers>) -> Self {
+        Service { replica: Some(Local { view, change }), ..self }
+    }
+
+    /// The etcd v3 keyspace; `None` unless the protocol is Raft.
+    pub fn v3(&self) -> Option<V3> {
+        self.v3.clone()
+    }
+
+    #[doc(hidden)]
+    pub fn registers(&self) -> Registers {
+        let admitter = self.admitter.clone();
+        Registers {
+            admitter,
+            proposers: self.proposers.clone(),
+            awaits_restore: self.awaits_restore,
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn context(&self) -> &Context {
+        &self.admitter.context
+    }
+
+    #[doc(hidden)]
+    pub fn level_due(&self) -> Option<FeatureLevel> {
+        self.replica.as_ref()?.view.level_due()
+    }
+
+    #[doc(hidden)]
+    pub fn replica_level(&self) -> FeatureLevel {
+        self.replica.as_ref().map(|replica| replica.view.feature_level()).unwrap_or_default()
+    }
+
+    #[doc(hidden)]
+    pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
+        let v3 = self.v3.as_ref().ok_or(Refusal::Failed("this node has no replica".into()))?;
+        let _admitted = self.admitter.admit(0).await?;
+        v3.raft().ask(Self::TIMEOUT, |reply| Task::Raise(raise, reply)).await?
+    }
+
+    /// Runs a command.
+    pub async fn submit(
+        &self,
+        key: Key,
+        submission: impl Into<Submission>,
+    ) -> Result<Answer, Refusal> {
+        let submission = submission.into();
+        let timeout = self.context().timeout_for(submission.size_bytes());
+        self.submit_within(key, submission, timeout).await
+    }
+
+    /// Runs a command that may take this long.
+    pub async fn submit_within(
+        &self,
+        key: Key,
+        submission: impl Into<Submission>,
+        timeout: Duration,
+    ) -> Result<Answer, Refusal> {
+        let submission = submission.into();
+        let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
+        self.send(key, submission, admission).await
+    }
+
+    async fn send(
+        &self,
+        key: Key,
+        submission: Submission,
+        admission: Admission,
+    ) -> Result<Answer, Refusal> {
+        let Admission { timeout, permit, .. } = admission;
+        let is_read = submission.is_read();
+        let message = |key, submission, permit| {
+            let (answer, result) = oneshot::channel();
+            (Submit { key, submission, timeout, answer, permit }, result)
+        };
+        let result = match &self.route {
+            Route::Replica(raft) => Ok(raft.submit(key, submission, timeout, permit).await),
+            Route::Proposers(handoffs) => {
+                let (submit, result) = message(key, submission, permit);
+                let handoff = &handoffs[shard_of(&submit.key, handoffs.len())];
+                handoff.send(submit);
+                handoff.wait(result).await
+            }
+            Route::Mailboxes(actors) => {
+                let (submit, result) = message(key, submission, permit);
+                actors[shard_of(&submit.key, actors.len())].do_send(submit);
+                result.await
+            }
+        };
+        match result {
+            Ok(result) => result?.unless_refused(),
+            Err(_) if is_read => Err(Refusal::Failed(STOPPED.into())),
+            Err(_) => Err(Refusal::Unknown(STOPPED.into())),
+        }
+    }
+
+    /// Reads a key.
+    pub async fn get(&self, key: Key, consistency: Consistency) -> Result<Answer, Refusal> {
+        match self.local_for(consistency) {
+            Some(local) => {
+                self.admitter.check_open()?;
+                local.get(&key)
+            }
+            None => self.submit(key, Command::Get).await,
+        }
+    }
+
+    /// Lists the live records under a prefix, and makes of them what the caller
+    /// wants on a thread that may take its time: they may be tens of MiB.
+    pub async fn list<T: Send + 'static>(
+        &self,
+        prefix: String,
+        consistency: Consistency,
+        render: impl FnOnce(Listed) -> T + Send + 'static,
+    ) -> Result<T, Refusal> {
+        let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
+        match self.local_for(consistency).cloned() {
+            Some(local) => {
+                let list = move || local.list(&prefix, Scope::All).map(render);
+                self.context().blocking(permit, list).await?
+            }
+            None => {
+                let listed = self.list_with(prefix, Scope::All, permit.clone()).await?;
+                self.context().blocking(permit, move || render(listed)).await
+            }
+        }
+    }
+
+    /// Gives all live records of one moment, which is after this was called, to `take`, part
+    /// by part, until that says false. Tells the entry of the log up to which they are
+    /// applied. `None` where there is no replica.
+    pub async fn export(
+        &self,
+        mut take: impl FnMut(Vec<(Key, Record)>) -> bool + Send + 'static,
+    ) -> Option<Result<u64, Refusal>> {
+        self.export_with(move |view| view.export(&mut take)).await
+    }
+
+    /// Runs an export on a thread that may block, once the replica is up to date.
+    #[doc(hidden)]
+    pub async fn export_with(
+        &self,
+        export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
+    ) -> Option<Result<u64, Refusal>> {
+        let view = self.replica.as_ref()?.view.clone();
+        let permit = match self.admitter.scan_permit(0).await {
+            Ok(permit) => permit,
+            Err(refusal) => return Some(Err(refusal)),
+        };
+        // Once any key was read, all is applied that was acknowledged before.
+        let any = Key::try_from("any").expect("a name");
+        if let Err(refusal) = self.submit(any, Command::Get).await {
+            return Some(Err(refusal));
+        }
+        Some(self.context().blocking(permit, move || export(&*view)).await.flatten())
+    }
+
+    /// Whether there may be a live record under a prefix: false is sure.
+    pub async fn has_any(&self, prefix: String, consistency: Consistency) -> Result<bool, Refusal> {
+        let permit = self.admitter.admit(0).await?.permit;
+        let listed = match self.local_for(consistency) {
+            Some(local) => local.list(&prefix, Scope::Any),
+            None => self.list_with(prefix, Scope::Any, permit).await,
+        };
+        Ok(!listed?.records.is_empty())
+    }
+
+    /// True when clients can see the members and change them.
+    pub fn can_change_members(&self) -> bool {
+        self.replica.is_some()
+    }
+
+    /// The members, in the order of their ids; `None` where they are fixed.
+    pub fn members(&self) -> Option<Vec<MemberView>> {
+        self.replica.as_ref().map(|replica| replica.view.members())
+    }
+
+    /// Whether clients that look for this node among the members find it.
+    pub fn is_shown(&self) -> bool {
+        self.replica.as_ref().is_none_or(|replica| replica.view.show_this_node())
+    }
+
+    /// Lets members be added through this node only while `check` passes.
+    #[doc(hidden)]
+    pub fn check_before_adding_members(
+        &mut self,
+        check: impl Fn() -> Result<(), String> + Send + Sync + 'static,
+    ) {
+        self.before_adding = Some(Arc::new(check));
+    }
+
+    /// Whether this node could work with another member; the error says what it needs.
+    #[doc(hidden)]
+    pub fn may_add_member(&self) -> Result<(), String> {
+        self.before_adding.as_ref().map_or(Ok(()), |check| check())
+    }
+
+    /// Changes the members; `None` where they are fixed.
+    pub async fn change_members(
+        &self,
+        change: MemberChange,
+    ) -> Option<Result<Changed, ChangeError>> {
+        let replica = self.replica.as_ref()?;
+        if matches!(change, MemberChange::Add { .. })
+            && let Err(why) = self.may_add_member()
+        {
+            return Some(Err(ChangeError::Conflict(why)));
+        }
+        let Admission { timeout, permit, .. } = match self.admitter.admit(0).await {
+            Ok(admitted) => admitted,
+            Err(refusal) => return Some(Err(refusal.into())),
+        };
+        let (answer, result) = oneshot::channel();
+        replica.change.do_send(ChangeMembers { change, timeout, answer, permit });
+        let stopped = |_| Err(Refusal::Unknown(STOPPED.into()).into());
+        Some(result.await.unwrap_or_else(stopped))
+    }
+
+    /// The state of the protocol; `None` where there is nothing to see.
+    pub fn state(&self) -> Option<serde_json::Value> {
+        self.replica.as_ref().map(|replica| replica.view.describe())
+    }
+
+    /// A hash over all keys; `None` where there is nothing to see. It counts
+    /// as a listing.
+    pub async fn hash(&self) -> Option<Result<serde_json::Value, Refusal>> {
+        let view = self.replica.as_ref()?.view.clone();
+        Some(match self.admitter.scan_permit(0).await {
+            Ok(permit) => self.context().blocking(permit, move || view.hash()).await.flatten(),
+            Err(refusal) => Err(refusal),
+        })
+    }
+
+    async fn list_with(
+        &self,
+        prefix: String,
+        scope: Scope,
+        permit: Permit,
+    ) -> Result<Listed, Refusal> {
+        let (answer, result) = oneshot::channel();
+        self.list.do_send(List {
+            prefix,
+            scope,
+            timeout: self.context().timeout(),
+            answer,
+            permit,
+        });
+        result.await.unwrap_or_else(|_| Err(Refusal::Failed(STOPPED.into())))
+    }
+
+    /// What is under way, and how much may be.
+    pub fn describe(&self) -> serde_json::Value {
+        let (value_bytes, most_value_bytes) = self.admitter.values.in_use();
+        serde_json::json!({
+            "commands": self.admitter.commands.used(),
+            "mostCommands": Self::MAX_COMMANDS,
+            "listings": self.admitter.listings.used(),
+            "mostListings": Self::MAX_LISTINGS,
+            "waiting": self.admitter.queue.waiting(),
+            "rejected": self.admitter.queue.rejected(),
+            "valueBytes": value_bytes,
+            "mostValueBytes": most_value_bytes,
+            "watchers": self.watch_counts().watchers,
+            "watchEvents": self.watch_counts().events,
+            "droppedWatchers": self.watch_counts().dropped,
+            "ttlKeys": self.ttl_counts().tracked,
+            "expiredKeys": self.ttl_counts().expired,
+        })
+    }
+
+    /// Refuses everything from now on and ends all watches; what is under way goes on.
+    pub fn close(&self) {
+        self.admitter.close();
+        self.quorum.stop();
+        self.subscriptions.close_all();
+    }
+
+    /// Waits until nothing is under way, but no longer than `timeout`.
+    pub async fn drained(&self, timeout: Duration) {
+        self.admitter.drained(timeout).await;
+    }
+
+    fn local_for(&self, consistency: Consistency) -> Option<&Arc<dyn LocalView>> {
+        match consistency {
+            Consistency::Linearizable => None,
+            Consistency::Stale => self
+                .replica
+                .as_ref()
+                .map(|replica| &replica.view)
+                .filter(|view| view.serves_stale_reads()),
+        }
+    }
+}
+
+/// Which of so many actors that share the keys serves a key.
+pub fn shard_of(key: &Key, shards: usize) -> usize {
+    if shards == 1 {
+        return 0;
+    }
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    (hasher.finish() % shards as u64) as usize
+}
+
+const STOPPED: &str = "the node stopped before it had an answer";

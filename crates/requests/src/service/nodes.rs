@@ -1,0 +1,199 @@
+//! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits
+//! it; until then, plain ones run as commands on single keys.
+
+use std::time::Duration;
+
+use identity::RestoreMark;
+use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
+use kv::{
+    Consistency, Key, Listed, MAX_LISTING_BYTES, MAX_VALUE_BYTES, Refusal, Submission, Verdict,
+};
+
+use super::Service;
+use crate::Permit;
+use crate::admission::Admission;
+use crate::keyspace::{Keyspace, TtlCounts};
+use crate::subscription::{Subscription, WatchCounts};
+
+impl Service {
+    /// Whether TTLs, directories and watches are known to be available.
+    #[doc(hidden)]
+    pub fn has_keyspace(&self) -> bool {
+        self.enabled_keyspace().is_some()
+    }
+
+    /// Applies a write. Unless it is plain, the caller has checked the feature level. A renewal
+    /// may take as long as its client will `wait`, because an unknown outcome extends no lock.
+    #[doc(hidden)]
+    pub async fn write(
+        &self,
+        write: Write,
+        wait: Option<Duration>,
+    ) -> Result<Indexed<Event>, Failure> {
+        if self.has_keyspace() || !write.is_plain() {
+            let admission = match write.is_renewal() {
+                true => self.admitter.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
+                false => self.admitter.admit(write.size_bytes()).await?,
+            };
+            return self.keyspace()?.write(write, admission).await;
+        }
+        let key = Key::try_from(write.name.as_str()).expect("a plain write names a key");
+        let submission = Submission::new(write.command(), write.request_id);
+        let answer = self.submit(key.clone(), submission).await?;
+        if answer.outcome.verdict != Verdict::Done {
+            return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
+        }
+        let event = Event::from_outcome(write.operation.action(), key, answer.outcome);
+        Ok(Indexed::new(event, answer.index, answer.position))
+    }
+
+    /// See [`Keyspace::load`]. The caller has checked the feature level.
+    #[doc(hidden)]
+    pub async fn load(&self, run: RestoreMark, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
+        let admission = self
+            .admitter
+            .admit(writes.iter().map(|it| it.name.len() + it.size_bytes()).sum())
+            .await?;
+        Ok(self.keyspace()?.load(run, writes, admission).await?.value)
+    }
+
+    /// The restore mark as this node knows it. The cluster's may be higher.
+    #[doc(hidden)]
+    pub fn restore_mark(&self) -> RestoreMark {
+        self.keyspace.as_ref().map(|keyspace| keyspace.restore_mark()).unwrap_or_default()
+    }
+
+    /// Reads the key of this name, or else the stored directory.
+    #[doc(hidden)]
+    pub async fn get_node(
+        &self,
+        key: Key,
+        consistency: Consistency,
+    ) -> Result<Indexed<Option<Node>>, Failure> {
+        if !self.has_keyspace() {
+            let answer = self.get(key.clone(), consistency).await?;
+            // The read may have told this node of a higher feature level.
+            if !self.has_keyspace() {
+                let record = answer.outcome.after;
+                let node = record.is_live().then(|| Node::from_record(key, record));
+                return Ok(Indexed::new(node, answer.index, answer.position));
+            }
+        }
+        self.keyspace()?.get(key, consistency, self.admitter.admit(0).await?).await
+    }
+
+    /// Lists a directory and renders it on a thread that may block.
+    #[doc(hidden)]
+    pub async fn list_nodes<T: Send + 'static>(
+        &self,
+        name: String,
+        recursive: bool,
+        consistency: Consistency,
+        connection: u64,
+        render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let Some(keyspace) = self.enabled_keyspace() else {
+            let prefix = if name.is_empty() { name } else { name + "/" };
+            return Ok(self.list(prefix, consistency, |listed| render(to_listing(listed))).await?);
+        };
+        let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
+        let admission =
+            Admission { timeout: self.context().timeout(), permit: permit.clone(), connection };
+        let listing = keyspace.list(name, recursive, consistency, admission).await?;
+        Ok(self.context().blocking(permit, move || render(listing)).await?)
+    }
+
+    /// Lists part of a directory and renders it on a thread that may block.
+    #[doc(hidden)]
+    pub async fn page<T: Send + 'static>(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        render: impl FnOnce(Page) -> T + Send + 'static,
+    ) -> Result<Indexed<T>, Failure> {
+        let permit = self.admitter.scan_permit(request.max_bytes + MAX_VALUE_BYTES).await?;
+        let page = self.page_with(request, consistency, permit.clone()).await?;
+        Ok(self.context().blocking(permit, move || page.map(render)).await?)
+    }
+
+    /// Like [`Service::list_nodes`], but only what is listed counts towards the size limit.
+    #[doc(hidden)]
+    pub async fn join_pages<T: Send + 'static>(
+        &self,
+        mut request: PageRequest,
+        consistency: Consistency,
+        render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
+        // On Raft this normally makes it one page, and so a snapshot.
+        request.max_bytes = MAX_LISTING_BYTES;
+        let first = self.page_with(request.clone(), consistency, permit.clone()).await?;
+        let mut all = Indexed::new(Listing::default(), first.index, first.position);
+        let (mut page, mut bytes) = (first.value, 0);
+        loop {
+            request.limit -= page.nodes.iter().filter(|node| request.counts(node)).count();
+            bytes += page.nodes.iter().map(Node::size_bytes).sum::<usize>();
+            if bytes > MAX_LISTING_BYTES {
+                let why = format!("the listing exceeds {MAX_LISTING_BYTES} bytes");
+                return Err(Refusal::TooLarge(why).into());
+            }
+            all.value.directory = all.value.directory.or(page.directory);
+            all.value.nodes.append(&mut page.nodes);
+            let is_satisfied =
+                request.limit == 0 && (request.name.is_empty() || all.value.directory.is_some());
+            let Some(next) = page.next.filter(|_| !is_satisfied) else { break };
+            request.after = next;
+            page = self.page_with(request.clone(), consistency, permit.clone()).await?.value;
+        }
+        Ok(self.context().blocking(permit, move || render(all)).await?)
+    }
+
+    async fn page_with(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        permit: Permit,
+    ) -> Result<Indexed<Page>, Failure> {
+        let admission = Admission { timeout: self.context().timeout(), permit, connection: 0 };
+        self.keyspace()?.page(request, consistency, admission).await
+    }
+
+    /// Whether it can list in pages. A service that is assembled from public parts cannot.
+    #[doc(hidden)]
+    pub fn has_pages(&self) -> bool {
+        self.keyspace.is_some()
+    }
+
+    /// Starts a watch, which takes no permit. The caller has checked the feature level.
+    #[doc(hidden)]
+    pub async fn watch(&self, watch: Watch) -> Result<Indexed<Subscription>, Failure> {
+        let (sink, subscription) = self.subscriptions.open(watch.stream)?;
+        self.admitter.check_open()?;
+        self.check_serving().await?;
+        Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
+    }
+
+    #[doc(hidden)]
+    pub fn watch_counts(&self) -> WatchCounts {
+        self.subscriptions.counts()
+    }
+
+    #[doc(hidden)]
+    pub fn ttl_counts(&self) -> TtlCounts {
+        self.keyspace.as_ref().map(|keyspace| keyspace.ttl_counts()).unwrap_or_default()
+    }
+
+    fn enabled_keyspace(&self) -> Option<&dyn Keyspace> {
+        self.keyspace.as_deref().filter(|keyspace| keyspace.is_enabled())
+    }
+
+    pub(super) fn keyspace(&self) -> Result<&dyn Keyspace, Refusal> {
+        let missing = || Refusal::Failed("this node has no TTLs, directories or watches".into());
+        self.keyspace.as_deref().ok_or_else(missing)
+    }
+}
+
+fn to_listing(Listed { records, index, position }: Listed) -> Indexed<Listing> {
+    let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
+    Indexed::new(Listing::new(None, nodes.collect()), index, position)
+}

@@ -1,0 +1,85 @@
+//! How a [`Service`] finds out whether it can serve.
+
+use std::time::Duration;
+
+use kv::{Command, Key, Refusal};
+use raft::Lag;
+use tokio::time::timeout;
+
+use super::Service;
+use crate::admission::Admission;
+use crate::quorum_monitor::Monitored;
+
+/// How long a request waits for an outage to turn out to be over.
+const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
+
+/// How much longer than its read a probe waits, so that the read's own error is shown if it has one.
+const PROBE_MARGIN: Duration = Duration::from_millis(250);
+
+impl Service {
+    /// Starts the monitor on the caller's event loop, which must be the replica's.
+    #[doc(hidden)]
+    pub fn start_monitor(&self) {
+        let service = self.clone();
+        actix::spawn(async move { service.quorum.run(&service).await });
+    }
+
+    /// Whether the node passes Redis's health checks.
+    #[doc(hidden)]
+    pub async fn serves_registers(&self) -> bool {
+        let registers = self.registers();
+        // This node may have missed the end of an upgrade or a restore.
+        let probe = async || timeout(RECOVERY_TIMEOUT, Box::pin(registers.probe())).await;
+        (self.quorum.is_serving() && registers.check().is_ok()) || probe().await == Ok(Ok(()))
+    }
+
+    /// Whether the node should name itself to a Sentinel client.
+    #[doc(hidden)]
+    pub async fn confirm_registers(&self) -> bool {
+        self.quorum.confirm().await && self.serves_registers().await
+    }
+
+    /// A linearizable read with its own permit, since overload says nothing about the quorum.
+    #[doc(hidden)]
+    pub async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
+        self.admitter.check_open()?;
+        let permit = self.admitter.exempt();
+        let absent = Key::try_from("\0absent").expect("a constant");
+        // A slow link may prolong the read, but a probe must end in time.
+        let read =
+            self.send(absent, Command::Get.into(), Admission { timeout, permit, connection: 0 });
+        let late = |_| Refusal::Failed("no quorum responded in time over a slow link".into());
+        tokio::time::timeout(timeout + PROBE_MARGIN, read).await.map_err(late)??;
+        self.quorum.note_quorum();
+        Ok(())
+    }
+
+    /// Fails unless a quorum has responded recently, or does so now.
+    pub(super) async fn check_serving(&self) -> Result<(), Refusal> {
+        match self.quorum.outage() {
+            Some(lag) => self.check_quorum(RECOVERY_TIMEOUT).await.map_err(|_| lag.into()),
+            None if self.quorum.is_serving() => Ok(()),
+            None => self.check_quorum(Self::TIMEOUT).await,
+        }
+    }
+}
+
+impl Monitored for Service {
+    fn is_in_use(&self) -> bool {
+        self.redis_address.is_some()
+            || self.subscriptions.counts().watchers > 0
+            || self.v3.as_ref().is_some_and(|v3| v3.watches().has_watchers())
+    }
+
+    async fn probe(&self) -> Result<(), Lag> {
+        match &self.v3 {
+            // Unlike a read, it tolerates a replica that is merely busy.
+            Some(v3) => v3.replica().check_progress().await,
+            None => self.check_quorum(Self::TIMEOUT).await.map_err(Lag::Unconfirmed),
+        }
+    }
+
+    fn end_watches(&self) {
+        self.subscriptions.close_all();
+    }
+}

@@ -1,0 +1,272 @@
+//! The etcd v3 keyspace of a Raft replica, as the services use it.
+
+mod auth;
+mod auto_compaction;
+mod contenders;
+mod counters;
+mod errors;
+mod feed;
+mod leases;
+mod login;
+mod pages;
+mod passwords;
+pub mod queue;
+mod quota;
+mod range_parts;
+mod reads;
+mod renewals;
+mod requests;
+mod tokens;
+mod watches;
+mod withdrawal;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::EtcdOptions;
+use etcd_proto::{Code, Error, ResponseHeader};
+use identity::{ClusterId, OwnCluster};
+use mvcc::{Bug, Command, Output, Proposal, Reader, RequestLimits, Status};
+use raft::{MachineCommand, OVERSIZE_LEVEL, Replica, ReplicaId, to_v3_output};
+use tokio::sync::oneshot;
+
+pub use self::counters::COUNTERS;
+use self::errors::explain;
+pub use self::errors::v3_error;
+pub use self::feed::{FeedSettings, V3Feed};
+use self::leases::Leases;
+pub use self::login::{Login, Requirement};
+use self::passwords::Passwords;
+use self::tokens::Tokens;
+pub use self::watches::WatchStream;
+use self::watches::Watches;
+use crate::admission::{Admission, Admitter};
+use crate::clients::Holder;
+use crate::context::Context;
+use crate::failed_proposals::FAILED_PROPOSALS;
+use crate::handoff::{self, Handoff, Inbox};
+use crate::permit::Permit;
+use crate::raft_loop::RaftLoop;
+
+/// A read that handles more than this starts over on the blocking pool.
+const INLINE_BYTES: usize = 32 << 10;
+
+/// A write may be, or wait behind, a deletion of all keys. Its timeout grows with their number,
+/// up to etcd's 7 s.
+const TIME_PER_KEY: Duration = Duration::from_micros(4);
+const MAX_TIMED_KEYS: u64 = 1_000_000;
+
+/// Validates, admits and runs v3 requests. Callers check the users file and the feature level, and
+/// may poll its futures on any event loop. Unless it acts for a client, it may do everything.
+#[derive(Clone)]
+pub struct V3 {
+    member: Arc<Member>,
+    caller: Caller,
+}
+
+/// Whose permissions apply.
+#[derive(Clone)]
+enum Caller {
+    /// The member itself, which may do everything.
+    Member,
+    Client(Arc<Login>),
+}
+
+/// A message to the replica actor: leases that one client renews together.
+pub struct Renew {
+    v3: V3,
+    holder: Holder,
+    ids: Vec<i64>,
+    reply: oneshot::Sender<Vec<Result<i64, Error>>>,
+}
+
+struct Member {
+    raft: RaftLoop,
+    id: ReplicaId,
+    cluster: OwnCluster,
+    feed: V3Feed,
+    admitter: Arc<Admitter>,
+    renewals: Handoff<Renew>,
+    etcd: Arc<EtcdOptions>,
+    tokens: Tokens,
+    passwords: Passwords,
+}
+
+impl V3 {
+    /// Also returns an inbox for the replica actor, which must run on the current thread.
+    #[doc(hidden)]
+    pub fn new(
+        raft: RaftLoop,
+        cluster: OwnCluster,
+        feed: V3Feed,
+        etcd: Arc<EtcdOptions>,
+        admitter: Arc<Admitter>,
+    ) -> (Self, Inbox<Renew>) {
+        let (renewals, inbox) = handoff::channel();
+        let id = raft.replica().metrics().id;
+        let member = Member {
+            id,
+            raft,
+            cluster,
+            feed,
+            renewals,
+            tokens: Tokens::new(id, etcd.auth_token_ttl),
+            passwords: Passwords::new(admitter.context.clone(), etcd.bcrypt_cost),
+            admitter,
+            etcd,
+        };
+        (V3 { member: Arc::new(member), caller: Caller::Member }, inbox)
+    }
+
+    /// The replica that holds the keyspace.
+    pub fn replica(&self) -> &Replica {
+        self.member.raft.replica()
+    }
+
+    #[doc(hidden)]
+    pub fn raft(&self) -> &RaftLoop {
+        &self.member.raft
+    }
+
+    #[doc(hidden)]
+    pub fn options(&self) -> &Arc<EtcdOptions> {
+        &self.member.etcd
+    }
+
+    fn context(&self) -> &Context {
+        &self.member.admitter.context
+    }
+
+    fn has_bug(&self, bug: Bug) -> bool {
+        mvcc::is_planted(self.member.feed.bug, bug)
+    }
+
+    #[doc(hidden)]
+    pub fn request_limits(&self) -> RequestLimits {
+        let (default, highest) = (RequestLimits::DEFAULT, RequestLimits::HIGHEST);
+        RequestLimits {
+            bytes: self.member.etcd.max_request_bytes.unwrap_or(default.bytes).min(highest.bytes),
+            ops: self.member.etcd.max_txn_ops.unwrap_or(default.ops).min(highest.ops),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn member_id(&self) -> ReplicaId {
+        self.member.id
+    }
+
+    #[doc(hidden)]
+    pub fn watches(&self) -> &Watches {
+        &self.member.feed.watches
+    }
+
+    #[doc(hidden)]
+    pub fn leases(&self) -> &Leases {
+        &self.member.feed.leases
+    }
+
+    /// The revisions and counts that this replica has applied.
+    pub fn status(&self) -> Status {
+        self.replica().state().v3_status()
+    }
+
+    /// The header of a response from this member.
+    pub fn header(&self, revision: i64) -> ResponseHeader {
+        let cluster_id = self.member.cluster.get().map_or(0, ClusterId::number);
+        let raft_term = self.replica().term();
+        ResponseHeader { cluster_id, member_id: self.member_id(), revision, raft_term }
+    }
+
+    /// Runs a command. Once it is admitted, dropping the future does not cancel it.
+    pub async fn execute(&self, command: Command) -> Result<Output, Error> {
+        Ok(self.propose(Proposal::within(&command, self.request_limits())?).await?.0)
+    }
+
+    /// Waits until this replica has applied all writes that completed before the call.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        self.prepare_read(false).await.map(drop)
+    }
+
+    /// Catches up if that is likely to succeed, for requests that must also work without a quorum.
+    #[doc(hidden)]
+    pub async fn try_catch_up(&self) -> Result<(), Error> {
+        if self.replica().hears_leader() && !self.replica().state().is_disk_full() {
+            let _ = self.as_member().catch_up().await;
+        }
+        self.readmit_login().await
+    }
+
+    /// Reads leases linearizably, on the blocking pool because their lists may be long.
+    #[doc(hidden)]
+    pub async fn read_leases<T: Send + 'static>(
+        &self,
+        read: impl Fn(&Reader) -> T + Send + Sync + 'static,
+    ) -> Result<T, Error> {
+        self.read_blocking(self.prepare_read(false).await?, move |reader| Ok(read(reader))).await
+    }
+
+    async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
+        // A leader of an earlier release could not say what is wrong.
+        let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
+        if proposal.is_oversized() && level().is_err() {
+            Box::pin(self.catch_up()).await?;
+            level().map_err(|low| Error::new(Code::FailedPrecondition, low.to_string()))?;
+        }
+        if self.exceeds_quota(&proposal) {
+            return Err(Box::pin(self.report_quota()).await);
+        }
+        match self.submit(self.signed(&proposal)).await {
+            // It had no effect, and this member may not have known that it needed a user.
+            Err(Error::UserEmpty) => {
+                Box::pin(self.catch_up()).await?;
+                Box::pin(self.submit(self.signed(&proposal))).await
+            }
+            result => result,
+        }
+    }
+
+    async fn submit(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
+        // Large values in flight must not hold up lease renewals or deletions.
+        let is_light = !proposal.may_grow() && proposal.size_bytes() < INLINE_BYTES;
+        let bytes = if is_light { 0 } else { proposal.size_bytes() };
+        let Admission { permit, timeout, .. } =
+            self.member.admitter.admit(bytes).await.map_err(v3_error)?;
+        let timeout = timeout + TIME_PER_KEY * self.status().keys.min(MAX_TIMED_KEYS) as u32;
+        let executed =
+            self.member.raft.execute(MachineCommand::V3(proposal), timeout, permit).await;
+        let explain = |refusal| explain(self.replica(), refusal);
+        let (executed, permit) = executed.map_err(explain)?;
+        let output = to_v3_output(executed).map_err(explain)??;
+        crate::clients::amend_audit(|entry| entry.revision = Some(output.revision));
+        Ok((output, permit))
+    }
+
+    /// Admits a read, and waits until the applied state is recent enough.
+    async fn prepare_read(&self, is_serializable: bool) -> Result<Permit, Error> {
+        let Admission { permit, timeout, .. } =
+            self.member.admitter.admit(0).await.map_err(v3_error)?;
+        if is_serializable && self.replica().has_caught_up() {
+            return Ok(permit);
+        }
+        let caught_up = self.member.raft.catch_up(timeout, permit).await;
+        let caught_up = caught_up.inspect_err(|_| COUNTERS.failed_reads.inc());
+        let permit = caught_up.map_err(|refusal| explain(self.replica(), refusal))?;
+        self.readmit_login().await.map(|()| permit)
+    }
+
+    async fn read_blocking<T: Send + 'static>(
+        &self,
+        permit: Permit,
+        read: impl FnOnce(&Reader) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let v3 = self.clone();
+        let read = self.context().blocking(permit, move || read(&v3.reader(usize::MAX)));
+        read.await.map_err(v3_error)?
+    }
+
+    fn reader(&self, budget_bytes: usize) -> Reader {
+        let mut reader = self.replica().state().v3();
+        reader.set_budget(budget_bytes);
+        reader
+    }
+}

@@ -1,0 +1,207 @@
+//! Acting for a client while the Auth service is enabled.
+//!
+//! The state machine checks writes, and reads are checked against the state that they read. This
+//! member's own state only turns strangers away early, after it has tried to catch up.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error};
+use mvcc::{Auth, AuthChange, Principal, Proposal, Rights};
+use tokio::sync::watch;
+
+use super::login::Login;
+use super::passwords::check_hash;
+use super::tokens::Tokens;
+use super::{Caller, V3};
+
+/// etcd's text, for which it has no gRPC code.
+const NO_PASSWORD: &str = "auth: authentication failed, password was given for no password user";
+
+static MEMBER: Principal = Principal { name: String::new(), epoch: 0, is_member: true };
+
+impl V3 {
+    /// A handle whose requests have the permissions of a client.
+    #[doc(hidden)]
+    pub fn acting_for(&self, login: Login) -> V3 {
+        V3 { member: self.member.clone(), caller: Caller::Client(Arc::new(login)) }
+    }
+
+    /// A handle that may do everything.
+    pub(super) fn as_member(&self) -> V3 {
+        V3 { member: self.member.clone(), caller: Caller::Member }
+    }
+
+    /// The users and roles that this replica has applied.
+    #[doc(hidden)]
+    pub fn auth(&self) -> Arc<Auth> {
+        self.replica().state().pin_v3().auth().clone()
+    }
+
+    /// Whether this member must have users, and authentication is still off.
+    #[doc(hidden)]
+    pub fn awaits_users(&self) -> bool {
+        self.member.etcd.root_password_file.is_some() && !self.auth().is_enabled()
+    }
+
+    #[doc(hidden)]
+    pub fn requires_login(&self) -> bool {
+        self.member.etcd.root_password_file.is_some() || self.auth().is_enabled()
+    }
+
+    /// What `--root-password-file` holds now, without the newline that a file usually ends with.
+    #[doc(hidden)]
+    pub fn root_password(&self) -> Result<String, String> {
+        let path =
+            self.member.etcd.root_password_file.as_ref().ok_or("there is no password file")?;
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| format!("{}: {error}", path.display()))?;
+        let password = Some(text.trim_end_matches('\n')).filter(|it| !it.is_empty());
+        password.map(String::from).ok_or_else(|| format!("{} is empty", path.display()))
+    }
+
+    /// Signals when users or roles may have changed.
+    #[doc(hidden)]
+    pub fn auth_changes(&self) -> watch::Receiver<()> {
+        self.member.feed.auth_changes.subscribe()
+    }
+
+    #[doc(hidden)]
+    pub fn principal(&self) -> &Principal {
+        match &self.caller {
+            Caller::Member => &MEMBER,
+            Caller::Client(login) => login.principal(),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn rights<'a>(&self, auth: &'a Auth) -> Result<Rights<'a>, Error> {
+        auth.rights(self.principal())
+    }
+
+    /// Whether the client still meets the requirement of its call, as far as this member knows.
+    #[doc(hidden)]
+    pub fn check_login(&self) -> Result<(), Error> {
+        match &self.caller {
+            Caller::Client(login) if self.awaits_users() => {
+                login.check_first_root(|| self.root_password().ok())
+            }
+            Caller::Client(login) => login.check(&self.auth()),
+            Caller::Member => Ok(()),
+        }
+    }
+
+    /// Whether the client may read a range, as far as this member knows.
+    #[doc(hidden)]
+    pub fn check_read(&self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+        self.rights(&self.auth())?.check_read(key, range_end)
+    }
+
+    /// Verifies the client's credentials, and requires a check to pass.
+    #[doc(hidden)]
+    pub async fn confirm(&self, check: impl Fn(&V3) -> Result<(), Error>) -> Result<(), Error> {
+        let attempt = async || self.prove().await.and_then(|()| check(self));
+        if attempt().await.is_ok() {
+            return Ok(());
+        }
+        // The user or its permission may be newer than this member's state.
+        let _ = Box::pin(self.as_member().catch_up()).await;
+        attempt().await
+    }
+
+    /// Admits a call, unless its client does not meet the requirement.
+    #[doc(hidden)]
+    pub async fn admit_login(&self) -> Result<(), Error> {
+        match self.needs_no_login() {
+            true => Ok(()),
+            false => Box::pin(self.confirm(V3::check_login)).await,
+        }
+    }
+
+    /// Repeats the admission after this member has caught up.
+    #[doc(hidden)]
+    pub async fn readmit_login(&self) -> Result<(), Error> {
+        if self.needs_no_login() {
+            return Ok(());
+        }
+        Box::pin(self.prove()).await?;
+        self.check_login()
+    }
+
+    fn needs_no_login(&self) -> bool {
+        !matches!(&self.caller, Caller::Client(it) if !it.is_optional()) || !self.requires_login()
+    }
+
+    async fn prove(&self) -> Result<(), Error> {
+        let auth = self.auth();
+        let (Caller::Client(login), true) = (&self.caller, auth.is_enabled()) else {
+            return Ok(());
+        };
+        login
+            .prove(&auth, &self.member.tokens, &self.member.passwords, &self.context().clocks)
+            .await
+    }
+
+    /// Names the principal only while that matters, so other clusters send and store nothing new.
+    pub(crate) fn signed(&self, proposal: &Proposal) -> Proposal {
+        match self.auth().is_enabled() {
+            true => proposal.signed(self.principal()),
+            false => proposal.clone(),
+        }
+    }
+
+    /// Checks a password against the current state, and returns a token.
+    #[doc(hidden)]
+    pub async fn log_in(&self, name: String, password: &str) -> Result<String, Error> {
+        self.catch_up().await?;
+        let auth = self.auth();
+        if !auth.is_enabled() {
+            return Err(Error::AuthNotEnabled);
+        }
+        let account = auth.account(&name).map_err(|_| Error::AuthFailed)?;
+        if account.has_no_password() {
+            return Err(Error::new(Code::Unknown, NO_PASSWORD));
+        }
+        self.member.passwords.verify(password, &account.user.password).await?;
+        if self.auth().token_key().is_none() {
+            let key = Bytes::copy_from_slice(&self.context().random::<32>());
+            self.as_member().execute(AuthChange::OfferTokenKey(key).into()).await?;
+            self.catch_up().await?;
+        }
+        let (user, auth) =
+            (Principal { name, epoch: account.epoch, is_member: false }, self.auth());
+        let clocks = self.context().clocks.of_replicas(self.member_id());
+        let leader = self.replica().leader();
+        let now = clocks.iter().copied().find(|(id, _)| Some(*id) == leader).unwrap_or(clocks[0]);
+        Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, now))
+    }
+
+    /// Whether a user has this hash now, or one of this password in plain text.
+    #[doc(hidden)]
+    pub async fn has_password(&self, name: &str, plain: &str, hash: &[u8]) -> Result<bool, Error> {
+        self.catch_up().await?;
+        let auth = self.auth();
+        let Ok(account) = auth.account(name) else { return Ok(false) };
+        let stored = &account.user.password;
+        Ok(match plain {
+            "" => !hash.is_empty() && *stored == hash,
+            // The version and the cost come first. A new cost needs a new hash.
+            plain if stored.get(..7) == hash.get(..7) => {
+                self.member.passwords.verify(plain, stored).await.is_ok()
+            }
+            _ => false,
+        })
+    }
+
+    /// What is stored for a password that a client gave in plain text or, without that, hashed.
+    #[doc(hidden)]
+    pub async fn password_hash(&self, plain: String, hash: Vec<u8>) -> Result<Bytes, Error> {
+        match (plain.is_empty(), hash.is_empty()) {
+            (_, true) => self.member.passwords.hash(plain).await,
+            (true, false) => check_hash(&hash).map(|it| Bytes::from(it.to_owned())),
+            (false, false) => {
+                Err(Error::new(Code::InvalidArgument, "give either password or hashedPassword"))
+            }
+        }
+    }
+}

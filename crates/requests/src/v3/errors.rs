@@ -1,0 +1,63 @@
+//! etcd's errors for the requests that Raft did not complete. Clients match their texts.
+
+use std::sync::LazyLock;
+
+use etcd_proto::{Code, Error};
+use kv::Refusal;
+use raft::{Replica, Throttle};
+
+/// How the reasons begin that need an operator, and for which etcd has no error.
+const OWN_REASONS: [&str; 3] = ["a restore is ", "this restore has ", "this needs feature level "];
+/// How the reasons begin that a replica gives while it shuts down.
+const STOPPED_REASONS: [&str; 2] = ["the replica has stopped", "the node stopped "];
+
+static LOGGED: LazyLock<Throttle> = LazyLock::new(Throttle::default);
+
+pub(super) fn explain(replica: &Replica, refusal: Refusal) -> Error {
+    match refusal {
+        Refusal::Failed(_) if replica.leader().is_none() => Error::NoLeader,
+        refusal => v3_error(refusal),
+    }
+}
+
+/// The etcd error for a request that Raft did not complete. An unknown outcome is a timeout.
+pub fn v3_error(refusal: Refusal) -> Error {
+    let is_among = |why: &str, reasons: &[&str]| reasons.iter().any(|start| why.starts_with(start));
+    match refusal {
+        Refusal::Failed(why) if is_among(&why, &OWN_REASONS) => Error::new(Code::Unavailable, why),
+        Refusal::Failed(why) if is_among(&why, &STOPPED_REASONS) => Error::Stopped,
+        Refusal::Failed(why) => {
+            if LOGGED.is_due(&why) {
+                log::warn!("a request failed, and its client is told of a timeout: {why}");
+            }
+            Error::Timeout
+        }
+        Refusal::Unknown(_) => Error::Timeout,
+        Refusal::Stopping => Error::Stopped,
+        Refusal::Overloaded => Error::TooManyRequests,
+        Refusal::Full(_) => Error::NoSpace,
+        Refusal::TooLarge(why) => Error::new(Code::ResourceExhausted, why),
+        Refusal::IdReused | Refusal::Superseded => {
+            Error::new(Code::InvalidArgument, refusal.to_string())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use identity::{FeatureLevel, RestoreMark};
+
+    use super::*;
+
+    #[test]
+    fn a_client_sees_our_own_text_only_where_etcd_has_no_error() {
+        let error = |why: &str| v3_error(Refusal::Failed(why.into()));
+        assert_eq!(error("the timeout was too short"), Error::Timeout);
+        assert_eq!(error("http://m2:2380: Connection refused (os error 111)"), Error::Timeout);
+        assert_eq!(error("the replica has stopped"), Error::Stopped);
+        let too_low = FeatureLevel::BASE.require(FeatureLevel::new(2)).unwrap_err().to_string();
+        for why in [RestoreMark::AWAITED.rejection(), &too_low] {
+            assert_eq!(error(why), Error::new(Code::Unavailable, why));
+        }
+    }
+}

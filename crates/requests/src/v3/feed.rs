@@ -1,0 +1,126 @@
+//! Passes the v3 changes of a store to the watch hubs, the lessor and contenders for locks.
+
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use config::EtcdOptions;
+use mvcc::watch::{Common, Limits};
+use mvcc::{Bug, Changes, Lease, Lessor, Observer};
+use raft::{Clock, LeaseTimers, Store};
+use tokio::sync::{Notify, watch};
+
+use super::contenders::Contenders;
+use super::counters::{COUNTERS, LeaseCounter};
+use super::leases::Leases;
+use super::pages::Pages;
+use super::watches::Watches;
+use super::watches::fan_out::Shared;
+use crate::context::Context;
+
+/// How long clients have to reconnect after an election. etcd's Go client retries every 500 ms.
+const GRACE: Duration = Duration::from_secs(2);
+/// The default interval of progress notifications. kubeadm configures etcd likewise.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// As in etcd. Each round visits every watcher.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+/// Above the fair limits on clients' watchers and on waiting calls together, which apply first.
+const MAX_WATCHERS: usize = 200_000;
+
+/// The parameters of a member's watches and leases.
+pub struct FeedSettings {
+    pub watch_limits: Limits,
+    pub progress_interval: Duration,
+    pub lease_grace: Duration,
+    pub lease_clock: Clock,
+    pub bug: Option<Bug>,
+}
+
+impl FeedSettings {
+    pub fn new(options: &EtcdOptions) -> FeedSettings {
+        let mut watch_limits = Limits::default();
+        watch_limits.watchers = MAX_WATCHERS;
+        let interval = options.watch_progress_interval.unwrap_or(PROGRESS_INTERVAL);
+        let progress_interval = interval.max(MIN_PROGRESS_INTERVAL);
+        let lease_clock = Clock::default();
+        FeedSettings { watch_limits, progress_interval, lease_grace: GRACE, lease_clock, bug: None }
+    }
+}
+
+#[derive(Clone)]
+pub struct V3Feed {
+    pub(super) bug: Option<Bug>,
+    pub watches: Watches,
+    pub leases: Leases,
+    pub(super) contenders: Arc<Contenders>,
+    pub auth_changes: watch::Sender<()>,
+    activity: Arc<Notify>,
+    /// Only the clone that observes the store uses it.
+    lease_counter: LeaseCounter,
+}
+
+impl V3Feed {
+    /// Observes a store that is not yet applying entries. `activity` is notified of
+    /// changes while there are watchers.
+    pub fn attach(
+        context: Arc<Context>,
+        store: &mut Store,
+        activity: Arc<Notify>,
+        settings: FeedSettings,
+    ) -> Self {
+        let FeedSettings { watch_limits, progress_interval, lease_grace, lease_clock, bug } =
+            settings;
+        let watches = Watches::new(Shared {
+            common: Common::default(),
+            pages: Pages::new(context, store.state().clone()),
+            limits: watch_limits,
+            bug,
+            progress_interval,
+            is_stale: false.into(),
+        });
+        let feed = V3Feed {
+            bug,
+            watches,
+            leases: Leases::new(LeaseTimers::new(Lessor::new(lease_grace, bug), lease_clock)),
+            contenders: Arc::default(),
+            auth_changes: watch::Sender::new(()),
+            activity,
+            lease_counter: LeaseCounter::default(),
+        };
+        LazyLock::force(&COUNTERS);
+        store.observe_v3(feed.clone());
+        feed
+    }
+}
+
+impl Observer for V3Feed {
+    fn changed(&mut self, mut changes: Changes) {
+        if changes.has_changed_access {
+            self.auth_changes.send_replace(());
+        }
+        if !changes.tags.is_empty() {
+            self.contenders.applied(&changes.tags);
+        }
+        if !changes.leases.is_empty() {
+            self.lease_counter.count(&changes.leases);
+            self.leases.timers.change(std::mem::take(&mut changes.leases));
+        }
+        if !self.watches.has_watchers() {
+            return self.watches.skip_to(changes.revision, changes.compacted);
+        }
+        if changes.events.as_ref().is_none_or(|events| !events.is_empty()) {
+            self.activity.notify_one();
+        }
+        self.watches.publish(changes);
+    }
+
+    fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>) {
+        self.auth_changes.send_replace(());
+        self.leases.timers.reset(&leases);
+        self.lease_counter = LeaseCounter::of(&leases);
+        self.watches.skip_to(revision, compacted);
+    }
+
+    fn needs_previous(&mut self) -> bool {
+        self.watches.needs_previous()
+    }
+}

@@ -1,0 +1,37 @@
+//! The countdown of leases, and the limits on their renewals.
+
+use raft::LeaseTimers;
+
+use crate::clients::{Grant, Holder, Limit};
+
+/// How many renewals a member has in flight. Other requests do not count.
+const MAX_RENEWALS: usize = 16_384;
+
+/// A handle for any thread.
+#[derive(Clone)]
+pub struct Leases {
+    pub timers: LeaseTimers,
+    renewals: Limit,
+    /// Held for a turn of the consensus loop by each batch of renewals that starts.
+    starting: Limit,
+}
+
+impl Leases {
+    pub(super) fn new(timers: LeaseTimers) -> Self {
+        let [renewals, starting] = [MAX_RENEWALS, 1].map(Limit::with_unbounded_queue);
+        Leases { timers, renewals, starting }
+    }
+
+    /// Waits until this many renewals may be in flight.
+    pub(super) async fn admit(&self, holder: Holder, count: usize) -> Grant {
+        assert!(count <= MAX_RENEWALS);
+        self.renewals.take_for(holder, count).await.expect("its queue has no bound")
+    }
+
+    /// Lets one batch of renewals start per turn of the consensus loop, so that Raft's heartbeats
+    /// do not wait behind thousands of them.
+    pub(super) async fn pace(&self, holder: Holder) {
+        let _turn = self.starting.take_for(holder, 1).await;
+        tokio::task::yield_now().await;
+    }
+}

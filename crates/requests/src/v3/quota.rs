@@ -1,0 +1,93 @@
+//! Alarms, and the quota that raises one.
+
+use std::time::Duration;
+
+use etcd_proto::alarm_request::AlarmAction;
+use etcd_proto::{AlarmMember, AlarmRequest, AlarmType, Error};
+use mvcc::{Command, Proposal};
+
+use super::V3;
+
+/// How long the data may grow beyond this member's quota through other members.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+impl V3 {
+    /// The replicated alarms that this replica has applied. A full disk is not among them.
+    #[doc(hidden)]
+    pub fn alarms(&self) -> Vec<AlarmMember> {
+        self.replica().state().pin_v3().alarms().active.clone()
+    }
+
+    /// The limit on [`mvcc::Status::size_bytes`], if there is one.
+    #[doc(hidden)]
+    pub fn quota_bytes(&self) -> Option<u64> {
+        self.member.etcd.quota_bytes
+    }
+
+    /// The quota. Without one, the disk is the limit, given how much of it is free.
+    #[doc(hidden)]
+    pub fn size_limit(&self, free_bytes: Option<u64>) -> Option<u64> {
+        self.quota_bytes().or_else(|| Some(free_bytes?.saturating_add(self.sizes().0)))
+    }
+
+    /// The bytes that the data takes with its garbage, and without. A quota limits the second.
+    #[doc(hidden)]
+    pub fn sizes(&self) -> (u64, u64) {
+        let (allocated_bytes, used_bytes) = self.replica().state_sizes();
+        (allocated_bytes, self.quota_bytes().map_or(used_bytes, |_| self.status().size_bytes))
+    }
+
+    pub(super) fn exceeds_quota(&self, proposal: &Proposal) -> bool {
+        self.quota_bytes().is_some_and(|quota_bytes| {
+            proposal.may_grow()
+                && !proposal.needs_access_control()
+                && self.status().size_bytes + proposal.size_bytes() as u64 > quota_bytes
+        })
+    }
+
+    /// Raises the alarm when puts through other members exceed this member's quota. Without a new
+    /// put it stays disarmed, so that an operator can free space.
+    #[doc(hidden)]
+    pub async fn watch_quota(self) {
+        let Some(quota_bytes) = self.quota_bytes() else { return };
+        let mut puts = self.status().puts;
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let status = self.status();
+            // A member that replays its log passes through sizes that the cluster has left behind.
+            let is_new = std::mem::replace(&mut puts, status.puts) != status.puts;
+            if is_new
+                && status.size_bytes > quota_bytes
+                && self.catch_up().await.is_ok()
+                && self.status().size_bytes > quota_bytes
+            {
+                self.report_quota().await;
+            }
+        }
+    }
+
+    /// Raises this member's NOSPACE alarm, and returns the error for the write that did not fit.
+    pub(super) async fn report_quota(&self) -> Error {
+        match self.raise_alarm(AlarmType::Nospace).await {
+            Ok(true) => log::warn!(
+                "the v3 data has reached its quota; compact, defragment and disarm the NOSPACE \
+                 alarm to allow writes again"
+            ),
+            Ok(false) => {}
+            Err(error) => log::debug!("the NOSPACE alarm was not raised: {error}"),
+        }
+        Error::NoSpace
+    }
+
+    /// Raises an alarm of this member. Returns whether it is new.
+    #[doc(hidden)]
+    pub async fn raise_alarm(&self, kind: AlarmType) -> Result<bool, Error> {
+        let (member_id, alarm) = (self.member.id, kind.into());
+        if self.alarms().contains(&AlarmMember { member_id, alarm }) {
+            return Ok(false);
+        }
+        let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
+        let proposal = self.as_member().signed(&Proposal::new(&Command::Alarm(request))?);
+        Ok(self.submit(proposal).await?.0.succeeded())
+    }
+}

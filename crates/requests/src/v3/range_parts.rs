@@ -1,0 +1,27 @@
+//! Reads a range in parts, each within the memory budget.
+
+use etcd_proto::{Error, RangeResponse};
+use mvcc::{RangeCursor, Reader};
+
+use super::V3;
+use crate::memory::Reserved;
+
+impl V3 {
+    /// The next part of a range, and the rest unless it is the last.
+    #[doc(hidden)]
+    pub async fn range_part(
+        &self,
+        cursor: RangeCursor,
+    ) -> Result<Reserved<(RangeResponse, Option<RangeCursor>)>, Error> {
+        let permit = self.prepare_read(cursor.request().serializable).await?;
+        let read = move |v3: &V3, reader: &Reader| {
+            let rest = cursor.request();
+            v3.rights(reader.auth())?.check_read(&rest.key, &rest.range_end)?;
+            reader.range_part(&cursor)
+        };
+        let mut read = self.read(permit, &self.context().memory().read_responses, read).await?;
+        let (part, _) = &mut read.value;
+        part.header = part.header.map(|header| self.header(header.revision));
+        Ok(read)
+    }
+}

@@ -1,0 +1,68 @@
+//! Builds responses from the applied state, within the memory budgets.
+//!
+//! The size of a response is unknown until it has been read. So a read gets a limit, for which
+//! memory is reserved first, and starts over with a higher limit if it exceeds that. Little is
+//! lost by that: a range stops at the key that exceeds the limit, before it has read any value.
+
+use std::sync::Arc;
+
+use etcd_proto::Error;
+use mvcc::{Reader, over_budget};
+use tokio::time::Instant;
+
+use super::{INLINE_BYTES, V3, v3_error};
+use crate::memory::{Budget, RESPONSE_TIMEOUT, Reserved, SMALL_BYTES};
+use crate::permit::Permit;
+
+/// A read that handles more than this also waits for its turn among the listings.
+const LARGE_BYTES: usize = 2 << 20;
+
+impl V3 {
+    /// Reads the applied state, on the event loop if that turns out to be cheap and needs no disk.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        permit: Permit,
+        budget: &Arc<Budget>,
+        read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Result<Reserved<T>, Error> {
+        let mut memory = budget.nothing();
+        // Most reads need no reservation, for which all threads would contend.
+        for limit_bytes in [SMALL_BYTES, INLINE_BYTES] {
+            if limit_bytes > SMALL_BYTES && !memory.try_resize(limit_bytes) {
+                break;
+            }
+            match disk::without_waiting(|| read(self, &self.reader(limit_bytes))) {
+                None => break,
+                Some(Err(error)) if error == over_budget() => {}
+                Some(result) => return result.map(|value| Reserved { value, memory }),
+            }
+        }
+        // The budget bounds large reads from here on, so that they cannot keep out small requests.
+        drop((permit, memory));
+        Box::pin(self.read_large(budget, Arc::new(read))).await
+    }
+
+    async fn read_large<T: Send + 'static>(
+        &self,
+        budget: &Arc<Budget>,
+        read: Arc<impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static>,
+    ) -> Result<Reserved<T>, Error> {
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        for limit_bytes in budget.steps_from(LARGE_BYTES) {
+            let memory = budget.reserve(limit_bytes, deadline).await.map_err(v3_error)?;
+            let turn = match limit_bytes > LARGE_BYTES {
+                true => Some(self.member.admitter.admit_large_read().await.map_err(v3_error)?),
+                false => None,
+            };
+            let (v3, read) = (self.clone(), read.clone());
+            let task = self.context().blocking(turn, move || {
+                read(&v3, &v3.reader(limit_bytes)).map(|value| Reserved { value, memory })
+            });
+            match task.await.map_err(|_| Error::Stopped)? {
+                Err(error) if error == over_budget() => {}
+                result => return result,
+            }
+        }
+        Err(over_budget())
+    }
+}

@@ -1,0 +1,138 @@
+//! Lease renewals. They have their own admission limit, so no other load can starve them.
+
+use std::time::Duration;
+
+use etcd_proto::{Code, Error};
+use futures::future::join_all;
+use mvcc::{Bug, Command, Proposal};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep};
+
+use super::{FAILED_PROPOSALS, MAX_TIMED_KEYS, Renew, TIME_PER_KEY, V3, explain};
+use crate::clients::{self, Holder};
+use crate::raft_loop::Task;
+
+/// How long one attempt may wait for a quorum at most.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// The second attempt may take this many times as long while the member hears a leader.
+const PATIENCE: u32 = 3;
+/// How often a batch checks for a leader, and after how long without one it is set aside.
+const LEADER_POLL: Duration = Duration::from_millis(100);
+const LEADERLESS: Duration = Duration::from_millis(300);
+
+/// The TTLs of the first leases, where 0 means that one does not exist, and why the next one was
+/// not renewed.
+type Renewed = (Vec<i64>, Option<Error>);
+
+impl Renew {
+    /// Runs on the consensus loop, whose turns pace it. A client that reads no responses then holds
+    /// no permits either.
+    pub async fn run(self) {
+        let Renew { v3, holder, ids, mut reply } = self;
+        let _permit = tokio::select! {
+            biased;
+            permit = v3.leases().admit(holder, ids.len()) => permit,
+            () = reply.closed() => return,
+        };
+        let keys = v3.status().keys.min(MAX_TIMED_KEYS) as u32;
+        let timeout = TIMEOUT.min(v3.context().timeout()) + TIME_PER_KEY * keys;
+        let _ = reply.send(v3.renew_with_leader(holder, &ids, timeout).await);
+    }
+}
+
+impl V3 {
+    /// Renews leases concurrently. Once they are admitted, dropping the future cancels nothing.
+    #[doc(hidden)]
+    pub async fn renew(&self, ids: Vec<i64>) -> Renewed {
+        if ids.is_empty() {
+            return (Vec::new(), None);
+        }
+        let mut ttls = Vec::with_capacity(ids.len());
+        let (reply, results) = oneshot::channel();
+        self.member.renewals.send(Renew {
+            v3: self.clone(),
+            holder: clients::holder(),
+            ids,
+            reply,
+        });
+        let results =
+            self.member.renewals.wait(results).await.unwrap_or_else(|_| vec![Err(Error::Stopped)]);
+        let error = results.into_iter().try_for_each(|ttl| ttl.map(|it| ttls.push(it))).err();
+        (ttls, error)
+    }
+
+    /// Like [`V3::catch_up`], but for authorizing renewals, so it needs no permit. It ends with its
+    /// caller, because nothing else bounds how many there are.
+    #[doc(hidden)]
+    pub async fn catch_up_to_renew(&self) -> Result<(), Error> {
+        let caught_up =
+            self.raft().ask(TIMEOUT, Task::CatchUp).await.map_err(|_| Error::Stopped)?;
+        caught_up.map_err(|refusal| explain(self.replica(), refusal))
+    }
+
+    /// Without a leader, a batch waits as a whole and then starts over. Thousands of renewals that
+    /// each looked for a leader would starve the election.
+    async fn renew_with_leader(
+        &self,
+        holder: Holder,
+        ids: &[i64],
+        timeout: Duration,
+    ) -> Vec<Result<i64, Error>> {
+        let give_up = Instant::now() + 2 * timeout;
+        while Instant::now() < give_up {
+            if !self.replica().hears_leader() {
+                sleep(LEADER_POLL).await;
+                continue;
+            }
+            self.leases().pace(holder).await;
+            tokio::select! {
+                biased;
+                results = join_all(ids.iter().map(|id| self.renew_one(*id, timeout))) => return results,
+                () = self.until_leaderless() => {}
+            }
+        }
+        // One that was set aside may still take effect.
+        vec![Err(Error::Timeout)]
+    }
+
+    async fn until_leaderless(&self) {
+        let mut heard = Instant::now();
+        loop {
+            sleep(LEADER_POLL).await;
+            if self.replica().hears_leader() {
+                heard = Instant::now();
+            } else if heard.elapsed() >= LEADERLESS {
+                return;
+            }
+        }
+    }
+
+    async fn renew_one(&self, id: i64, timeout: Duration) -> Result<i64, Error> {
+        let proposal = Proposal::new(&Command::Renew(id))?;
+        let attempt = async |timeout| {
+            let replica = self.replica();
+            let result = replica.propose_v3(self.signed(&proposal), Instant::now() + timeout).await;
+            result.inspect_err(|_| FAILED_PROPOSALS.inc()).map_err(|it| explain(replica, it))?
+        };
+        let mut renewed = attempt(timeout).await;
+        if renewed == Err(Error::UserEmpty) {
+            // This member may not have known that it needed a user.
+            self.catch_up_to_renew().await?;
+            self.readmit_login().await?;
+            renewed = attempt(timeout).await;
+        }
+        // Renewing twice is harmless, and lets a stream outlast a leader that died with the request.
+        if renewed.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
+            if self.has_bug(Bug::RetriesRenewalLocally) {
+                return Ok(self.replica().state().v3().lease(id).map_or(0, |lease| lease.ttl));
+            }
+            // If the cluster is merely slow, ending the stream would waste all that is in flight.
+            let patience = if self.replica().hears_leader() { PATIENCE } else { 1 };
+            renewed = attempt(patience * timeout).await;
+        }
+        match renewed {
+            Err(Error::LeaseNotFound) => Ok(0),
+            renewed => Ok(renewed?.ttl),
+        }
+    }
+}

@@ -1,0 +1,208 @@
+//! The actor around the pure v3 watch [`Hub`] of one thread.
+//!
+//! It shares its event loop with connections, and maybe with Raft's heartbeats, so it wakes a few
+//! streams at a time and reads history on the blocking pool. Streams that wait for their turn get
+//! larger batches.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::time::Duration;
+
+use actix::fut::wrap_future;
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
+use etcd_proto::Error;
+use etcd_proto::watch_request::RequestUnion;
+use foldhash::HashMap;
+use mvcc::Changes;
+use mvcc::watch::{Common, Counts, Delivery, Fetch, Hub, Limits, Page, Response, StreamId};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use crate::clients::Requester;
+use crate::v3::counters::COUNTERS;
+use crate::v3::pages::Pages;
+
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
+/// How much is handed to streams before other tasks run.
+const TURN_BYTES: usize = 512 << 10;
+/// Waking a stream costs about as much as sending this many bytes.
+const WAKEUP_BYTES: usize = 16 << 10;
+/// How long changes are taken before other tasks run. Other threads may write so fast that the
+/// mailbox is never empty.
+const TURN_TIME: Duration = Duration::from_millis(10);
+
+pub(super) type Batch = Result<Vec<Response>, Error>;
+
+/// What all hubs of a member use.
+pub(in crate::v3) struct Shared {
+    pub common: Common,
+    pub pages: Pages,
+    pub limits: Limits,
+    pub bug: Option<mvcc::Bug>,
+    pub progress_interval: Duration,
+    /// Whether the member cannot show that it is current.
+    pub is_stale: AtomicBool,
+}
+
+/// What a hub needs of the next changes. If they lack it, its watchers read the store.
+#[derive(Default)]
+pub(super) struct Hints {
+    pub has_watchers: AtomicBool,
+    pub needs_previous: AtomicBool,
+    /// The size of the events in its mailbox.
+    pub backlog_bytes: AtomicUsize,
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) enum Input {
+    Publish { changes: Arc<Changes>, bytes: usize },
+    SkipTo { revision: i64, compacted: i64 },
+    Open(StreamId, mpsc::UnboundedSender<Batch>, Requester),
+    Request(StreamId, RequestUnion),
+    Reject(StreamId, String),
+    Demand(StreamId),
+    Fetched(StreamId, Result<Page, Error>),
+    Close(StreamId),
+    NotifyProgress,
+    NextTurn,
+}
+
+pub(super) struct FanOut {
+    hub: Hub,
+    shared: Arc<Shared>,
+    hints: Arc<Hints>,
+    streams: HashMap<StreamId, (mpsc::UnboundedSender<Batch>, Requester)>,
+    /// Spent since the actor last yielded.
+    turn_bytes: usize,
+    /// Spent on changes since the actor last paused.
+    turn_time: Duration,
+    /// Its part of the metrics.
+    reported: Counts,
+}
+
+impl Actor for FanOut {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Context<Self>) {
+        context.run_interval(METRICS_INTERVAL, |actor, _| actor.report());
+        context.run_interval(self.shared.progress_interval, |_, context| {
+            context.notify(Input::NotifyProgress)
+        });
+    }
+}
+
+impl Handler<Input> for FanOut {
+    type Result = ();
+
+    fn handle(&mut self, input: Input, context: &mut Context<Self>) {
+        match input {
+            Input::Publish { changes, bytes } => {
+                self.advance(context, |hub| hub.publish(&changes));
+                self.hints.backlog_bytes.fetch_sub(bytes, Relaxed);
+            }
+            Input::SkipTo { revision, compacted } => {
+                self.advance(context, |hub| hub.skip_to(revision, compacted));
+            }
+            Input::Open(id, sender, requester) => {
+                self.streams.insert(id, (sender, requester));
+                self.hub.open(id);
+            }
+            Input::Request(id, request) => self.hub.request(id, &request),
+            Input::Reject(id, reason) => self.hub.reject(id, reason),
+            Input::Demand(id) => self.hub.demand(id),
+            Input::Fetched(id, Ok(page)) => self.hub.fetched(id, page),
+            Input::Fetched(id, Err(error)) => self.send(id, Err(error)),
+            Input::Close(id) => {
+                self.streams.remove(&id);
+                self.hub.close(id);
+            }
+            Input::NotifyProgress if self.shared.is_stale.load(Relaxed) => {}
+            Input::NotifyProgress => self.hub.notify_progress(),
+            Input::NextTurn => self.turn_bytes = 0,
+        }
+        self.hints.has_watchers.store(self.hub.has_watchers(), Relaxed);
+        self.hints.needs_previous.store(self.hub.needs_previous(), Relaxed);
+        if self.turn_bytes < TURN_BYTES {
+            self.deliver(context);
+        }
+    }
+}
+
+impl FanOut {
+    /// Starts a hub on this thread.
+    pub fn launch(shared: Arc<Shared>) -> (Addr<Self>, Arc<Hints>) {
+        let hints = Arc::<Hints>::default();
+        let actor = FanOut {
+            hub: Hub::sharing(shared.limits, shared.common.clone()).planting(shared.bug),
+            shared,
+            hints: hints.clone(),
+            streams: HashMap::default(),
+            turn_bytes: 0,
+            turn_time: Duration::ZERO,
+            reported: Counts::default(),
+        };
+        (actor.start(), hints)
+    }
+
+    /// Takes a batch, and pauses the mailbox for one turn of the event loop if it is time to.
+    fn advance(&mut self, context: &mut Context<Self>, take: impl FnOnce(&mut Hub)) {
+        let began = Instant::now();
+        take(&mut self.hub);
+        self.turn_time += began.elapsed();
+        if self.turn_time >= TURN_TIME {
+            self.turn_time = Duration::ZERO;
+            context.wait(wrap_future(tokio::task::yield_now()));
+        }
+    }
+
+    /// Serves streams until none is ready or the turn is over.
+    fn deliver(&mut self, context: &Context<Self>) {
+        while self.turn_bytes < TURN_BYTES {
+            let Some(Delivery { stream, responses, fetch, .. }) = self.hub.next_delivery() else {
+                return;
+            };
+            self.turn_bytes +=
+                WAKEUP_BYTES + responses.iter().map(Response::encoded_len).sum::<usize>();
+            if !responses.is_empty() {
+                self.send(stream, Ok(responses));
+            }
+            if let Some(fetch) = fetch {
+                self.fetch(stream, fetch, context.address());
+            }
+        }
+        let actor = context.address();
+        actix::spawn(async move {
+            tokio::task::yield_now().await;
+            actor.do_send(Input::NextTurn);
+        });
+    }
+
+    fn send(&self, id: StreamId, batch: Batch) {
+        if let Some((stream, _)) = self.streams.get(&id) {
+            // A dropped stream is about to be closed.
+            let _ = stream.send(batch);
+        }
+    }
+
+    fn fetch(&self, id: StreamId, fetch: Fetch, actor: Addr<Self>) {
+        let (pages, (stream, requester)) = (self.shared.pages.clone(), self.streams[&id].clone());
+        actix::spawn(async move {
+            tokio::select! {
+                biased;
+                () = stream.closed() => {}
+                page = requester.scope(pages.read(fetch)) => actor.do_send(Input::Fetched(id, page)),
+            }
+        });
+    }
+
+    fn report(&mut self) {
+        let now = self.hub.counts();
+        let before = std::mem::replace(&mut self.reported, now);
+        COUNTERS.streams.add(now.streams as i64 - before.streams as i64);
+        COUNTERS.watchers.add(now.watchers as i64 - before.watchers as i64);
+        COUNTERS.lagging.add(now.lagging as i64 - before.lagging as i64);
+        COUNTERS.events.inc_by(now.events_sent - before.events_sent);
+    }
+}

@@ -1,0 +1,161 @@
+//! Joining the queue of a lock or an election, and leaving it after a failure.
+//!
+//! A call that fails must not leave its key behind: the key would own the lock later, without its
+//! client knowing. But all calls with one lease share a key, and the key of a successful call must
+//! stay. So a withdrawal deletes the key only if
+//!
+//! 1. a failed call put it last. A call succeeds only while its own put is the latest; and
+//! 2. no call had succeeded before that put: all earlier puts failed too, or another key was ahead.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_proto::compare::{CompareTarget, TargetUnion};
+use etcd_proto::request_op::Request;
+use etcd_proto::{
+    Compare, DeleteRangeRequest, Error, KeyValue, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
+use mvcc::{Bug, Command, Proposal};
+use raft::{MachineCommand, to_v3_output};
+use tokio::time::sleep;
+
+use super::contenders::Registration;
+use super::{V3, explain};
+use crate::clients::{self, Holder};
+
+/// How long a put of unknown outcome may be delayed in the network, generously.
+const MAX_DELAY: Duration = Duration::from_secs(300);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+
+/// One Lock or Campaign call.
+pub(crate) struct Contender {
+    v3: V3,
+    registration: Registration,
+    put: Put,
+    /// Its withdrawal outlasts the request.
+    holder: Holder,
+}
+
+enum Put {
+    NotApplied,
+    Unknown,
+    AppliedAt(i64),
+}
+
+impl V3 {
+    /// Admits a call that is about to put this key.
+    pub(crate) fn contend(&self, key: Bytes) -> Result<Contender, Error> {
+        // A key that is too long to withdraw must not join.
+        Proposal::new(&delete_if(&key, i64::MAX, i64::MAX))?;
+        let tag = u64::from_le_bytes(self.context().random());
+        let registration = self.member.feed.contenders.register(key, tag)?;
+        Ok(Contender {
+            v3: self.clone(),
+            registration,
+            put: Put::NotApplied,
+            holder: clients::holder(),
+        })
+    }
+}
+
+impl Contender {
+    /// Puts the key, and returns the revision. An existing key keeps its position.
+    pub async fn join(&mut self, put: PutRequest) -> Result<i64, Error> {
+        let proposal = Proposal::new(&Command::Put(put))?.tagged(self.registration.tag)?;
+        let revision = self.v3.propose(proposal).await.map(|(output, _)| output.revision);
+        self.put = match revision {
+            Ok(revision) => Put::AppliedAt(revision),
+            Err(Error::Timeout) if !self.v3.has_bug(Bug::ForgetsUnknownLockPut) => Put::Unknown,
+            Err(_) => Put::NotApplied,
+        };
+        revision
+    }
+
+    /// Removes the key from `queue`, however long the cluster is away. It ends with the lease at
+    /// the latest, since that deletes the key.
+    pub async fn withdraw(mut self, queue: RangeRequest) {
+        // The client may have lost its permission.
+        self.v3 = self.v3.as_member();
+        let Some(revision) = self.revision().await else { return };
+        self.registration.fail(revision);
+        while let Err(error) = self.try_withdraw(&queue, revision).await {
+            log::debug!("withdrawing a failed lock call, again: {error}");
+            sleep(RETRY_AFTER).await;
+        }
+    }
+
+    /// The revision of the put, unless it never takes effect.
+    async fn revision(&mut self) -> Option<i64> {
+        match self.put {
+            Put::NotApplied => return None,
+            Put::AppliedAt(revision) => return Some(revision),
+            Put::Unknown => {}
+        }
+        let is_lost = async {
+            sleep(MAX_DELAY).await;
+            while self.v3.catch_up().await.is_err() {
+                sleep(RETRY_AFTER).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            revision = &mut self.registration.applied => revision.ok(),
+            () = is_lost => self.registration.applied.try_recv().ok(),
+        }
+    }
+
+    async fn try_withdraw(&self, queue: &RangeRequest, revision: i64) -> Result<(), Error> {
+        let _turn = self.v3.member.feed.contenders.withdrawals.take_for(self.holder, 1).await;
+        // Usually this call created the key.
+        if self.delete(revision, 1).await? {
+            return Ok(());
+        }
+        let own = RangeRequest { key: self.registration.key.clone(), ..RangeRequest::default() };
+        let found = self.v3.range(RangeRequest { keys_only: true, ..own }).await?.kvs.pop();
+        let Some(kv) = found else { return Ok(()) };
+        let (has_latest_failed, have_all_failed) = self.registration.failed_puts(&kv);
+        let have_all_failed = have_all_failed || self.v3.has_bug(Bug::WithdrawsHeldLock);
+        if has_latest_failed && (have_all_failed || self.was_waiting(queue, &kv).await?) {
+            self.delete(kv.mod_revision, kv.version).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether another key was ahead of this one when it was last put.
+    async fn was_waiting(&self, queue: &RangeRequest, kv: &KeyValue) -> Result<bool, Error> {
+        let first =
+            |revision| self.v3.range(RangeRequest { revision, keys_only: true, ..queue.clone() });
+        let first = match first(kv.mod_revision).await {
+            Err(Error::Compacted) => first(0).await,
+            found => found,
+        };
+        Ok(first?.kvs.first().is_some_and(|first| first.create_revision < kv.create_revision))
+    }
+
+    /// Needs no admission, so that it also works under overload and while the member stops.
+    async fn delete(&self, mod_revision: i64, version: i64) -> Result<bool, Error> {
+        let delete = Proposal::new(&delete_if(&self.registration.key, mod_revision, version))?;
+        let command = MachineCommand::V3(self.v3.signed(&delete));
+        let permit = self.v3.member.admitter.exempt();
+        let executed = self.v3.raft().execute(command, ATTEMPT_TIMEOUT, permit).await;
+        let output = executed.and_then(|(output, _)| to_v3_output(output));
+        Ok(output.map_err(|refusal| explain(self.v3.replica(), refusal))??.succeeded())
+    }
+}
+
+fn delete_if(key: &Bytes, mod_revision: i64, version: i64) -> Command {
+    let equals = |target: CompareTarget, value| Compare {
+        key: key.clone(),
+        target: target.into(),
+        target_union: Some(value),
+        ..Compare::default()
+    };
+    let compare = vec![
+        equals(CompareTarget::Mod, TargetUnion::ModRevision(mod_revision)),
+        equals(CompareTarget::Version, TargetUnion::Version(version)),
+    ];
+    let delete = DeleteRangeRequest { key: key.clone(), ..DeleteRangeRequest::default() };
+    let success = vec![RequestOp { request: Some(Request::RequestDeleteRange(delete)) }];
+    Command::Txn(TxnRequest { compare, success, failure: Vec::new() })
+}

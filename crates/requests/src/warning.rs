@@ -1,0 +1,37 @@
+//! Warns that a peer is unreachable, at a limited rate, and reports its return.
+
+use std::fmt::Display;
+
+use raft::Throttle;
+
+/// A recurring warning. The same text is logged every 10 s at most, and another one after 1 s.
+#[derive(Default)]
+pub struct RepeatedWarning {
+    throttle: Throttle,
+    is_away: bool,
+}
+
+impl RepeatedWarning {
+    /// `who` gave no answer, and why.
+    pub fn note(&mut self, who: &str, why: &dyn Display) {
+        if self.say(&format_args!("{who} does not answer: {why}")) {
+            self.is_away = true;
+        }
+    }
+
+    /// Logs a warning if it is due, and returns whether it was.
+    pub fn say(&mut self, what: &dyn Display) -> bool {
+        let is_due = self.throttle.is_due(what);
+        if is_due {
+            log::warn!("{what}");
+        }
+        is_due
+    }
+
+    /// `who` answered.
+    pub fn end(&mut self, who: &str) {
+        if std::mem::take(&mut self.is_away) {
+            log::info!("{who} answers again");
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The threads that wait for a replica's disk.
+
+use std::io;
+use std::thread::JoinHandle;
+
+use tokio::sync::mpsc::Receiver;
+
+use crate::actors::acceptor::end_with_broken_disk;
+use crate::raft::{Job, Store};
+
+/// A group is written once it holds this many jobs.
+const MAX_GROUP_JOBS: usize = 256;
+
+/// Starts the thread that waits for the disk of a replica. While one group is
+/// written, the next one collects in the queue. It ends when nobody can send jobs any
+/// more; join it then to know that the disk is closed.
+pub fn start_replica_storage(store: Store, jobs: Receiver<Job>) -> io::Result<JoinHandle<()>> {
+    let thread = std::thread::Builder::new().name("storage-replica".into());
+    thread.spawn(move || run(store, jobs))
+}
+
+fn run(mut store: Store, mut jobs: Receiver<Job>) {
+    let syncer = store.syncer();
+    let sync = || syncer.sync().unwrap_or_else(|error| end_with_broken_disk("replica", &error));
+    std::thread::scope(|scope| {
+        // One request is enough, because a sync covers all that was staged before it.
+        let (request_sync, requests) = std::sync::mpsc::sync_channel(1);
+        let thread = std::thread::Builder::new().name("sync-replica".into());
+        let has_thread = thread.spawn_scoped(scope, move || requests.iter().for_each(|()| sync()));
+        while let Some(first) = jobs.blocking_recv() {
+            let mut group = vec![first];
+            while group.len() < MAX_GROUP_JOBS
+                && let Ok(job) = jobs.try_recv()
+            {
+                group.push(job);
+            }
+            match store.stage_jobs(group) {
+                Ok(false) => {}
+                Ok(true) if has_thread.is_ok() && store.should_overlap_sync() => {
+                    _ = request_sync.try_send(())
+                }
+                Ok(true) => sync(),
+                Err(error) => end_with_broken_disk("replica", &error),
+            }
+        }
+    });
+}

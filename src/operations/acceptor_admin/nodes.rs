@@ -1,0 +1,154 @@
+//! Walks over the live keys, page by page, for listings, backups and recursive deletes.
+
+use std::time::Duration;
+
+use futures::stream::{self, FuturesUnordered, StreamExt, TryStreamExt};
+use requests::context::context;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::merged::{Merged, Newest, Scanned};
+use super::{AcceptorAdmin, RescanError};
+use crate::actors::proposer::shards::Shards;
+use crate::caspaxos::{
+    AcceptorId, Configuration, Coverage, ListKind, ListRequest, Observe, Observed, Reply, Request,
+};
+use crate::identity::{FeatureLevel, RestoreMark};
+use crate::kv::v2::{Node, Page, PageBuilder, PageRequest};
+use crate::kv::{Key, Refusal};
+
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+/// How long to wait for another acceptor, whose page may save reading each key again.
+const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(10);
+/// A page of a listing ends after this long, so that its client sees progress over slow links.
+const PAGE_TIME: Duration = Duration::from_millis(500);
+
+impl AcceptorAdmin {
+    pub(crate) fn shards(&self) -> Shards<'_> {
+        Shards::new(&self.shards)
+    }
+
+    pub(crate) fn restore_mark(&self) -> RestoreMark {
+        self.view.restore_mark()
+    }
+
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
+        self.view.feature_level()
+    }
+
+    /// As [`AcceptorAdmin::records`], with the remaining TTLs. Deleted keys have no value.
+    pub async fn nodes(&self, after: Option<Key>) -> Result<(Vec<Node>, Option<Key>), RescanError> {
+        let (registers, end) = self.scan("", after).await?;
+        let (mut nodes, mut undecided) = (Vec::with_capacity(registers.len()), Vec::new());
+        for register in registers {
+            match register.is_chosen {
+                true => nodes.push(self.node(register).await),
+                false => undecided.push(register.entry.key),
+            }
+        }
+        let reads = stream::iter(undecided).map(async |key| {
+            let read = self.shards().get(key.clone(), None).await;
+            read.map(|read| read.value).map_err(|refusal| RescanError::Refused(key, refusal))
+        });
+        nodes.extend(reads.buffered(Self::KEYS_AT_ONCE).try_collect::<Vec<_>>().await?);
+        nodes.sort_by(|one, other| one.key.cmp(&other.key));
+        Ok((nodes, end))
+    }
+
+    /// The next keys under a prefix that may be live, and where to continue.
+    pub(crate) async fn live_keys(
+        &self,
+        prefix: &str,
+        after: Option<Key>,
+    ) -> Result<(Vec<Key>, Option<Key>), Refusal> {
+        let (mut registers, end) = self.scan(prefix, after).await.map_err(failed)?;
+        registers.retain(|register| register.entry.record.is_live() || !register.is_chosen);
+        Ok((registers.into_iter().map(|register| register.entry.key).collect(), end))
+    }
+
+    /// Part of a directory, with the guarantees of a [`Listing`](crate::caspaxos::Listing).
+    pub(crate) async fn directory_page(&self, request: PageRequest) -> Result<Page, Refusal> {
+        let (prefix, began) = (request.prefix(), Instant::now());
+        let (mut page, mut scanned) = (PageBuilder::new(request, None), None);
+        while !page.is_full() {
+            let (mut after, skips_contents) = page.position();
+            after.extend(skips_contents.then_some(char::MAX));
+            let after = Key::try_from(&after[..after.floor_char_boundary(Key::MAX_BYTES)]).ok();
+            let (registers, end) = self.scan(&prefix, after.max(scanned)).await.map_err(failed)?;
+            for register in registers {
+                if register.entry.record.is_live() && !page.is_full() {
+                    page.push(self.node(register).await);
+                }
+            }
+            let Some(end) = end else { break };
+            if began.elapsed() >= PAGE_TIME {
+                page.end_after(&end);
+            }
+            scanned = Some(end);
+        }
+        Ok(page.finish())
+    }
+
+    async fn node(&self, Newest { entry, lease, .. }: Newest) -> Node {
+        let ttl = self.shards().remaining(&entry.key, lease).await;
+        Node::from_record(entry.key, entry.record).with_ttl(ttl)
+    }
+
+    /// The next registers of clients, and where to continue. It outlasts a brief loss of quorum.
+    async fn scan(
+        &self,
+        prefix: &str,
+        after: Option<Key>,
+    ) -> Result<(Vec<Newest>, Option<Key>), RescanError> {
+        let (kind, limit_bytes) = (ListKind::Accepted, Self::PAGE_BYTES);
+        let request = ListRequest { kind, prefix: prefix.into(), after, limit_bytes };
+        let deadline = Instant::now() + context().timeout();
+        while Instant::now() < deadline {
+            let configuration = self.configuration();
+            match self.scan_quorum(&configuration, request.clone()).await {
+                // The acceptors that replied may no longer be a quorum.
+                Some(_) if self.configuration().epoch != configuration.epoch => {}
+                Some(merged) => return Ok(merged.finish()),
+                None => sleep(RETRY_AFTER).await,
+            }
+        }
+        Err(RescanError::NoQuorum)
+    }
+
+    async fn scan_quorum<'a>(
+        &self,
+        configuration: &'a Configuration,
+        request: ListRequest,
+    ) -> Option<Merged<'a>> {
+        let request = match configuration.feature_level() > FeatureLevel::BASE {
+            true => Request::Observe(Observe::Scan(Coverage::All, request)),
+            false => Request::List(request),
+        };
+        let asked = configuration.prepare.acceptors.iter();
+        let pages: FuturesUnordered<_> =
+            asked.map(|id| self.scan_one(id, request.clone())).collect();
+        let mut pages = pages.filter_map(std::future::ready);
+        let mut merged = Merged::new(configuration);
+        while !merged.has_quorum() {
+            merged.add(pages.next().await?);
+        }
+        while !merged.is_chosen()
+            && let Ok(Some(page)) = timeout(STRAGGLER_TIMEOUT, pages.next()).await
+        {
+            merged.add(page);
+        }
+        Some(merged)
+    }
+
+    async fn scan_one(&self, id: &AcceptorId, request: Request) -> Option<Scanned> {
+        let (page, annotations) = match self.ask(id.clone(), None, request, Self::TIMEOUT).await? {
+            Reply::Listed(page) => (page, Vec::new()),
+            Reply::Observed(Observed::Scanned(page, annotations)) => (page, annotations),
+            _ => return None,
+        };
+        Some(Scanned { from: id.clone(), page, annotations })
+    }
+}
+
+fn failed(error: RescanError) -> Refusal {
+    Refusal::Failed(error.to_string())
+}

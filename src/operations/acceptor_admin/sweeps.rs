@@ -1,0 +1,42 @@
+//! What the collector asks of the proposer.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use tokio::sync::oneshot;
+
+use super::{AcceptorAdmin, AcceptorPage};
+use crate::actors::proposer::sweeps::{RaiseWatermark, Raised, Sweep};
+use crate::caspaxos::{AcceptorId, Collected, ListKind, ListRequest, TombstoneFloor};
+use crate::kv::Key;
+
+impl AcceptorAdmin {
+    /// The next registers without a live record that an acceptor holds.
+    pub(crate) async fn tombstones(&self, id: AcceptorId, after: Option<Key>) -> AcceptorPage {
+        let (kind, limit_bytes) = (ListKind::Dead, ListRequest::MAX_BYTES);
+        self.list(id, None, ListRequest { kind, prefix: String::new(), after, limit_bytes }).await
+    }
+
+    /// `None` unless all acceptors have raised it.
+    pub(crate) async fn raise_watermark(
+        &self,
+        floor: TombstoneFloor,
+        retain: Duration,
+        timeout: Duration,
+    ) -> Option<Raised> {
+        let (answer, raised) = oneshot::channel();
+        self.first().do_send(RaiseWatermark { floor, retain, timeout, answer });
+        raised.await.ok()
+    }
+
+    /// Starts to remove these tombstones, even before the future is polled.
+    pub(crate) fn sweep(
+        &self,
+        keys: Vec<Key>,
+        timeout: Duration,
+    ) -> impl Future<Output = Collected> + use<> {
+        let (left, (answer, result)) = (keys.len(), oneshot::channel());
+        self.first().do_send(Sweep { keys, timeout, answer });
+        result.map(move |result| result.unwrap_or(Collected { removed: 0, left }))
+    }
+}

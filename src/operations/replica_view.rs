@@ -1,0 +1,157 @@
+//! What clients and operators read from a replica without a message.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use requests::context::context;
+use requests::{LocalView, MemberView, distances};
+use serde_json::{Value, json};
+
+use super::{election_timeout, standby};
+use crate::actors::Replica;
+use crate::identity::FeatureLevel;
+use crate::kv::v2::Node;
+use crate::kv::{Answer, Key, Listed, Record, Refusal, Scope};
+
+impl LocalView for Replica {
+    fn get(&self, key: &Key) -> Result<Answer, Refusal> {
+        self.0.state().get(key)
+    }
+
+    fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal> {
+        self.0.state().list(prefix, scope)
+    }
+
+    fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
+        self.0.state().export(take)
+    }
+
+    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
+        self.0.state().export_nodes(take)
+    }
+
+    fn members(&self) -> Vec<MemberView> {
+        let leader = self.0.leader().filter(|_| self.0.hears_leader());
+        let members = self.0.state().members();
+        let voters: Vec<u64> = members.membership.voter_ids().collect();
+        let view = |(id, member): (&u64, &raft::Member)| {
+            let profile = members.profiles.get(id);
+            MemberView {
+                id: *id,
+                name: profile.map(|profile| profile.name.clone()).unwrap_or_default(),
+                peer_url: member.peer_url.clone(),
+                client_url: profile.and_then(|it| it.client_urls().next()).map(str::to_owned),
+                is_voter: voters.contains(id),
+                is_leader: leader == Some(*id),
+            }
+        };
+        members.membership.nodes().map(view).collect()
+    }
+
+    fn show_this_node(&self) -> bool {
+        self.0.is_published()
+    }
+
+    fn serves_stale_reads(&self) -> bool {
+        self.0.has_caught_up()
+    }
+
+    fn level_due(&self) -> Option<FeatureLevel> {
+        self.0.level_due()
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.0.state().feature_level()
+    }
+
+    fn describe(&self) -> Value {
+        let (metrics, leader) =
+            (self.0.metrics(), self.0.leader().filter(|_| self.0.hears_leader()));
+        // A leader that no quorum hears has stepped down, whatever openraft calls it.
+        let role = match metrics.state.is_leader() && leader != Some(metrics.id) {
+            true => "follower".into(),
+            false => format!("{:?}", metrics.state).to_lowercase(),
+        };
+        let index = |id: &Option<raft::LogId>| id.as_ref().map(|id| id.index);
+        let milliseconds = |time: Duration| time.as_secs_f64() * 1000.0;
+        let lags = self.0.replication_lags();
+        let replication = metrics.replication.as_ref().map(|replication| {
+            let progress = replication.iter().map(|(id, matched)| {
+                let (matched, lag) = (index(matched), lags.get(id));
+                let progress = json!({
+                    "matchIndex": matched,
+                    "nextIndex": matched.map_or(0, |index| index + 1),
+                    "lagMs": lag.map(|lag| milliseconds(lag.time)),
+                    "blocksWrites": lag.is_some_and(|lag| lag.blocks_writes),
+                });
+                (id.to_string(), progress)
+            });
+            progress.collect::<serde_json::Map<String, Value>>()
+        });
+        let committed = index(&metrics.cluster_committed);
+        let uncommitted =
+            metrics.last_log_index.map(|last| last.saturating_sub(committed.unwrap_or_default()));
+        let summary = self.0.state().summary();
+        let generations = self.0.generations();
+        let known: BTreeMap<u64, u64> =
+            generations.known.iter().map(|(id, known)| (*id, known.count)).collect();
+        let contacts =
+            self.0.contacts().into_iter().map(|(id, raft::Contact { silence, round_trip })| {
+                let silence =
+                    distances::unexplained(silence, round_trip.min(context().distances.farthest()));
+                let (silent, round_trip) = (milliseconds(silence), milliseconds(round_trip));
+                (id.to_string(), json!({ "silentMs": silent, "roundTripMs": round_trip }))
+            });
+        let contacts: serde_json::Map<String, Value> = contacts.collect();
+        // Under a timeout that is far too short, probes are given up, and only the links know.
+        let others = self.0.other_voters().into_iter();
+        let farthest = others
+            .map(|(url, probed)| probed.max(context().distances.to(&client::peer_url(&url))))
+            .max();
+        let suggested =
+            farthest.and_then(|it| election_timeout::suggest(self.0.election_timeout(), it));
+        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+        let learners: Vec<u64> =
+            metrics.membership_config.membership().non_write_voter_ids().collect();
+        json!({
+            "id": metrics.id,
+            "role": role,
+            "term": metrics.current_term,
+            "votedFor": metrics.vote.leader_id.voted_for,
+            "leader": leader,
+            "log": {
+                "lastIndex": metrics.last_log_index,
+                "commitIndex": committed,
+                "uncommitted": uncommitted,
+                "appliedIndex": summary.applied.index(),
+                "purgedIndex": index(&metrics.purged),
+                "snapshotIndex": index(&metrics.snapshot),
+            },
+            "changes": summary.applied.changes,
+            "voters": voters,
+            "voterSets": metrics.membership_config.membership().get_joint_config(),
+            "isConfirmed": self.0.takes_part(),
+            "fullMembers": self.0.full_members(),
+            "unfitMembers": self.0.unfit_members(),
+            "learners": learners,
+            "retired": summary.members.retired,
+            "replication": replication,
+            "contacts": contacts,
+            "suggestedElectionMs": suggested.map_or(0.0, milliseconds),
+            "learnerLagMs": standby::lag(summary.members.is_learner(metrics.id)).map(milliseconds),
+            "leaderChanges": self.0.leader_changes(),
+            "generation": generations.own.count,
+            "knownGenerations": known,
+        })
+    }
+
+    fn hash(&self) -> Result<Value, Refusal> {
+        let hash = self.0.state().hash().map_err(|error| Refusal::Failed(error.to_string()))?;
+        Ok(json!({
+            "appliedIndex": hash.applied.index(),
+            "changes": hash.applied.changes,
+            "keys": hash.keys,
+            "hash": format!("{:016x}", hash.hash),
+        }))
+    }
+}

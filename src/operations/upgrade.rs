@@ -1,0 +1,141 @@
+//! Reads and raises the feature level and the index floor of a cluster, on either protocol.
+
+use futures::future::join_all;
+use requests::Service;
+
+use super::acceptor_admin::AcceptorAdmin;
+use super::location::Location;
+use crate::caspaxos::{Configuration, ReconfigurationError};
+use crate::identity::{FeatureLevel, Raise};
+use crate::kv::{Command, Key, Refusal};
+use crate::raft::{self, ChangeError};
+use crate::rpc::{Batch, BatchCalls, PeerClient};
+
+/// A node's handle on the cluster-wide numbers.
+pub(crate) struct Upgrader<'a> {
+    pub cluster: &'a str,
+    pub node: &'a str,
+    pub service: &'a Service,
+    /// `None` on Raft.
+    pub acceptors: Option<&'a AcceptorAdmin>,
+}
+
+/// A member that runs this program. Redis acceptors run the scripts of their proposers.
+struct Peer {
+    name: String,
+    url: String,
+    /// An empty batch for it.
+    probe: BatchCalls,
+}
+
+impl Upgrader<'_> {
+    /// The feature level as this node knows it. The cluster's may be higher.
+    pub fn known_level(&self) -> FeatureLevel {
+        match self.acceptors {
+            Some(acceptors) => acceptors.configuration().feature_level(),
+            None => self.service.replica_level(),
+        }
+    }
+
+    /// The feature level, confirmed by a quorum.
+    pub async fn level(&self) -> Result<FeatureLevel, Refusal> {
+        self.index().await.map(|_| self.known_level())
+    }
+
+    /// The index above which a new key would start, confirmed by a quorum.
+    pub async fn index(&self) -> Result<u64, Refusal> {
+        let absent = Key::try_from("\0absent").expect("a constant");
+        let Some(acceptors) = self.acceptors else {
+            let index = self.service.submit(absent.clone(), Command::Get).await?.index;
+            let Some(level) = self.service.level_due() else { return Ok(index) };
+            // A new cluster can serve reads before its first leader has committed its level.
+            let raised = self.service.raise(Raise::FeatureLevel(level)).await;
+            raised.map_err(|error| Refusal::Failed(format!("the cluster is starting: {error}")))?;
+            return Ok(self.service.submit(absent, Command::Get).await?.index);
+        };
+        let collected = acceptors.service().submit(absent, Command::Get).await?.index;
+        Ok(collected.max(acceptors.configuration().index_floor()))
+    }
+
+    /// Rejects a feature whose level the cluster has not reached.
+    pub async fn require(&self, needed: FeatureLevel) -> Result<(), ChangeError> {
+        if self.known_level() >= needed {
+            return Ok(());
+        }
+        self.level().await?.require(needed).map_err(|low| ChangeError::Conflict(low.to_string()))
+    }
+
+    /// Raises a number. The feature level rises only if every member supports it.
+    pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
+        let limit =
+            self.acceptors.map_or(raft::MAX_INDEX_FLOOR, |_| Configuration::MAX_INDEX_FLOOR);
+        raise.check(limit).map_err(ChangeError::Conflict)?;
+        let current = self.level().await?;
+        match raise {
+            Raise::FeatureLevel(level) if level < current => {
+                let why =
+                    format!("the cluster is at feature level {current}, which cannot be lowered");
+                return Err(ChangeError::Conflict(why));
+            }
+            Raise::FeatureLevel(level) if level > current => self.check_members(level).await?,
+            _ => self.require(raise.level()).await?,
+        }
+        let Some(acceptors) = self.acceptors else { return self.service.raise(raise).await };
+        let Some(step) = acceptors.configuration().step_to_raise(raise) else { return Ok(()) };
+        match acceptors.reconfigure(step).await {
+            // Contact tells the acceptors that missed the step, which then stamp their stores.
+            Ok(_) => drop(acceptors.copies(&Key::configuration()).await),
+            Err(error @ ReconfigurationError::Unknown) => Err(Refusal::Unknown(error.to_string()))?,
+            Err(error) => Err(Refusal::Failed(error.to_string()))?,
+        }
+        Ok(())
+    }
+
+    async fn check_members(&self, level: FeatureLevel) -> Result<(), ChangeError> {
+        if let Some(patient) = self.acceptors.and_then(|it| it.configuration().patient()) {
+            let why = format!("acceptor {} is being repaired; wait for that", patient.id);
+            return Err(Refusal::Failed(why).into());
+        }
+        let checks = self.peers().into_iter().map(|peer| self.check_member(peer, level));
+        join_all(checks).await.into_iter().collect()
+    }
+
+    async fn check_member(&self, peer: Peer, level: FeatureLevel) -> Result<(), ChangeError> {
+        let Peer { name, url, probe: calls } = peer;
+        let (cluster, sender) = (self.cluster.to_owned(), self.node.to_owned());
+        let timeout_ms = Service::TIMEOUT.as_millis() as u32;
+        let client = PeerClient::new(&url);
+        if let Err(error) = client.exchange(&Batch { cluster, sender, timeout_ms, calls }).await {
+            let why = format!("{name} did not report its release ({error}); start it or remove it");
+            return Err(Refusal::Failed(why).into());
+        }
+        match client.shared_level() >= level {
+            true => Ok(()),
+            false => Err(ChangeError::Conflict(format!(
+                "{name} at {url} does not support feature level {level}; upgrade it first"
+            ))),
+        }
+    }
+
+    fn peers(&self) -> Vec<Peer> {
+        let Some(acceptors) = self.acceptors else {
+            // A sole member is this node, whose certificate may not let it call itself.
+            let members = self.service.members().filter(|members| members.len() > 1);
+            let members = members.into_iter().flatten();
+            let peers = members.map(|member| Peer {
+                name: format!("member {}", member.id),
+                url: member.peer_url,
+                probe: BatchCalls::Replica { from: member.id, to: member.id, calls: Vec::new() },
+            });
+            return peers.collect();
+        };
+        let configuration = acceptors.configuration();
+        let peers = configuration.acceptors().filter_map(|id| {
+            let address = acceptors.deployed_address(id).or(configuration.addresses.get(id))?;
+            let Ok(Location::Peer(url)) = address.0.parse() else { return None };
+            let probe = BatchCalls::Acceptor { to: id.clone(), calls: Vec::new() };
+            Some(Peer { name: format!("acceptor {id}"), url: url.to_string(), probe })
+        });
+        peers.collect()
+    }
+}

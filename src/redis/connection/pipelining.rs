@@ -1,0 +1,191 @@
+//! Drives a connection's [`Pipeline`](resp::pipeline::Pipeline): commits the requests that it
+//! starts, and writes its replies.
+
+use std::future::pending;
+use std::io;
+use std::time::Instant;
+
+use futures::FutureExt;
+use requests::redis::Delivery;
+use resp::pipeline::{Output, Response, Start};
+use resp::{Reply, Request};
+
+use super::in_flight::Tag;
+use super::{Client, has_gone};
+use crate::config::RedisOrder;
+use crate::kv::Refusal;
+use crate::redis::accounting::Subject;
+
+const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than a second, because \
+    they commit one after another; set \"redis_order\": \"key\" or GRYADKA_REDIS_ORDER=key \
+    (docs/use/redis-clients.md#order)";
+
+impl Client {
+    /// Takes a command, a script or a transaction.
+    pub(super) async fn enqueue(&mut self, mut request: Request) -> io::Result<()> {
+        if let Err(denial) = self.authorize(&mut request) {
+            let reply = self.conclude(&Subject::of(&request), Instant::now(), Ok(denial));
+            return self.enqueue_reply(reply).await;
+        }
+        if !self.pipeline.takes(&request) {
+            self.start_group().await?;
+        }
+        let tag = Tag { subject: Some(Subject::of(&request)), protocol: self.session.protocol() };
+        self.pipeline.add(request, tag);
+        Ok(())
+    }
+
+    /// Takes a reply that only has to wait for the earlier ones.
+    pub(super) async fn enqueue_reply(&mut self, reply: Reply) -> io::Result<()> {
+        let protocol = self.session.protocol();
+        if !self.pipeline.has_open_group() && !self.pipeline.has_started() {
+            self.push(reply, protocol, false).await;
+            return self.note_reply().await;
+        }
+        match self.pipeline.add_reply(reply, Tag { subject: None, protocol }) {
+            true => Box::pin(self.start_group()).await,
+            false => Ok(()),
+        }
+    }
+
+    /// Runs all commands that have been taken, and appends their replies.
+    pub(super) async fn finish(&mut self) -> io::Result<()> {
+        self.start_group().await?;
+        while self.pipeline.has_started() {
+            self.await_replies().await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the scripts of all earlier commands are in the cache.
+    pub(super) async fn await_scripts(&mut self) -> io::Result<()> {
+        if self.pipeline.open_group_loads_script() {
+            self.start_group().await?;
+        }
+        while self.pipeline.loads_script() {
+            self.await_replies().await?;
+        }
+        Ok(())
+    }
+
+    /// Starts the open group, if there is one. In connection order, it also waits for its end.
+    pub(super) async fn start_group(&mut self) -> io::Result<()> {
+        if !self.pipeline.has_open_group() {
+            return Ok(());
+        }
+        while !self.pipeline.has_room() {
+            self.await_replies().await?;
+        }
+        self.socket.shrink_input(self.pipeline.open_bytes() + self.parser.held_bytes());
+        self.has_gone();
+        match self.pipeline.start() {
+            None => {}
+            Some(Start::Alone(number, _) | Start::Concurrent(number, ..))
+                if self.outages.is_failing() =>
+            {
+                let why = "this node cannot serve commands; use another one";
+                self.pipeline.on_ended(number, Err(Refusal::Failed(why.into())).into());
+            }
+            Some(Start::Alone(number, request)) => self.run_alone(number, request).await,
+            Some(Start::Concurrent(number, request, turn)) => {
+                match self.server.api.queues.submit(request, turn) {
+                    Ok(receiver) => self.in_flight.push(number, receiver),
+                    Err(refusal) => self.pipeline.on_ended(number, Err(refusal).into()),
+                }
+            }
+        }
+        self.write_replies(None).await
+    }
+
+    async fn run_alone(&mut self, number: u64, request: Request) {
+        let may_write = !request.is_read_only();
+        // The request may be committing for other connections too, so it must run to its end.
+        let has_gone = || has_gone(&self.pipeline, &self.socket, self.since);
+        let watch = self.ticks.until(has_gone).then(|()| pending());
+        let result = tokio::select! {
+            biased;
+            result = self.server.api.queues.run(request) => result,
+            never = watch, if may_write => never,
+        };
+        if result.is_ok() {
+            self.watch_backlog();
+        }
+        self.pipeline.on_ended(number, result.into());
+    }
+
+    fn watch_backlog(&mut self) {
+        let (socket, api) = (&self.socket, &self.server.api);
+        if api.order == RedisOrder::Connection
+            && !socket.input.is_empty()
+            && self
+                .backlog
+                .is_long(socket.parsed_bytes(), Instant::now().into(), || socket.waiting_bytes())
+            && api.warnings.is_due("backlog")
+        {
+            log::warn!("{SLOW_CONNECTION}");
+        }
+    }
+
+    /// Waits for the end of the first group, and appends the replies that are then complete.
+    async fn await_replies(&mut self) -> io::Result<()> {
+        if let Some(ended) = self.in_flight.next().now_or_never() {
+            return self.write_replies(Some(ended)).await;
+        }
+        self.socket.try_send().await?;
+        let has_gone = || has_gone(&self.pipeline, &self.socket, self.since);
+        has_gone();
+        let ended = tokio::select! {
+            biased;
+            ended = self.in_flight.next() => ended,
+            never = self.ticks.until(has_gone).then(|()| pending()) => never,
+        };
+        self.write_replies(Some(ended)).await
+    }
+
+    /// Appends the replies of the groups that have ended, up to the first that has not.
+    pub(super) async fn write_replies(
+        &mut self,
+        mut next: Option<(u64, Delivery)>,
+    ) -> io::Result<()> {
+        loop {
+            if let Some((number, Delivery { ended, memory })) = next {
+                // The socket reserves for the reply next, and this may be all that is left.
+                drop(memory);
+                self.pipeline.on_ended(number, ended);
+            }
+            while let Some(output) = self.pipeline.next_output() {
+                self.carry_out(output).await?;
+            }
+            self.in_flight.skip_to(self.pipeline.awaited());
+            next = self.in_flight.next().now_or_never();
+            if next.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn carry_out(&mut self, output: Output<Tag>) -> io::Result<()> {
+        let replies = match output {
+            Output::Replies(replies) => replies,
+            Output::Repeat(number, read) => {
+                Box::pin(self.run_alone(number, read)).await;
+                return Ok(());
+            }
+        };
+        let (ended, took) = (Instant::now(), replies.took);
+        for (Tag { subject, protocol }, response) in replies {
+            let may_write = subject.as_ref().is_some_and(Subject::may_write);
+            match response {
+                Response::Known(reply) => self.push(reply, protocol, false).await,
+                Response::Dropped => self.push_no_memory(protocol, may_write).await,
+                Response::Result(result) => {
+                    let subject = subject.expect("a request has a subject");
+                    let reply = self.record(&subject, ended, took, result);
+                    self.push(reply, protocol, may_write).await;
+                }
+            }
+            self.socket.make_room(self.is_authenticated()).await?;
+        }
+        self.note_reply().await
+    }
+}

@@ -1,0 +1,292 @@
+//! Request bodies and paths, bounded in size and time.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_web::http::header::{CONTENT_LENGTH, HeaderMap, TRANSFER_ENCODING};
+use actix_web::web::{Bytes, BytesMut, Payload};
+use futures::StreamExt;
+use percent_encoding::percent_decode_str;
+use requests::clients::{self, Transfer};
+use requests::context::context;
+use requests::memory::{Budget, Reservation, SMALL_BYTES};
+use tokio::time::{Instant, timeout};
+
+use crate::config::HttpUrl;
+use crate::kv::{Key, MAX_VALUE_BYTES};
+use crate::serving::ApiError;
+
+/// What a body counts besides its bytes: the buffers of its connection.
+const OVERHEAD_BYTES: usize = 64 << 10;
+
+/// How long a body may take, unless it keeps arriving.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// A client gets that time again whenever this much has arrived in it: 0.4 Mbit/s.
+const CLIENT_PROGRESS_BYTES: usize = 512 << 10;
+/// The same for a batch from a node, without which the cluster cannot go on.
+const NODE_PROGRESS_BYTES: usize = 64 << 10;
+/// The largest body of `POST /{id}`: a URL has a host name of up to 253 bytes.
+pub const MAX_URL_BYTES: usize = 1024;
+/// How long a body may wait for memory.
+pub const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
+
+/// The largest body of a form: a value may triple when it is percent-encoded.
+pub const MAX_FORM_BYTES: usize = 3 * MAX_VALUE_BYTES + 64 * 1024;
+
+/// The largest body of JSON with a value in it.
+pub const MAX_JSON_BYTES: usize = MAX_VALUE_BYTES + 64 * 1024;
+
+/// A body comes in any number of pieces up to this one (a piece is a chunk of it, or
+/// what came at once), and beyond it in pieces of [`PIECE_BYTES`] on average: each
+/// costs as much as a whole small body.
+const FREE_PIECES: usize = 1024;
+const PIECE_BYTES: usize = 32;
+
+/// Reads an operator's body of up to `limit` bytes.
+pub async fn read(payload: Payload, limit: usize) -> Result<Bytes, ApiError> {
+    read_reserved(&context().memory().requests, &HeaderMap::new(), payload, limit)
+        .await
+        .map(|(body, _)| body)
+}
+
+/// Reads a body of up to `limit` bytes. A large one waits until `budget` has room for all of it.
+/// Keep the reservation while the request waits and runs.
+pub async fn read_reserved(
+    budget: &Arc<Budget>,
+    headers: &HeaderMap,
+    payload: Payload,
+    limit: usize,
+) -> Result<(Bytes, Reservation), ApiError> {
+    read_steadily(budget, headers, payload, limit, CLIENT_PROGRESS_BYTES).await
+}
+
+/// The same for a batch from a node, which may arrive more slowly.
+pub async fn read_batch(
+    budget: &Arc<Budget>,
+    headers: &HeaderMap,
+    payload: Payload,
+    limit: usize,
+) -> Result<(Bytes, Reservation), ApiError> {
+    read_steadily(budget, headers, payload, limit, NODE_PROGRESS_BYTES).await
+}
+
+/// Fails when fewer than `progress_bytes` arrive within [`TIMEOUT`].
+async fn read_steadily(
+    budget: &Arc<Budget>,
+    headers: &HeaderMap,
+    payload: Payload,
+    limit: usize,
+    progress_bytes: usize,
+) -> Result<(Bytes, Reservation), ApiError> {
+    let received = Cell::new(0);
+    let mut reading = pin!(read_all(budget, headers, payload, limit, &received));
+    loop {
+        let before = received.get();
+        match timeout(TIMEOUT, &mut reading).await {
+            Ok(result) => return result,
+            Err(_) if received.get() >= before + progress_bytes => {}
+            Err(_) => return Err(ApiError::TooSlow(TIMEOUT.as_secs())),
+        }
+    }
+}
+
+/// Keeps the length so far in `received`.
+async fn read_all(
+    budget: &Arc<Budget>,
+    headers: &HeaderMap,
+    mut payload: Payload,
+    limit: usize,
+    received: &Cell<usize>,
+) -> Result<(Bytes, Reservation), ApiError> {
+    let (mut body, mut memory) = (Blocks::default(), budget.nothing());
+    let (mut pieces, mut transfer) = (0, None);
+    while let Some(piece) = payload.next().await {
+        let broken = |error| ApiError::Malformed(format!("the body is broken: {error}"));
+        let piece = piece.map_err(broken)?;
+        let length = body.length + piece.len();
+        if length > limit {
+            return Err(ApiError::TooLarge(format!("the body is larger than {limit} bytes")));
+        }
+        pieces += 1;
+        if pieces > FREE_PIECES + length / PIECE_BYTES {
+            return Err(ApiError::TooFragmented { pieces, length });
+        }
+        if length > SMALL_BYTES && body.length <= SMALL_BYTES {
+            let bytes = OVERHEAD_BYTES + announced_length(headers).unwrap_or(limit).min(limit);
+            memory = budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await?;
+            transfer = Some(Transfer::begin());
+        }
+        transfer.iter().for_each(|transfer| transfer.advance(piece.len()));
+        body.push(piece);
+        received.set(length);
+    }
+    clients::note_bytes(body.length);
+    memory.shrink_to(OVERHEAD_BYTES + body.length);
+    Ok((body.join(), memory))
+}
+
+fn announced_length(headers: &HeaderMap) -> Option<usize> {
+    let length = headers.get(CONTENT_LENGTH).filter(|_| !headers.contains_key(TRANSFER_ENCODING));
+    length?.to_str().ok()?.trim().parse().ok()
+}
+
+/// A body as it comes, in blocks of one size. In one piece that grows it would take
+/// twice its length, and the allocator as much again for what it was before.
+#[derive(Default)]
+struct Blocks {
+    blocks: Vec<BytesMut>,
+    length: usize,
+}
+
+impl Blocks {
+    const BYTES: usize = 64 << 10;
+
+    fn push(&mut self, mut piece: Bytes) {
+        self.length += piece.len();
+        while !piece.is_empty() {
+            let room = self.blocks.last().map_or(0, |last| Self::BYTES - last.len());
+            if room == 0 {
+                // Most bodies are small.
+                let capacity = if self.blocks.is_empty() { piece.len() } else { Self::BYTES };
+                self.blocks.push(BytesMut::with_capacity(capacity.min(Self::BYTES)));
+                continue;
+            }
+            let last = self.blocks.last_mut().expect("it has room");
+            last.extend_from_slice(&piece.split_to(room.min(piece.len())));
+        }
+    }
+
+    fn join(mut self) -> Bytes {
+        if self.blocks.len() <= 1 {
+            return self.blocks.pop().unwrap_or_default().freeze();
+        }
+        let mut whole = BytesMut::with_capacity(self.length);
+        self.blocks.into_iter().for_each(|block| whole.extend_from_slice(&block));
+        whole.freeze()
+    }
+}
+
+/// Checks a value against its bound.
+pub fn check_value(value: &[u8]) -> Result<(), ApiError> {
+    if value.len() > MAX_VALUE_BYTES {
+        return Err(ApiError::TooLarge(format!(
+            "the value is larger than {MAX_VALUE_BYTES} bytes"
+        )));
+    }
+    Ok(())
+}
+
+/// Undoes percent-encoding; a `%` without two hex digits is refused.
+pub fn percent_decode(text: &str) -> Result<Vec<u8>, ApiError> {
+    let bytes = text.as_bytes();
+    let mut escapes = memchr::memchr_iter(b'%', bytes).peekable();
+    if escapes.peek().is_none() {
+        return Ok(bytes.to_vec());
+    }
+    for position in escapes {
+        let digits = bytes.get(position + 1..position + 3);
+        if !digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)) {
+            return Err(ApiError::Malformed(
+                "a % is not followed by two hex digits; write %25 for the sign itself".into(),
+            ));
+        }
+    }
+    Ok(percent_decode_str(text).collect())
+}
+
+/// A key from a name as clients write it. Names that the v2 API would clean to
+/// another one are refused: under them a record could be written, but not be
+/// found or deleted there.
+pub fn key(name: &str) -> Result<Key, ApiError> {
+    let key = Key::try_from(name)?;
+    if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
+        return Err(ApiError::Malformed(
+            "a key must not contain an empty, '.' or '..' path segment".into(),
+        ));
+    }
+    if key.is_reserved() {
+        return Err(ApiError::Malformed("keys that begin with a NUL byte are reserved".into()));
+    }
+    Ok(key)
+}
+
+/// Undoes percent-encoding of a path, which must be UTF-8.
+pub fn decode_path(text: &str) -> Result<String, ApiError> {
+    String::from_utf8(percent_decode(text)?)
+        .map_err(|_| ApiError::Malformed("the key is not UTF-8".into()))
+}
+
+/// The URL in a body: with a slash or a line's end after it, or without.
+pub fn peer_url(body: &[u8]) -> Result<String, ApiError> {
+    let text = String::from_utf8_lossy(body);
+    let text = text.trim();
+    let url: Result<HttpUrl, _> = text.strip_suffix('/').unwrap_or(text).parse();
+    url.map(|url| url.to_string()).map_err(|bad| ApiError::Malformed(format!("the body: {bad}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::FromRequest;
+    use actix_web::test::TestRequest;
+
+    use super::*;
+    use crate::kv::Refusal;
+
+    #[test]
+    fn a_body_is_what_came() {
+        for sizes in [&[][..], &[5], &[100_000], &[0, 65_536, 1, 65_535, 200_000, 3]] {
+            let mut blocks = Blocks::default();
+            let pieces: Vec<Bytes> = sizes
+                .iter()
+                .enumerate()
+                .map(|(number, size)| vec![number as u8; *size].into())
+                .collect();
+            pieces.iter().for_each(|piece| blocks.push(piece.clone()));
+            assert!(blocks.blocks.iter().all(|block| block.capacity() <= 2 * Blocks::BYTES));
+            assert_eq!(blocks.join(), pieces.concat());
+        }
+    }
+
+    #[actix_web::test]
+    async fn large_bodies_wait_for_memory_and_small_ones_do_not() {
+        tokio::time::pause();
+        let budget = &Arc::new(Budget::new("test", 200 << 10, Arc::default()));
+        let read = async |length: usize| {
+            let request = TestRequest::default().insert_header((CONTENT_LENGTH, length));
+            let (request, mut payload) = request.set_payload(vec![b'x'; length]).to_http_parts();
+            let payload = Payload::from_request(&request, &mut payload).await.expect("it has one");
+            read_reserved(budget, request.headers(), payload, 1 << 20).await
+        };
+        let held = budget.try_reserve(140 << 10).unwrap();
+        assert_eq!(read(SMALL_BYTES).await.unwrap().0.len(), SMALL_BYTES);
+        let rejected = read(SMALL_BYTES + 1).await.err();
+        assert!(matches!(rejected, Some(ApiError::Refused(Refusal::Overloaded))), "{rejected:?}");
+        let mut waiting = Box::pin(read(2 * SMALL_BYTES));
+        assert!(futures::poll!(&mut waiting).is_pending());
+        drop(held);
+        let (body, _memory) = waiting.await.unwrap();
+        assert_eq!(budget.used_bytes(), OVERHEAD_BYTES + body.len());
+    }
+
+    #[test]
+    fn percent_decoding_is_strict() {
+        for (text, decoded) in [("a%20b", "a b"), ("%C3%A9/x", "é/x"), ("+", "+"), ("%25", "%")] {
+            assert_eq!(decode_path(text).unwrap(), decoded);
+        }
+        for bad in ["%", "%4", "%zz", "a%2", "%ff", "%%41"] {
+            assert!(decode_path(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn the_smallest_memory_budget_holds_the_largest_requests() {
+        let context = context();
+        let memory = context.memory_within(Some(config::MemoryBudget::MIN));
+        let largest = [3 * kv::MAX_VALUE_BYTES, crate::rpc::MAX_REQUEST_BYTES];
+        for (share, bytes) in [&memory.requests, &memory.peers].into_iter().zip(largest) {
+            assert!(share.limit_bytes() / 4 * 3 > bytes + (128 << 10), "{}", share.name());
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! What a node measures while it serves: requests, connections, the syncs of its disk,
+//! and its process.
+
+use std::cell::OnceCell;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock, Mutex};
+use std::time::{Duration, Instant};
+
+use actix_web::dev::{RequestHead, ServiceResponse};
+use actix_web::http::header::HeaderValue;
+use actix_web::http::{Method, StatusCode, Uri};
+use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
+use requests::clients::Described;
+
+use super::v2_counts::Operations;
+use crate::rpc::{RepeatedWarning, TRAFFIC};
+use crate::serving::idempotency;
+use crate::serving::outcome::Outcome;
+use crate::store::{Disk, Work};
+
+const APIS: [&str; 4] = ["gryadka", "admin", "v2", "raw"];
+const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "other"];
+
+/// What a node measures while it serves. Clones share it.
+#[derive(Clone)]
+pub struct Metrics {
+    registry: Registry,
+    requests: HistogramVec,
+    connections: IntGauge,
+    since: Instant,
+    /// A request that takes longer is written to the log, one a second at most.
+    slow: Duration,
+    slow_ones: Arc<Mutex<RepeatedWarning>>,
+    operations: Arc<Operations>,
+    /// The store's directory.
+    directory: Option<PathBuf>,
+}
+
+/// A request that is being answered.
+pub struct Measured {
+    metrics: Metrics,
+    began: Instant,
+    method: Method,
+    uri: Uri,
+    /// The name that the client gave the request.
+    id: Option<HeaderValue>,
+}
+
+impl Metrics {
+    /// Nothing yet, but how long a disk works from now on. The log names requests that take
+    /// longer than `slow`.
+    pub fn new(disk: Option<&Disk>, slow: Duration) -> Self {
+        LazyLock::force(&TRAFFIC);
+        let (registry, sound) = (Registry::new(), "the names are sound, and none comes twice");
+        let requests = HistogramVec::new(
+            histogram("gryadka_request_duration_seconds", "Client request latency."),
+            &["api", "method", "outcome"],
+        );
+        let requests = requests.expect(sound);
+        let connections = IntGauge::new("gryadka_client_connections", "Open client connections.");
+        let connections = connections.expect(sound);
+        let mut collectors: Vec<Box<dyn Collector>> =
+            vec![Box::new(requests.clone()), Box::new(connections.clone())];
+        if let Some(disk) = disk {
+            let help = "Latency of a write to the store, including fsync.";
+            let syncs =
+                Histogram::with_opts(histogram("etcd_disk_wal_fsync_duration_seconds", help));
+            let syncs = syncs.expect(sound);
+            // One store holds the Raft log and the state, so the same syncs make both durable.
+            let help = "Latency of making applied changes durable; the same writes as the WAL's.";
+            let commits =
+                Histogram::with_opts(histogram("etcd_disk_backend_commit_duration_seconds", help));
+            let commits = commits.expect(sound);
+            let help = "Duration of background maintenance steps: preallocation and compaction.";
+            let upkeep =
+                Histogram::with_opts(histogram("gryadka_log_upkeep_duration_seconds", help));
+            let upkeep = upkeep.expect(sound);
+            collectors.extend([&syncs, &commits, &upkeep].map(|each| Box::new(each.clone()) as _));
+            disk.observe(move |work, took| match work {
+                Work::Sync => {
+                    [&syncs, &commits].iter().for_each(|it| it.observe(took.as_secs_f64()))
+                }
+                Work::Upkeep => upkeep.observe(took.as_secs_f64()),
+            });
+        }
+        for collector in collectors {
+            registry.register(collector).expect(sound);
+        }
+        let (since, slow_ones) = (Instant::now(), Arc::default());
+        Metrics {
+            registry,
+            requests,
+            connections,
+            since,
+            slow,
+            slow_ones,
+            operations: Arc::default(),
+            directory: None,
+        }
+    }
+
+    pub(crate) fn with_directory(self, directory: &Path) -> Self {
+        Metrics { directory: Some(directory.into()), ..self }
+    }
+
+    /// The free space of the store's file system.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(self.directory.as_ref()?).ok()?;
+        (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
+    pub(crate) fn operations(&self) -> &Operations {
+        &self.operations
+    }
+
+    /// The histogram for an API, a method and an outcome.
+    pub(crate) fn latency(&self, labels: [&str; 3]) -> Histogram {
+        self.requests.with_label_values(&labels)
+    }
+
+    /// All of these histograms.
+    pub(crate) fn latencies(&self) -> Vec<MetricFamily> {
+        self.requests.collect()
+    }
+
+    /// Logs a slow request that has no URL to show.
+    pub(crate) fn warn_if_slow(&self, [api, method, outcome]: [&str; 3], took: Duration) {
+        if took >= self.slow && api != "admin" {
+            let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
+            let seconds = took.as_secs_f64();
+            slow.say(&format_args!(
+                "slow: {api} {method} took {seconds:.1} s (outcome: {outcome}){Described}"
+            ));
+        }
+    }
+
+    /// For how long it has measured: since the node started.
+    pub fn age(&self) -> Duration {
+        self.since.elapsed()
+    }
+
+    /// All of it, as of now, with what the whole process counts.
+    pub fn gather(&self) -> Vec<MetricFamily> {
+        [self.registry.gather(), prometheus::gather()].concat()
+    }
+
+    /// The value of a gauge without labels, wherever it was registered.
+    pub(crate) fn gauge(&self, name: &str) -> Option<f64> {
+        let family = self.gather().into_iter().find(|family| family.name() == name)?;
+        Some(family.get_metric().first()?.get_gauge().get_value())
+    }
+
+    /// How many connections of clients are open.
+    pub fn connections(&self) -> IntGauge {
+        self.connections.clone()
+    }
+
+    /// A request has come.
+    pub fn begin(&self, request: &RequestHead) -> Measured {
+        let (method, uri) = (request.method.clone(), request.uri.clone());
+        let id = request.headers.get(idempotency::HEADER).cloned();
+        Measured { metrics: self.clone(), began: Instant::now(), method, uri, id }
+    }
+
+    /// A recorder for the calling thread.
+    pub(crate) fn recorder(&self) -> Recorder {
+        Recorder { metrics: self.clone(), histograms: Default::default() }
+    }
+
+    fn log_if_slow<'a>(
+        &self,
+        (method, path): (&Method, &str),
+        id: impl FnOnce() -> Option<&'a HeaderValue>,
+        status: StatusCode,
+        took: Duration,
+    ) {
+        // Who asks how a node is may have to wait for that.
+        if took >= self.slow && APIS[api_of(path)] != "admin" {
+            let method = METHODS[method_of(method)];
+            let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
+            let id = id().map_or_else(String::new, |id| format!(" (request {id:?})"));
+            slow.say(&format_args!(
+                "slow: {method} {path}{id} took {:.1} s and was answered with {status}{Described}",
+                took.as_secs_f64()
+            ));
+        }
+    }
+}
+
+impl Measured {
+    /// It was answered.
+    pub fn end(self, status: StatusCode) {
+        let (path, took) = (self.uri.path(), self.began.elapsed());
+        let outcome = Outcome::from(status).label();
+        let labels = [APIS[api_of(path)], METHODS[method_of(&self.method)], outcome];
+        self.metrics.latency(labels).observe(took.as_secs_f64());
+        self.metrics.log_if_slow((&self.method, path), || self.id.as_ref(), status, took);
+    }
+}
+
+/// Records the HTTP requests of one thread. It keeps the histograms that it has used, because
+/// finding one by its labels takes a lock that all threads share.
+pub(crate) struct Recorder {
+    metrics: Metrics,
+    histograms: [[[OnceCell<Histogram>; Outcome::COUNT]; METHODS.len()]; APIS.len()],
+}
+
+impl Recorder {
+    pub fn record(&self, response: &ServiceResponse, began: Instant) {
+        let (request, took) = (response.request(), began.elapsed());
+        let (path, outcome) = (request.path(), Outcome::of(response.response()));
+        let (api, method) = (api_of(path), method_of(request.method()));
+        self.histograms[api][method][outcome as usize]
+            .get_or_init(|| self.metrics.latency([APIS[api], METHODS[method], outcome.label()]))
+            .observe(took.as_secs_f64());
+        let id = || request.headers().get(idempotency::HEADER);
+        self.metrics.log_if_slow((request.method(), path), id, response.status(), took);
+    }
+}
+
+fn histogram(name: &str, help: &str) -> HistogramOpts {
+    let buckets = exponential_buckets(0.0001, 2.0, 16).expect("they grow");
+    HistogramOpts::new(name, help).buckets(buckets)
+}
+
+/// Which of [`APIS`] a path of the client listener belongs to.
+fn api_of(path: &str) -> usize {
+    match path {
+        "/change" | "/register-change" => 0,
+        "/configuration" | "/metrics" | "/health" | "/readyz" | "/livez" | "/version" => 1,
+        path if path == "/v2" || path.starts_with("/v2/") => 2,
+        _ => 3,
+    }
+}
+
+/// Which of [`METHODS`] a request counts as.
+fn method_of(method: &Method) -> usize {
+    match *method {
+        Method::GET | Method::HEAD => 0,
+        Method::PUT => 1,
+        Method::POST => 2,
+        Method::DELETE => 3,
+        _ => 4,
+    }
+}

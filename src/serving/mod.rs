@@ -1,0 +1,25 @@
+//! What the HTTP, gRPC and Redis APIs share: their connections, credentials, errors and metrics,
+//! and what their handlers know of the node. The JSON gateway also shares HTTP/1's bodies and guards.
+
+pub mod backup;
+pub mod body;
+pub mod connection;
+pub mod credentials;
+pub mod error;
+pub mod guard;
+pub mod idempotency;
+pub mod metrics;
+pub mod outcome;
+mod state;
+mod v2_counts;
+
+pub use connection::activity::Activity;
+pub use connection::connections::Connections;
+pub use connection::portions::{Portions, Stream};
+pub use error::ApiError;
+pub use guard::Guard;
+pub use metrics::Metrics;
+pub use state::{ClientState, Configurations, Protocol};
+
+/// How long a client may take nothing of an answer before its connection ends.
+pub const SEND_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);

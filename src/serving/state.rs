@@ -1,0 +1,141 @@
+//! What the handlers of clients and operators know of their node.
+
+use std::collections::BTreeMap;
+
+use requests::Service;
+use serde::Serialize;
+
+use super::{ApiError, Metrics};
+use crate::chaos::Chaos;
+use crate::config::{ChaosNode, EtcdOptions, HttpUrl};
+use crate::identity::{FeatureLevel, OwnCluster, RestoreMark};
+use crate::kv::{Consistency, Refusal};
+use crate::operations::{AcceptorAdmin, CollectorView, Upgrader};
+use crate::store::Disk;
+use crate::tls::Caller;
+
+/// What the client APIs know of their node.
+#[derive(Clone)]
+pub struct ClientState {
+    /// The protocol.
+    pub service: Service,
+    /// The node's name.
+    pub node: String,
+    /// The cluster's name.
+    pub cluster: String,
+    /// The cluster's id, once it is known.
+    pub cluster_id: OwnCluster,
+    /// Where clients reach the nodes, unless the members of the cluster tell it.
+    pub machines: BTreeMap<String, HttpUrl>,
+    /// What `GET /configuration` shows.
+    pub configuration: Configurations,
+    /// What stands behind the APIs.
+    pub protocol: Protocol,
+    /// What a read of the v2 API promises that does not say.
+    pub v2_reads: Consistency,
+    /// What becomes of its messages and connections.
+    pub chaos: Chaos,
+    /// The nodes that its page may upset.
+    pub chaos_nodes: Vec<ChaosNode>,
+    /// The node's disk, if it stores anything.
+    pub disk: Option<Disk>,
+    /// What it measures.
+    pub metrics: Metrics,
+}
+
+impl ClientState {
+    /// How this node serves etcd's API.
+    pub(crate) fn etcd(&self) -> &EtcdOptions {
+        &self.service.etcd
+    }
+
+    /// The name of the user of etcd's Auth service that a client's certificate stands for.
+    pub(crate) fn certified_name<'a>(&self, caller: Option<&'a Caller>) -> Option<&'a str> {
+        caller?.common_name().filter(|_| self.etcd().client_cert_auth || !self.etcd().is_etcd)
+    }
+
+    /// Rejects TTLs, explicit directories and watches until the upgrade is finished.
+    pub(crate) async fn require_keyspace(&self) -> Result<(), ApiError> {
+        if !self.service.has_keyspace() {
+            // Boxed to keep the futures of ordinary requests small.
+            Box::pin(self.upgrader().require(FeatureLevel::INDEX_FLOOR)).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether this node knows of a restore that holds clients off.
+    pub(crate) fn is_restoring(&self) -> bool {
+        self.check_mark(self.service.restore_mark()).is_err()
+    }
+
+    /// The restore mark, confirmed by a quorum. No write under a lower mark can be done any more.
+    pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
+        loop {
+            // A proposer may learn of a mark from one acceptor. Only a read that begins after
+            // that shows that a quorum has the fence.
+            let mark = self.service.restore_mark();
+            self.upgrader().index().await?;
+            if self.service.restore_mark() == mark {
+                return Ok(mark);
+            }
+        }
+    }
+
+    /// The cluster's mark as it applies to the clients of this node, given `--await-restore`.
+    pub(crate) fn with_awaited(&self, mark: RestoreMark) -> RestoreMark {
+        if self.service.awaits_restore { mark.max(RestoreMark::AWAITED) } else { mark }
+    }
+
+    /// Rejects a request early during a restore. The protocol checks writes when it orders them.
+    pub(crate) async fn check_not_restoring(&self) -> Result<(), Refusal> {
+        match self.is_restoring() {
+            true => self.check_mark(Box::pin(self.restore_mark()).await?).map_err(Refusal::Failed),
+            false => Ok(()),
+        }
+    }
+
+    /// Call it after a request that had a result, through which a lagging node may have learned of
+    /// a restore. That covers reads, and writes that a leader of an older release let through.
+    pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
+        let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
+        self.check_mark(self.service.restore_mark()).map_err(refusal)
+    }
+
+    fn check_mark(&self, mark: RestoreMark) -> Result<(), String> {
+        let mark = self.with_awaited(mark);
+        if mark.admits(None) { Ok(()) } else { Err(mark.rejection().into()) }
+    }
+
+    pub(crate) fn upgrader(&self) -> Upgrader<'_> {
+        let acceptors = match &self.configuration {
+            Configurations::Acceptors { acceptors, .. } => Some(acceptors),
+            Configurations::Fixed(_) => None,
+        };
+        Upgrader { cluster: &self.cluster, node: &self.node, service: &self.service, acceptors }
+    }
+}
+
+/// What `GET /configuration` shows, and whether it can be changed.
+#[derive(Clone)]
+#[allow(clippy::large_enum_variant, reason = "a node has one, and its fields are public")]
+pub enum Configurations {
+    /// It is what the deployment says.
+    Fixed(serde_json::Value),
+    /// It is of acceptors, which an operator can change.
+    Acceptors {
+        /// They.
+        acceptors: AcceptorAdmin,
+        /// Collects their deleted keys.
+        collector: CollectorView,
+    },
+}
+
+/// How a node replicates.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Protocol {
+    /// A register per key, without a leader.
+    Caspaxos,
+    /// A log, with a leader.
+    Raft,
+}

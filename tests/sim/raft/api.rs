@@ -1,0 +1,95 @@
+//! Puts the server's request layer in front of a simulated replica.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use config::EtcdOptions;
+use futures::StreamExt;
+use identity::OwnCluster;
+use kv::v2::Indexed;
+use kv::{Answer, Key, Refusal, Submission};
+use raft::{Bug, Clock, MachineCommand, MachineOutput, Replica, Store};
+use requests::V3;
+use requests::admission::Admitter;
+use requests::raft_loop::{self, RaftLoop};
+use requests::v3::{FeedSettings, V3Feed};
+use seeds::pick;
+use tokio::task::spawn_local;
+
+use super::world::World;
+
+/// How long a v3 request may take.
+pub const TIMEOUT: Duration = Duration::from_millis(200);
+
+/// What the clients of one replica call. They do so from its tasks, which end with a crash.
+#[derive(Clone)]
+pub struct Api {
+    raft: RaftLoop,
+    admitter: Arc<Admitter>,
+    v3: Option<V3>,
+}
+
+/// Observes a store with small, random limits.
+pub fn attach_v3(world: &World, admitter: &Admitter, store: &mut Store, clock: Clock) -> V3Feed {
+    let random = &mut *world.random();
+    let mut settings = FeedSettings::new(&EtcdOptions::default());
+    settings.watch_limits.recent_bytes = *pick(random, &[300, 2_000, 1 << 20]);
+    settings.watch_limits.delivery_bytes = *pick(random, &[50, 500, 1 << 20]);
+    settings.watch_limits.fragment_bytes = 40;
+    settings.progress_interval = Duration::from_millis(150);
+    // Safety must not depend on the grace period.
+    settings.lease_grace = Duration::from_millis(*pick(random, &[0, 500, 500]));
+    settings.lease_clock = clock;
+    settings.bug = world.bug.and_then(Bug::v3);
+    V3Feed::attach(admitter.context.clone(), store, Arc::default(), settings)
+}
+
+impl Api {
+    /// Starts the tasks that take the place of the replica actor's mailbox.
+    pub fn start(
+        replica: &Replica,
+        cluster: OwnCluster,
+        admitter: Arc<Admitter>,
+        feed: Option<V3Feed>,
+    ) -> Api {
+        let (raft, inboxes) = RaftLoop::new(replica.clone());
+        for inbox in inboxes {
+            let replica = replica.clone();
+            let context = admitter.context.clone();
+            spawn_local(inbox.map(move |turn| raft_loop::serve(&replica, &context, turn)).count());
+        }
+        let v3 = feed.map(|feed| {
+            spawn_local(feed.leases.timers.clone().expire(replica.clone()));
+            let (v3, renewals) =
+                V3::new(raft.clone(), cluster, feed, Arc::default(), admitter.clone());
+            spawn_local(
+                renewals.flat_map(futures::stream::iter).map(|it| spawn_local(it.run())).count(),
+            );
+            v3
+        });
+        Api { raft, admitter, v3 }
+    }
+
+    pub fn v3(&self) -> &V3 {
+        self.v3.as_ref().expect("the seed uses v3, or has a liveness phase")
+    }
+
+    pub async fn submit(
+        &self,
+        key: Key,
+        submission: Submission,
+        timeout: Duration,
+    ) -> Result<Answer, Refusal> {
+        let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
+        self.raft.submit(key, submission, admission.timeout, admission.permit).await
+    }
+
+    pub async fn execute(
+        &self,
+        command: MachineCommand,
+        timeout: Duration,
+    ) -> Result<Indexed<MachineOutput>, Refusal> {
+        let admission = self.admitter.admit_within(0, timeout).await?;
+        Ok(self.raft.execute(command, admission.timeout, admission.permit).await?.0)
+    }
+}
