@@ -152,14 +152,33 @@ impl Batch {
 
     /// Remembers the origin of the value that the latest evaluation on `before` has committed.
     pub(crate) fn on_committed(&self, before: &State, after: &State) {
-        if after.is_permanent()
+        if let Some(value) = after.value.as_ref().filter(|_| after.is_permanent())
             && after.version() != before.version()
             && let Some((key, origins)) = self.origins()
             && let Some((_, Some(origin))) =
                 self.stored().iter().find(|(it, _)| is_same(it, before))
         {
-            origins.insert(key, after.index, *origin);
+            origins.insert(key, after.index, value, *origin, true);
         }
+    }
+
+    /// Remembers the value that the latest attempt of a change has stored, if it has taken effect.
+    pub(crate) fn on_unknown(&self) {
+        if let Some((before, Ok(evaluation))) =
+            self.trials().iter().rfind(|it| it.1.as_ref().is_ok_and(|it| it.write.is_some()))
+            && let Some(Write::Set(value, Lifetime::Permanent)) = &evaluation.write
+            && self.origin_of(before).is_none()
+            && let Some((key, origins)) = self.origins()
+            && let Some((_, Some(origin))) =
+                self.stored().iter().find(|(it, _)| is_same(it, before))
+        {
+            origins.insert(key, before.index + 1, value, *origin, false);
+        }
+    }
+
+    fn origin_of(&self, state: &State) -> Option<Origin> {
+        let (key, origins) = self.origins().filter(|_| state.is_permanent())?;
+        origins.get(key, state.index, state.value.as_ref()?)
     }
 
     fn origins(&self) -> Option<(&Key, &Origins)> {
@@ -204,9 +223,7 @@ impl Batch {
         self.0.found_bytes.fetch_max(state.value.as_ref().map_or(0, Bytes::len), Relaxed);
         let mut replies = Vec::with_capacity(self.requests().len());
         let mut draft = Draft::new(state);
-        if state.is_permanent() {
-            draft.origin = self.origins().and_then(|(key, origins)| origins.get(key, state.index));
-        }
+        draft.origin = self.origin_of(state);
         let end = lua.as_ref().map(|lua| lua.now() + lua.budget().batch_time);
         for (position, request) in self.requests().iter().enumerate() {
             let lua = lua.as_deref_mut().filter(|_| request.has_script());

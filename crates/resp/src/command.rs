@@ -207,7 +207,7 @@ fn add(step: i64, draft: &mut Draft) -> Reply {
     let Some(sum) = number.checked_add(step) else {
         return Reply::error("ERR increment or decrement would overflow");
     };
-    draft.set(sum.to_string().into(), Expiry::Keep);
+    draft.set_count(sum);
     Reply::Integer(sum)
 }
 

@@ -96,7 +96,12 @@ async fn commit_together(
     register: &impl Register,
 ) -> Result<Committed, Failed> {
     let all = |refusal| Failed { requests: batch.requests().len(), refusal };
-    let tried = |refusal| Failed { requests: batch.tried(), refusal };
+    let tried = |refusal| {
+        if let Refusal::Unknown(_) = refusal {
+            batch.on_unknown();
+        }
+        Failed { requests: batch.tried(), refusal }
+    };
     if !batch.has_script() {
         // Clients that poll a held lock would otherwise take the key from its holder's node.
         let stays = |guess: State| batch.evaluate_commands(&guess).write.is_none();

@@ -183,16 +183,18 @@ impl Draft {
         }
     }
 
-    pub fn set(&mut self, value: Bytes, expiry: Expiry) {
-        self.value = Some(value);
-        self.origin = self.origin.or(self.writer);
-        self.set_expiry(expiry);
+    /// Stores the result of an increment.
+    pub fn set_count(&mut self, count: i64) {
+        self.value = Some(count.to_string().into());
+        self.origin = self.origin.or(self.writer).map(|it| Origin { is_counter: true, ..it });
+        self.set_expiry(Expiry::Keep);
     }
 
     pub fn replace(&mut self, value: Bytes, expiry: Expiry) {
         self.replacements += u64::from(self.value.as_ref() != Some(&value));
         self.origin = self.writer;
-        self.set(value, expiry);
+        self.value = Some(value);
+        self.set_expiry(expiry);
     }
 
     /// An expiry that has passed deletes the key.

@@ -3,11 +3,17 @@
 //! A register does not name its writer. So a node remembers the indices of its own latest writes,
 //! for all connections together, because clients reconnect and use pools. A write through another
 //! node or API changes the index, even if it stores equal bytes, and the origin is then unknown.
+//!
+//! In two cases the value itself serves as evidence, because its key would otherwise stay forever:
+//! a counter that has only grown since, and the very result of a write whose outcome was unknown.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use kv::{Cache, Key, Weighed};
+
+use crate::command::parse_integer;
 
 const CACHE_BYTES: usize = 4 << 20;
 
@@ -17,6 +23,8 @@ const CACHE_BYTES: usize = 4 << 20;
 pub(crate) struct Origin {
     pub connection: u64,
     pub started_at: Duration,
+    /// Whether the latest write was an increment.
+    pub is_counter: bool,
 }
 
 /// Who sent a request, and when.
@@ -42,6 +50,25 @@ impl Sender {
 struct Entry {
     index: u64,
     origin: Origin,
+    /// The value, if it is a counter.
+    count: Option<i64>,
+    /// The hash of the value, if its write had an unknown outcome.
+    unconfirmed: Option<u64>,
+}
+
+impl Entry {
+    fn explains(&self, index: u64, value: &[u8]) -> bool {
+        let growth = || u64::try_from(parse_integer(value)?.checked_sub(self.count?)?).ok();
+        match index.checked_sub(self.index) {
+            Some(0) => self.unconfirmed.is_none_or(|it| it == hash(value)),
+            Some(writes) => growth() >= Some(writes),
+            None => false,
+        }
+    }
+}
+
+fn hash(value: &[u8]) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
 }
 
 impl Weighed for Entry {
@@ -61,12 +88,14 @@ impl Default for Origins {
 }
 
 impl Origins {
-    pub fn get(&self, key: &Key, index: u64) -> Option<Origin> {
-        self.lock().get(key).filter(|entry| entry.index == index).map(|entry| entry.origin)
+    pub fn get(&self, key: &Key, index: u64, value: &[u8]) -> Option<Origin> {
+        self.lock().get(key).filter(|entry| entry.explains(index, value)).map(|entry| entry.origin)
     }
 
-    pub fn insert(&self, key: &Key, index: u64, origin: Origin) {
-        self.lock().insert(key.clone(), Entry { index, origin });
+    pub fn insert(&self, key: &Key, index: u64, value: &[u8], origin: Origin, is_done: bool) {
+        let count = origin.is_counter.then(|| parse_integer(value)).flatten();
+        let unconfirmed = (!is_done).then(|| hash(value));
+        self.lock().insert(key.clone(), Entry { index, origin, count, unconfirmed });
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache<Entry>> {

@@ -164,7 +164,7 @@ impl Rules {
             turn: turn.clone(),
         };
         request.sender = Some(Sender {
-            origin: Origin { connection: self.connection, started_at: now },
+            origin: Origin { connection: self.connection, started_at: now, is_counter: false },
             sent_at: self.sent_at.unwrap_or_default(),
             origins: node.origins.clone(),
         });

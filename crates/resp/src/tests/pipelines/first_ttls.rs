@@ -91,3 +91,38 @@ fn a_connections_own_value_may_be_in_the_same_batch() {
     commit_all(requests.into(), &mut state);
     assert_eq!(state.ttl_ms, Some(5));
 }
+
+#[test]
+fn increments_through_another_node_leave_no_counter_without_its_ttl() {
+    for (own, rivals, expected) in [
+        ("INCR k", &["INCR k", "INCRBY k 5"][..], ":1"),
+        ("INCR k", &["SET k 1"], "withdrawn"),
+        ("INCR k", &["DEL k", "INCR k", "INCR k"], "withdrawn"),
+        ("SETNX k 1", &["SET k 2"], "withdrawn"),
+    ] {
+        let mut state = State::default();
+        let mut client = node()();
+        client.commit(own, &mut state);
+        rivals.iter().for_each(|line| drop(node()().commit(line, &mut state)));
+        client.pipeline.on_client_gone();
+        assert_eq!(client.run("PEXPIRE k 5", &state), expected, "{rivals:?}");
+    }
+}
+
+#[test]
+fn a_lock_whose_outcome_was_unknown_gets_its_ttl() {
+    for (value, index, expected) in
+        [("own", 1, ":1"), ("other", 1, "withdrawn"), ("own", 2, "withdrawn")]
+    {
+        let mut client = node()();
+        let (number, request) = client.start("SETNX k own").unwrap();
+        let batch = Batch::new(vec![request]);
+        batch.change_at(State::default(), 0, |_| unreachable!());
+        batch.on_unknown();
+        client.clock.advance(TIMEOUT);
+        client.pipeline.on_ended(number, unknown().into());
+        assert_eq!(client.replies(), "?");
+        let state = State { value: Some(value.into()), index, ttl_ms: None };
+        assert_eq!(client.run("PEXPIRE k 5", &state), expected, "{state:?}");
+    }
+}

@@ -126,7 +126,10 @@ impl Clients {
             (Operation::Persist, Reply::Integer(0)) if state.must_expire => {
                 return Err(format!("{key} is left without its TTL"));
             }
-            (Operation::Persist, Reply::Integer(1)) if state.is_taken_over.get() => {
+            // As the manual says, equal bytes may be taken for those of an unknown write.
+            (Operation::Persist, Reply::Integer(1))
+                if state.is_taken_over.get() && state.unknown_at.is_none() =>
+            {
                 return Err(format!("another client's value of {key} has got a late TTL"));
             }
             (Operation::Get, Reply::Bulk(_))
