@@ -193,6 +193,7 @@ pub use types::{
 pub use {
     envelope::Envelope,
     format::decode_entry,
+    membership::kinship,
     message::{AppendResponse, VoteRequest},
     types::{AppendRequest, Membership, Payload, TransferRequest, VoteResponse},
 };

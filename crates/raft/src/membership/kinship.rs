@@ -1,88 +1,74 @@
 //! Whether a cluster that calls an empty replica is its own. Another cluster may have had its URL.
 //!
 //! A name tells clusters apart before their calls arrive here. Without one, the replica needs a
-//! second sign in its flags.
+//! second sign in its flags. No I/O and no clock.
 
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
-use tokio::time::Instant;
+use identity::{ClusterId, ReplicaId};
 
-use crate::message::Identity;
-use crate::planted::ShortcutBug;
-use crate::repair::reports::{RepairCall, RepairReply};
-use crate::replica::Replica;
-use identity::{ClusterId, FeatureLevel, ReplicaId};
+/// What an empty replica knows about itself and its callers.
+pub struct Evidence<'a> {
+    pub own: ReplicaId,
+    /// The members in its flags.
+    pub given: &'a BTreeMap<ReplicaId, String>,
+    /// The members that the callers have named.
+    pub announced: &'a BTreeMap<ReplicaId, String>,
+    /// Whether a cluster's founders had the IDs in the flags. With their URLs too, it shares the flags.
+    pub has_same_founder_ids: bool,
+    pub testimonies: Vec<Testimony>,
+}
 
-/// How long the calls of another cluster are ignored. The member that responded may have lagged.
-const DISREGARD_TIME: Duration = Duration::from_secs(10);
-/// How releases up to 0.5.0 reject [`RepairCall::Retired`].
-const UNREADABLE: &str = "not a valid peer message";
+/// The response of a member that only a caller has named.
+pub enum Testimony {
+    /// It was started with the same list, or its cluster was bootstrapped with it.
+    SharesFlags,
+    /// Its cluster has removed these members.
+    Retired { cluster: ClusterId, ids: BTreeSet<ReplicaId> },
+    /// Its release cannot tell which members were removed.
+    OlderRelease,
+}
 
-impl Replica {
-    /// Drops the responses of members that only a caller has named, unless their cluster shows a
-    /// second sign.
-    pub(super) async fn drop_strangers(&self, answers: &mut Vec<(ReplicaId, Option<Identity>)>) {
-        let (me, given, asked) = (self.settings.id, &self.settings.members, self.seed_members());
-        let announced = self.discovery.announced();
-        let is_given = |id: &ReplicaId| given.get(id) == asked.get(id);
-        // Flags that list only itself, or that ask to join, can say nothing more.
-        if self.options.trusts_callers
-            || self.settings.joins
-            || given.len() == 1
-            || self.peers.cluster().get().is_some()
-            || given.iter().any(|(id, url)| *id != me && announced.get(id) == Some(url))
-            || ShortcutBug::TrustsAnyCaller.is_planted()
-        {
-            return;
+/// Whose cluster is calling.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Kinship {
+    /// No further testimony changes this.
+    Own,
+    /// An earlier release cannot tell, and a repair must not wait for its upgrade.
+    Presumed,
+    Unknown,
+    Foreign(ClusterId),
+}
+
+impl Evidence<'_> {
+    /// Judges the callers by what is known so far.
+    pub fn kinship(&self) -> Kinship {
+        let is_listed = |id| self.announced.get(id) == self.given.get(id);
+        // Flags that list only itself can say nothing more.
+        if self.given.len() == 1 || self.peers().any(is_listed) {
+            return Kinship::Own;
         }
-        // If its founders had these URLs too, it shares the flags.
-        let mut identities = answers.iter().filter_map(|(_, identity)| identity.as_ref());
-        let had_other_urls = identities.any(|it| it.founders.keys().eq(given.keys()));
-        let (mut foreign, mut is_older) = (None, false);
-        for (id, identity) in answers.iter().filter(|(id, _)| !is_given(id)) {
-            let Some(identity @ Identity { cluster: Some(cluster), .. }) = identity else {
-                continue;
+        let mut kinship = Kinship::Unknown;
+        for testimony in &self.testimonies {
+            kinship = match testimony {
+                Testimony::SharesFlags => return Kinship::Own,
+                Testimony::Retired { ids, .. } if self.explains_peers(ids) => return Kinship::Own,
+                Testimony::Retired { cluster, .. } => Kinship::Foreign(*cluster),
+                Testimony::OlderRelease if kinship == Kinship::Unknown => Kinship::Presumed,
+                Testimony::OlderRelease => kinship,
             };
-            let Some(url) = asked.get(id) else { continue };
-            if self.shares_flags_with(*cluster, identity) {
-                return;
-            }
-            let timeout = self.election_timeout();
-            match self.ask(*cluster, (*id, url), RepairCall::Retired, timeout).await {
-                Ok((RepairReply::Retired(retired), _)) => {
-                    // Peers that it still lists may have moved. IDs alone are too common to be a sign.
-                    let peers = || given.keys().filter(|id| **id != me);
-                    let has_moved = |id| announced.contains_key(id) && !had_other_urls;
-                    if peers().any(|id| retired.contains(id))
-                        && peers().all(|id| retired.contains(id) || has_moved(id))
-                    {
-                        return;
-                    }
-                    foreign = Some(*cluster);
-                }
-                Err(why) if why.contains(UNREADABLE) => is_older = true,
-                Ok(_) | Err(_) => {}
-            }
         }
-        // An earlier release cannot tell, and a repair must not wait for its upgrade.
-        if is_older && foreign.is_none() {
-            return;
-        }
-        answers.retain(|(id, _)| given.contains_key(id));
-        answers.iter_mut().filter(|(id, _)| !is_given(id)).for_each(|(_, it)| *it = None);
-        if let Some(cluster) = foreign {
-            log::warn!(
-                "replica {me}: cluster {cluster}, with the members {announced:?}, calls this \
-                 replica's URL, but has none of the peers in its flags, so it is ignored; to join \
-                 that cluster on purpose, start this replica with those members"
-            );
-            self.discovery.disregard(cluster, Instant::now() + DISREGARD_TIME);
-        }
+        kinship
     }
 
-    /// Whether a member was started with the same list, or its cluster was bootstrapped with it.
-    fn shares_flags_with(&self, cluster: ClusterId, other: &Identity) -> bool {
-        FeatureLevel::supported().any(|level| self.founding(level) == other.started_with)
-            || self.founding_level(cluster, &other.founders).is_some()
+    /// Peers that the cluster still lists may have moved. IDs alone are too common to be a sign.
+    fn explains_peers(&self, retired: &BTreeSet<ReplicaId>) -> bool {
+        let has_moved = |id| self.announced.contains_key(id) && !self.has_same_founder_ids;
+        self.peers().any(|id| retired.contains(id))
+            && self.peers().all(|id| retired.contains(id) || has_moved(id))
+    }
+
+    fn peers(&self) -> impl Iterator<Item = &ReplicaId> {
+        self.given.keys().filter(|id| **id != self.own)
     }
 }

@@ -5,7 +5,9 @@ pub mod announcing;
 pub mod belonging;
 pub mod discovery;
 pub mod generations;
-mod kinship;
+#[doc(hidden)]
+pub mod kinship;
 pub mod members;
 pub mod participation;
 pub mod publishing;
+mod strangers;

@@ -1,0 +1,78 @@
+//! Collects the evidence for [kinship](super::kinship), and ignores the callers of another cluster.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::kinship::{Evidence, Kinship, Testimony};
+use crate::message::Identity;
+use crate::planted::ShortcutBug;
+use crate::repair::reports::{RepairCall, RepairReply};
+use crate::replica::Replica;
+use identity::{FeatureLevel, ReplicaId};
+
+/// How long the calls of another cluster are ignored. The member that responded may have lagged.
+const DISREGARD_TIME: Duration = Duration::from_secs(10);
+/// How releases up to 0.5.0 reject [`RepairCall::Retired`].
+const UNREADABLE: &str = "not a valid peer message";
+
+impl Replica {
+    /// Drops the responses of members that only a caller has named, unless their cluster shows a
+    /// second sign.
+    pub(super) async fn drop_strangers(&self, answers: &mut Vec<(ReplicaId, Option<Identity>)>) {
+        let (me, given, asked) = (self.settings.id, &self.settings.members, self.seed_members());
+        let announced = self.discovery.announced();
+        let is_given = |id: &ReplicaId| given.get(id) == asked.get(id);
+        // Flags that ask to join can say nothing more.
+        if self.options.trusts_callers
+            || self.settings.joins
+            || self.peers.cluster().get().is_some()
+            || ShortcutBug::TrustsAnyCaller.is_planted()
+        {
+            return;
+        }
+        let mut identities = answers.iter().filter_map(|(_, identity)| identity.as_ref());
+        let mut evidence = Evidence {
+            own: me,
+            given,
+            announced: &announced,
+            has_same_founder_ids: identities.any(|it| it.founders.keys().eq(given.keys())),
+            testimonies: Vec::new(),
+        };
+        for (id, identity) in answers.iter().filter(|(id, _)| !is_given(id)) {
+            if evidence.kinship() != Kinship::Own
+                && let Some((identity, url)) = identity.as_ref().zip(asked.get(id))
+            {
+                evidence.testimonies.extend(self.testimony_of(*id, url, identity).await);
+            }
+        }
+        let kinship = evidence.kinship();
+        if matches!(kinship, Kinship::Own | Kinship::Presumed) {
+            return;
+        }
+        answers.retain(|(id, _)| given.contains_key(id));
+        answers.iter_mut().filter(|(id, _)| !is_given(id)).for_each(|(_, it)| *it = None);
+        if let Kinship::Foreign(cluster) = kinship {
+            log::warn!(
+                "replica {me}: cluster {cluster}, with the members {announced:?}, calls this \
+                 replica's URL, but has none of the peers in its flags, so it is ignored; to join \
+                 that cluster on purpose, start this replica with those members"
+            );
+            self.discovery.disregard(cluster, Instant::now() + DISREGARD_TIME);
+        }
+    }
+
+    async fn testimony_of(&self, id: ReplicaId, url: &str, other: &Identity) -> Option<Testimony> {
+        let cluster = other.cluster?;
+        if FeatureLevel::supported().any(|level| self.founding(level) == other.started_with)
+            || self.founding_level(cluster, &other.founders).is_some()
+        {
+            return Some(Testimony::SharesFlags);
+        }
+        match self.ask(cluster, (id, url), RepairCall::Retired, self.election_timeout()).await {
+            Ok((RepairReply::Retired(ids), _)) => Some(Testimony::Retired { cluster, ids }),
+            Err(why) if why.contains(UNREADABLE) => Some(Testimony::OlderRelease),
+            Ok(_) | Err(_) => None,
+        }
+    }
+}
