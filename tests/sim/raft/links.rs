@@ -9,6 +9,7 @@ use raft::{Call, Message, ReplicaId, Reply, ShortcutBug, TransferRequest};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
+use super::machine::LONGEST_ELECTION;
 use super::network::Cut;
 use super::parameters::Span;
 use super::replies::{LONG, ask, check_after, check_clean, check_with, replica, separate, until};
@@ -43,7 +44,6 @@ fn a_leader_that_keeps_losing_its_quorum_makes_way() {
         for _ in 0..4 {
             world.network.cuts.replace([a, b].map(|from| Cut::all(from, leader)).into());
             until("it has lost its quorum", || !world.leads(leader)).await;
-            sleep(super::machine::LONGEST_ELECTION / 2).await;
             world.network.cuts.take();
             sleep(LONG / 2).await;
         }
@@ -55,9 +55,51 @@ fn a_leader_that_keeps_losing_its_quorum_makes_way() {
 }
 
 /// Makes each message take this many milliseconds, and waits until the members have measured that.
-async fn move_apart(world: &World, one_way: u64) {
+pub async fn move_apart(world: &World, one_way: u64) {
     world.network.parameters.borrow_mut().delay = Span(one_way, one_way);
     sleep(2 * LONG).await;
+}
+
+#[test]
+fn a_leader_behind_congested_links_makes_way() {
+    check_clean(async |world: &Rc<World>, [leader, a, b]: [ReplicaId; 3]| {
+        world.network.slow_links.replace([a, b].map(|to| ((leader, to), 8_000)).into());
+        // Each of these entries holds the heartbeats up for more than an election timeout.
+        for _ in 0..8 {
+            put(world, a, "large", 2_600).await;
+            sleep(LONGEST_ELECTION).await;
+        }
+        assert!(world.leads(a) || world.leads(b));
+        world.network.slow_links.take();
+    });
+}
+
+#[test]
+fn a_leader_that_is_far_from_a_close_majority_makes_way() {
+    check_clean(async |world: &Rc<World>, [leader, a, b]: [ReplicaId; 3]| {
+        for one_way in [50, 100, 135] {
+            world.network.remote.set(Some((leader, Duration::from_millis(one_way))));
+            sleep(LONG).await;
+        }
+        until("another member leads", || world.leads(a) || world.leads(b)).await;
+        world.network.remote.take();
+    });
+}
+
+#[test]
+fn a_uniformly_slow_or_distant_cluster_keeps_its_leader() {
+    check_clean(async |world: &Rc<World>, [leader, follower, _]: [ReplicaId; 3]| {
+        let term = replica(world, leader).term();
+        world.network.bytes_per_second.set(Some(SLOW));
+        for one_way in [1, 40, 70, 75, 126] {
+            move_apart(world, one_way).await;
+            for _ in 0..4 {
+                assert!(put(world, follower, "large", 3_000).await, "at {one_way} ms");
+            }
+            assert!(world.leads(leader) && replica(world, leader).term() == term, "{one_way} ms");
+        }
+        world.network.bytes_per_second.set(None);
+    });
 }
 
 #[test]

@@ -115,8 +115,12 @@ pub struct Network {
     pub bytes_per_second: Cell<Option<u32>>,
     /// The same for single directions, by sender and receiver.
     pub slow_links: RefCell<BTreeMap<(ReplicaId, ReplicaId), u32>>,
+    /// If set, messages from and to this replica take this much longer.
+    pub remote: Cell<Option<(ReplicaId, Duration)>>,
     /// The URL at which each replica was last sent entries. It is reached at any.
     pub log_urls: RefCell<BTreeMap<ReplicaId, String>>,
+    /// When each replica last got a request to campaign while it had its leader's whole log.
+    pub accepted_transfers: RefCell<BTreeMap<ReplicaId, Instant>>,
     /// Until when each direction is busy.
     busy_until: RefCell<BTreeMap<(ReplicaId, ReplicaId), Instant>>,
     /// The connections that their receivers take for open, by caller and receiver.
@@ -133,6 +137,8 @@ impl Network {
             bytes_per_second: Cell::default(),
             slow_links: RefCell::default(),
             log_urls: RefCell::default(),
+            accepted_transfers: RefCell::default(),
+            remote: Cell::default(),
             busy_until: RefCell::default(),
             connections: RefCell::default(),
         }
@@ -175,7 +181,8 @@ impl Network {
         let parameters = self.parameters.borrow();
         let is_slow = random.random_bool(parameters.slow);
         let span = if is_slow { parameters.slow_delay } else { parameters.delay };
-        let delay = span.draw(&mut random);
+        let remote = self.remote.get().filter(|(id, _)| [from, to].contains(id));
+        let delay = span.draw(&mut random) + remote.map_or(Duration::ZERO, |(_, extra)| extra);
         let is_lost = random.random_bool(parameters.loss);
         let is_late = random.random_bool(parameters.late);
         let has =

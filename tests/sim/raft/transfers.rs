@@ -9,6 +9,7 @@ use raft::{MemberChange, ReplicaId, ShortcutBug};
 use tokio::time::{Instant, sleep};
 
 use super::faults::{hand_over, move_leader};
+use super::links::move_apart;
 use super::machine::{LONGEST_ELECTION, url};
 use super::network::Cut;
 use super::replies::{LONG, ask, check_clean, check_with, hang_at, replica, until};
@@ -44,6 +45,50 @@ fn a_transfer_whose_request_is_lost_ends_within_an_election_timeout() {
         assert!(ask(world, other, Command::Get, LONGEST_ELECTION / 3).await);
         assert!(ask(world, other, Command::Add(1), LONGEST_ELECTION * 4 / 3).await);
         assert!(world.leads(leader) && replica(world, leader).term() == term);
+    });
+}
+
+/// In proportion, these are a round trip of 840 ms, an election timeout of 1 s, and the 3 s and 5 s
+/// for which the server and `etcdctl` wait.
+#[test]
+fn a_transfer_succeeds_if_a_round_trip_takes_most_of_an_election_timeout() {
+    check_clean(async |world: &Rc<World>, [first, second, third]: [ReplicaId; 3]| {
+        move_apart(world, 60).await;
+        for (from, to, writes, elections) in [(first, second, 0, 3), (second, third, 4, 5)] {
+            move_apart(world, 126).await;
+            let leader = replica(world, from);
+            let term = leader.term();
+            let write = async {
+                for _ in 0..writes {
+                    assert!(ask(world, from, Command::Add(1), 2 * LONG).await);
+                }
+            };
+            let deadline = Instant::now() + elections * LONGEST_ELECTION;
+            assert!(
+                join(leader.transfer_leadership(to, deadline), write).await.0,
+                "{writes} writes"
+            );
+            assert_eq!(leader.term(), term + 1);
+        }
+    });
+}
+
+#[test]
+fn an_entry_that_a_transfer_delays_beyond_its_deadline_is_not_appended() {
+    check_clean(async |world: &Rc<World>, [id, target, other]: [ReplicaId; 3]| {
+        let leader = replica(world, id);
+        let last = leader.metrics().last_log_index;
+        world.network.cuts.replace([target, other].map(|to| Cut::calls(id, to)).into());
+        hand_over(world);
+        sleep(LONGEST_ELECTION / 30).await;
+        world.network.cuts.take();
+        let began = Instant::now();
+        assert!(
+            leader.raise(Raise::IndexFloor(1_000), began + LONGEST_ELECTION / 3).await.is_err()
+        );
+        assert!(began.elapsed() < LONGEST_ELECTION / 2);
+        sleep(LONG).await;
+        assert_eq!(leader.metrics().last_log_index, last);
     });
 }
 

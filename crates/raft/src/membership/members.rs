@@ -378,7 +378,7 @@ impl Replica {
     }
 
     async fn commit_change(&self, change: MembershipChange, deadline: Instant) -> ChangeResult {
-        let _in_flight = self.placement.handover.admit_entry().await;
+        let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         Ok(match self.consensus.change_members(change, deadline).await? {
             Ok(_) => Ok(Changed::Done),
             Err(Refusal::Failed(why)) => Err(ChangeError::Conflict(why)),

@@ -40,7 +40,7 @@ impl Replica {
         {
             return Ok(Err(Refusal::Failed(error.to_string())));
         }
-        let _in_flight = self.placement.handover.admit_entry().await;
+        let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         let written = self.consensus.propose(Request::Publish(publication), deadline).await?;
         Ok(written.map(|written| match written.response {
             Response::Published(published) => published,

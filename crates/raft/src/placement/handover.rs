@@ -4,8 +4,9 @@
 //! 2. It delays new entries, and finishes those in flight. Reads go on.
 //! 3. Once the successor has the whole log, the leader asks it to campaign.
 //!
-//! The leader gives up if the successor takes an election timeout for the log or for its campaign. It
-//! then appends the delayed entries, so a failed transfer costs no request and no election.
+//! The successor has one election timeout for the rest of the log and its campaign together, or more
+//! if it is known to be distant or slow. The leader then appends the delayed entries, so a failed
+//! transfer costs no request and no election. If it has not asked yet, it returns to the first step.
 //! openraft's own transfer cannot be cancelled, which is why the leader sends the request itself.
 
 use std::pin::pin;
@@ -16,7 +17,7 @@ use tokio::sync::{Mutex, RwLock, RwLockReadGuard};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::consensus::Consensus;
-use crate::message::{Call, Lane, Reply};
+use crate::message::{Call, Lane, NotLeader, Reply};
 use crate::planted::ShortcutBug;
 use crate::transport::peers::{OwnPeers, RpcError};
 use crate::types::{LogId, Metrics, TransferRequest, Vote};
@@ -53,19 +54,28 @@ impl Handover {
         self.entries_in_flight.read().await
     }
 
+    /// As [`Handover::admit_entry`], for an entry that must not be appended after its deadline.
+    pub async fn admit_entry_by(
+        &self,
+        deadline: Instant,
+    ) -> Result<RwLockReadGuard<'_, ()>, NotLeader> {
+        timeout_at(deadline, self.admit_entry()).await.map_err(|_| NotLeader(None))
+    }
+
     /// Waits until the entries that are in flight now have an outcome.
     pub async fn await_entries_in_flight(&self) {
         drop(self.entries_in_flight.write().await);
     }
 
     /// Transfers leadership, if this replica leads. Returns whether `to` leads by the deadline.
-    pub async fn run(&self, to: ReplicaId, deadline: Instant) -> bool {
+    /// `round` is the time that `to` gets for one exchange.
+    pub async fn run(&self, to: ReplicaId, round: Duration, deadline: Instant) -> bool {
         let vote = self.consensus.vote();
         let transfer = async {
             tokio::select! {
                 biased;
                 () = self.consensus.until_metrics(|it| !it.state.is_leader() || it.vote != vote) => {}
-                () = self.attempt(vote, to, deadline) => return,
+                () = self.attempt(vote, to, round, deadline) => return,
             }
             let former = vote.leader_id.voted_for;
             let is_decided = |leader| leader == to || leader != former;
@@ -76,31 +86,36 @@ impl Handover {
     }
 
     /// Resolves only if the transfer has failed. The caller drops it when the term ends.
-    async fn attempt(&self, vote: Vote, to: ReplicaId, deadline: Instant) {
+    async fn attempt(&self, vote: Vote, to: ReplicaId, round: Duration, deadline: Instant) {
         if ShortcutBug::TransfersBlindly.is_planted() {
             self.consensus.start_transfer(to).await;
             return std::future::pending().await;
         }
-        self.until_keeping_up(to).await;
-        let _turn = self.turn.lock().await;
-        // The lock is fair, so it delays new entries even while a slow one is still in flight.
-        let mut exclusive = pin!(maybe_done(self.entries_in_flight.write()));
-        let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
-        let _ = timeout(patience, exclusive.as_mut()).await;
-        let has_all = |it: &Metrics| matched(it, to).map(|id| id.index) == it.last_log_index;
-        if timeout(self.election_timeout, self.consensus.until_metrics(has_all)).await.is_ok() {
-            // Entries that overtook the request would make the successor lose its election.
-            let _ = timeout(self.election_timeout, self.request_campaign(vote, to)).await;
+        loop {
+            self.until_keeping_up(to, round).await;
+            let _turn = self.turn.lock().await;
+            // The lock is fair, so it delays new entries even while a slow one is still in flight.
+            let mut exclusive = pin!(maybe_done(self.entries_in_flight.write()));
+            let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
+            let _ = timeout(patience, exclusive.as_mut()).await;
+            let has_all = |it: &Metrics| matched(it, to).map(|id| id.index) == it.last_log_index;
+            let drained_at = Instant::now();
+            if timeout(round, self.consensus.until_metrics(has_all)).await.is_ok() {
+                // Entries that overtook the request would make the successor lose its election.
+                let rest = round.max(self.election_timeout.saturating_sub(drained_at.elapsed()));
+                let _ = timeout(rest, self.request_campaign(vote, to)).await;
+                return;
+            }
         }
     }
 
-    /// Waits for a round in which `to` fetches all that was committed at its start within an
-    /// election timeout, as a new member must (§4.2.1 of the dissertation).
-    async fn until_keeping_up(&self, to: ReplicaId) {
+    /// Waits for a round in which `to` fetches all that was committed at its start, as a new member
+    /// must (§4.2.1 of the dissertation).
+    async fn until_keeping_up(&self, to: ReplicaId, round: Duration) {
         loop {
             let committed = self.consensus.with_metrics(|it| it.cluster_committed);
-            let round = self.consensus.until_metrics(|it| matched(it, to) >= committed);
-            if timeout(self.election_timeout, round).await.is_ok() {
+            let fetched = self.consensus.until_metrics(|it| matched(it, to) >= committed);
+            if timeout(round, fetched).await.is_ok() {
                 return;
             }
         }

@@ -22,7 +22,7 @@ const YIELD_TIME: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Standing {
     pub priority: u32,
-    /// With how many voters it has no contact in both directions.
+    /// With how many voters it has no contact in both directions: all, if it is far from any majority.
     pub unreached: u32,
 }
 

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::join;
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -23,7 +24,7 @@ use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
 use crate::transport::reachability::{QuorumCheck, is_quorum};
 use crate::transport::thrifty::Thrifty;
-use crate::types::Metrics;
+use crate::types::{Membership, Metrics};
 use identity::ReplicaId;
 
 /// How often a successor that an operator has chosen is asked whether it can lead.
@@ -85,11 +86,14 @@ impl Placement {
             return timeout_at(deadline, self.consensus.until_leading()).await.is_ok();
         }
         log::info!("replica {me}: handing leadership to replica {to} on request");
+        let pin = || self.tell(to, PeerRequest::Pin(term + 1), LeadershipCall::Pin(term + 1));
         let prepare = async {
-            while !ShortcutBug::TransfersBlindly.is_planted() && !self.can_take_over(to).await {
+            // Between distant members, the deadline leaves only one round trip for both calls.
+            while !join(self.can_take_over(to), pin()).await.0
+                && !ShortcutBug::TransfersBlindly.is_planted()
+            {
                 sleep(PROBE_INTERVAL).await;
             }
-            self.tell(to, PeerRequest::Pin(term + 1), LeadershipCall::Pin(term + 1)).await;
         };
         if timeout_at(deadline, prepare).await.is_err() {
             log::warn!(
@@ -102,11 +106,30 @@ impl Placement {
 
     /// Transfers leadership to a follower. Returns whether `to` leads by the deadline.
     pub async fn transfer_to(&self, to: ReplicaId, deadline: Instant) -> bool {
-        let has_moved = self.handover.run(to, deadline).await;
+        let append_time = self.thrifty.append_time(Instant::now(), to, self.consensus.term());
+        let usual = self.quorum.reachability.distance(to).max(append_time.unwrap_or_default());
+        let longest = self.election_timeout + self.quorum_round_trip();
+        let round = (2 * usual).clamp(self.election_timeout / 2, longest);
+        let has_moved = self.handover.run(to, round, deadline).await;
         if !has_moved {
             log::warn!("replica {to} did not take leadership over in time; it may be lagging");
         }
         has_moved
+    }
+
+    /// The distance of the nearest majority, up to an election timeout; zero if none responds.
+    pub fn quorum_round_trip(&self) -> Duration {
+        let members = self.state.members();
+        let voters = members.membership.voter_ids();
+        let distance = self.quorum.reachability.quorum_distance(Instant::now(), voters);
+        distance.unwrap_or_default().min(self.election_timeout)
+    }
+
+    /// Whether every other voter has reported that it is far from any majority.
+    pub fn are_followers_remote(&self, now: Instant, membership: &Membership) -> bool {
+        let preferences = lock(&self.preferences);
+        let mut followers = membership.voter_ids().filter(|id| *id != self.id);
+        followers.all(|id| preferences.standing_of(now, id).unreached >= peer_count(membership))
     }
 
     /// Whether the voter that would lead next has the whole log of this leader.
@@ -171,8 +194,12 @@ impl Placement {
 
     /// Tells the leader this follower's standing, if that is due. A damaged member has priority 0.
     pub fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
-        let unreached =
-            self.consensus.with_membership(|it| self.quorum.reachability.unreached(now, it));
+        // At this distance, a leader's heartbeats are acknowledged too rarely to count as contact.
+        let is_remote = self.quorum_round_trip() >= self.election_timeout / 2;
+        let unreached = self.consensus.with_membership(|it| match is_remote {
+            true => peer_count(it),
+            false => self.quorum.reachability.unreached(now, it),
+        });
         let mut preferences = lock(&self.preferences);
         let is_unwilling = is_damaged || preferences.has_yielded(now);
         let priority = if is_unwilling { 0 } else { self.priority };
@@ -226,6 +253,9 @@ impl Placement {
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
             let Standing { priority, unreached } = preferences.standing_of(now, id);
+            // Distance does not override priorities, and a member without contact is not eligible.
+            let unreached =
+                if unreached < peer_count(membership) { unreached } else { own_unreached };
             Voter {
                 id,
                 priority,
@@ -263,4 +293,9 @@ impl Placement {
             is_quorum: &is_quorum,
         }))
     }
+}
+
+/// How many other voters a voter has.
+fn peer_count(membership: &Membership) -> u32 {
+    membership.voter_ids().skip(1).count() as u32
 }

@@ -143,7 +143,7 @@ impl Replica {
             }
         }
         let request = Request::Execute(vec![Command::Repair(call)]);
-        let _in_flight = self.placement.handover.admit_entry().await;
+        let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         Ok(self.consensus.propose(request, deadline).await?.map(|written| {
             let is_done =
                 |(output, _): &(Output, u64)| *output == Output::Repair(RepairReply::Applied(true));

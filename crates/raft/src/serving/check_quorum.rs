@@ -157,9 +157,15 @@ impl Replica {
         });
         let writing_since = lock(&self.log).waiting_since().filter(|_| leads.is_some());
         let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
-        let (is_lost, hangs) = (silence > longest, writing > UNREACHED_ELECTIONS * longest);
-        let answers = || self.quorum.reachability.reaches_quorum(now - longest, membership);
-        let makes_way = looks.outages.makes_way(now, leads.map(|_| silence), longest);
+        // The silence counts from when a heartbeat was sent, so it includes one round trip.
+        let distance = self.placement.quorum_round_trip();
+        let is_lost = silence > longest + distance;
+        let hangs = writing > UNREACHED_ELECTIONS * longest;
+        let answers =
+            || self.quorum.reachability.reaches_quorum(now - longest - distance, membership);
+        let replaceable = leads.filter(|_| !self.placement.are_followers_remote(now, membership));
+        let makes_way =
+            looks.outages.makes_way(now, replaceable.map(|_| silence), distance, longest);
         let is_silent = hangs || (is_lost && !answers()) || makes_way;
         let was_silent = self.quorum.set(is_lost || is_silent, is_silent);
         if is_silent && !was_silent {

@@ -31,14 +31,18 @@ pub struct Outages {
 
 impl Outages {
     /// Whether the leader stays silent even if a quorum responds. `silence` is the age of the latest
-    /// heartbeat that a quorum has acknowledged, and `None` on a member that does not lead.
+    /// heartbeat that a quorum has acknowledged, and `None` on a member that does not lead or
+    /// that no other could replace. `distance` is the round trip to a quorum.
     pub fn makes_way(
         &mut self,
         now: Instant,
         silence: Option<Duration>,
+        distance: Duration,
         timeout: Duration,
     ) -> bool {
-        let is_outage = silence > Some(timeout * 3 / 2);
+        // One heartbeat waits for another, so distance alone explains two round trips of silence.
+        let limit = (timeout / 2 + 2 * distance).clamp(timeout, timeout * 3 / 2);
+        let is_outage = silence > Some(limit);
         if !std::mem::replace(&mut self.is_ongoing, is_outage) && is_outage {
             self.add(now, timeout);
         }
@@ -70,13 +74,18 @@ mod tests {
     #[test]
     fn a_leader_makes_way_ever_more_rarely_and_never_for_brief_gaps() {
         let timeout = Duration::from_secs(1);
-        for (gap, expected) in [(timeout * 2, &[3, 9, 21][..]), (timeout * 5 / 4, &[])] {
+        for (gap, distance, expected) in [
+            (timeout * 2, timeout, &[3, 9, 21][..]),
+            (timeout * 5 / 4, Duration::ZERO, &[3, 9, 21]),
+            (timeout * 5 / 4, timeout / 2, &[]),
+            (timeout, Duration::ZERO, &[]),
+        ] {
             let start = Instant::now();
             let mut outages = Outages::default();
             let makes_way = |number: &u32| {
                 let now = start + 10 * *number * timeout;
-                assert!(!outages.makes_way(now, Some(Duration::ZERO), timeout));
-                outages.makes_way(now + gap, Some(gap), timeout)
+                assert!(!outages.makes_way(now, Some(Duration::ZERO), distance, timeout));
+                outages.makes_way(now + gap, Some(gap), distance, timeout)
             };
             assert_eq!(Vec::from_iter((1..30).filter(makes_way)), expected);
         }

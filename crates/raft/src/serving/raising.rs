@@ -27,7 +27,7 @@ impl Replica {
         {
             return Ok(Ok(Changed::Done));
         }
-        let _in_flight = self.placement.handover.admit_entry().await;
+        let _in_flight = self.placement.handover.admit_entry_by(deadline).await?;
         let written = self.consensus.propose(Request::Raise(raise), deadline).await?;
         Ok(written.map(|_| Changed::Done).map_err(ChangeError::from))
     }

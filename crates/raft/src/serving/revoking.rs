@@ -31,7 +31,8 @@ impl Replica {
         let drained = timeout_at(deadline, self.placement.handover.await_entries_in_flight()).await;
         drained.map_err(|_| "earlier entries are not committed yet")?;
         let nothing = Request::of(vec![Command::Receipts(Receipts::default())]);
-        let _in_flight = self.placement.handover.admit_entry().await;
+        let admitted = self.placement.handover.admit_entry_by(deadline).await;
+        let _in_flight = admitted.map_err(|_| "new entries are being delayed")?;
         match self.consensus.propose_in(last.term, nothing, deadline).await {
             Ok(Ok(committed)) => Ok(committed.position.index),
             Ok(Err(_)) | Err(_) => Err("no quorum has confirmed the revocation"),

@@ -26,11 +26,10 @@ impl Replica {
 
     /// How long to wait for a transfer of leadership to a member that keeps up.
     #[doc(hidden)]
-    pub fn transfer_time(&self) -> std::time::Duration {
+    pub fn transfer_time(&self) -> Duration {
         /// For catching up, the entries in flight, the request, the votes and the first heartbeat.
         const ROUND_TRIPS: u32 = 6;
-        let round_trip = self.quorum_distance().unwrap_or_default().min(self.election_timeout());
-        crate::placement::handover::STEP_TIMEOUT + ROUND_TRIPS * round_trip
+        STEP_TIMEOUT + ROUND_TRIPS * self.placement.quorum_round_trip()
     }
 
     /// Asks the voter `to` to take over from this leader. Returns whether it leads by the deadline.
