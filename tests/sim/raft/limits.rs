@@ -19,9 +19,6 @@ pub enum Limit {
     /// The leader serves another majority, and no member of the quorum that is willing to lead is
     /// in contact with more voters (`docs/internals/raft.md`).
     NoBetterLeader,
-    /// A leader behind slow links keeps its majority, so requests succeed but are slow
-    /// (`docs/internals/raft.md`).
-    SlowLeader,
     /// A TTL is shorter than the replacement of a leader (`docs/internals/raft.md`).
     ShortTtl,
     /// A change of members that was in flight has gone on, so the healthy ones may not be a quorum.
@@ -37,7 +34,6 @@ impl Limit {
             Limit::TornTail => counts.limit_torn_tail += 1,
             Limit::NoBetterLeader => counts.limit_no_better_leader += 1,
             Limit::VotersChanged => counts.limit_voters_changed += 1,
-            Limit::SlowLeader => counts.limit_slow_leader += 1,
             Limit::ShortTtl => counts.limit_short_ttl += 1,
         });
     }

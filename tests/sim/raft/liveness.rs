@@ -5,7 +5,8 @@
 //!
 //! - within a bounded time each member of the quorum commits, reads and is ready, and again after
 //!   each restart or command of an operator;
-//! - a leader in the quorum keeps serving, unless a successor with its whole log was asked to campaign;
+//! - a leader in the quorum keeps serving, except briefly after it has asked a successor to campaign,
+//!   or once a faulty successor has ended its term;
 //! - [renewed leases](super::renewals) live, and abandoned ones end.
 
 use std::cell::Cell;
@@ -25,7 +26,7 @@ use super::is_found;
 use super::lasting::{Faults, stop};
 use super::limits::Limit;
 use super::machine::{LONGEST_ELECTION, start};
-use super::renewals::Renewals;
+use super::renewals::{Expiry, Renewals};
 use super::world::World;
 
 /// If links are only cut, some majority must serve within this many election timeouts.
@@ -34,10 +35,10 @@ const MAJORITY_ELECTIONS: u32 = 12;
 const QUORUM_ELECTIONS: u32 = 60;
 /// For this many, nothing happens at the end.
 const QUIET_ELECTIONS: u32 = 8;
+/// Requests may time out for this many after a successor was asked to campaign.
+const TRANSFER_ELECTIONS: u32 = 2;
 /// A failed transfer may take one election timeout of this.
 const TIMEOUT: Duration = Duration::from_millis(500);
-/// The server's own request timeout, which even a leader behind slow links must meet.
-const SERVER_TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 const EVENTS: usize = 2;
 /// The number and the size of the values that queue up on slow links.
@@ -52,28 +53,44 @@ enum Event {
     HandOver,
 }
 
+struct Failure {
+    why: String,
+    /// Whether the property holds only if every member of the quorum takes part.
+    needs_whole_quorum: bool,
+}
+
 struct Phase<'a> {
     world: &'a Rc<World>,
     faults: &'a Faults,
-    /// The timeout of its requests.
-    timeout: Cell<Duration>,
 }
 
 /// Runs the phase, if the seed has one.
 pub async fn endure(world: &Rc<World>, voters: &[ReplicaId]) {
     let Some(faults) = Faults::draw(world, voters) else { return };
     world.count(|counts| counts.liveness_phases += 1);
-    let phase = Phase { world, faults: &faults, timeout: Cell::new(TIMEOUT) };
+    let phase = Phase { world, faults: &faults };
     let renewals = Renewals::grant(world, &faults.quorum).await;
+    // A member with a torn tail leaves the quorum dependent on the others. If those are only cut off,
+    // a leader that keeps its majority still commits promptly, and must get leases right.
+    let run = async {
+        phase.run().await.map_err(|why| Failure { why, needs_whole_quorum: true })?;
+        let ended = renewals.until_abandoned_end().await;
+        ended.map_err(|why| Failure { why, needs_whole_quorum: !faults.are_only_cuts() })
+    };
     let result = tokio::select! {
         biased;
         () = faults.inject(world) => unreachable!("the faults are permanent"),
-        why = renewals.keep_alive() => Err(why),
-        result = phase.run(&renewals) => result,
+        Expiry { why, has_kept_leader } = renewals.keep_alive() => {
+            let could_renew = has_kept_leader && phase.is_led() && faults.are_only_cuts();
+            Err(Failure { why, needs_whole_quorum: !could_renew })
+        }
+        result = run => result,
     };
     match result {
-        Err(_) if phase.has_torn_tail() => Limit::TornTail.note(world),
-        Err(why) if are_voters(world, voters) => world.fail(format!("{why}, with {faults:?}")),
+        Err(it) if it.needs_whole_quorum && phase.has_torn_tail() => Limit::TornTail.note(world),
+        Err(Failure { why, .. }) if are_voters(world, voters) => {
+            world.fail(format!("{why}, with {faults:?}"))
+        }
         Err(_) => Limit::VotersChanged.note(world),
         Ok(()) => {}
     }
@@ -82,7 +99,7 @@ pub async fn endure(world: &Rc<World>, voters: &[ReplicaId]) {
 }
 
 impl Phase<'_> {
-    async fn run(&self, renewals: &Renewals<'_>) -> Result<(), String> {
+    async fn run(&self) -> Result<(), String> {
         let began = self.world.now();
         self.until_served().await?;
         self.world.count(|counts| counts.recovery_milliseconds += self.world.now() - began);
@@ -94,8 +111,7 @@ impl Phase<'_> {
         if self.faults.are_only_cuts() && !self.majority_serves().await {
             return Err("a majority is connected and serves no longer".into());
         }
-        self.until_served().await?;
-        renewals.until_abandoned_end().await
+        self.until_served().await
     }
 
     fn draw_event(&self) -> Event {
@@ -168,40 +184,29 @@ impl Phase<'_> {
                 return Err("a majority is connected, but none serves".into());
             }
             if began.elapsed() > QUORUM_ELECTIONS * LONGEST_ELECTION {
-                if self.is_served_slowly().await {
-                    Limit::SlowLeader.note(self.world);
-                    return Ok(());
-                }
                 return Err(format!("only {serving} of the healthy quorum serve"));
             }
             sleep(PAUSE).await;
         }
     }
 
-    /// Whether there are slow links, and the quorum serves within the server's own timeout.
-    async fn is_served_slowly(&self) -> bool {
-        let quorum = &self.faults.quorum;
-        let is_led = self.world.leader().is_some_and(|id| quorum.contains(&id));
-        if is_led || self.faults.slow_links.is_empty() {
-            return false;
-        }
-        self.timeout.set(SERVER_TIMEOUT);
-        let serving = self.count_serving(quorum).await;
-        self.timeout.set(TIMEOUT);
-        serving == quorum.len()
-    }
-
     /// Fails if a leader in the quorum stops serving without a successor.
     async fn serves_during(&self, event: impl Future) -> Result<(), String> {
         let quorum = &self.faults.quorum;
-        let is_led = self.world.leader().is_some_and(|id| quorum.contains(&id));
-        let transfers = self.world.counts().accepted_transfers;
+        let is_led = self.is_led();
+        let began = Instant::now();
+        let term = self.term();
         let is_over = Cell::new(false);
         let check = async {
             while is_led && !is_over.get() {
                 sleep(PAUSE).await;
                 let id = *pick(&mut self.world.random(), quorum);
-                if !self.serves(id).await && self.world.counts().accepted_transfers == transfers {
+                let lately = began.max(Instant::now() - TRANSFER_ELECTIONS * LONGEST_ELECTION);
+                let is_excused = || {
+                    self.has_asked(&self.faults.voters(), lately)
+                        || self.has_asked(&self.faults.others, began) && self.term() != term
+                };
+                if !self.serves(id).await && !is_excused() {
                     return Err(format!("member {id} of a healthy quorum has stopped serving"));
                 }
             }
@@ -212,6 +217,22 @@ impl Phase<'_> {
             is_over.set(true);
         };
         join(run, check).await.1
+    }
+
+    fn is_led(&self) -> bool {
+        self.world.leader().is_some_and(|id| self.faults.quorum.contains(&id))
+    }
+
+    /// The highest term in the quorum.
+    fn term(&self) -> Option<u64> {
+        let machines = self.world.machines.borrow();
+        self.faults.quorum.iter().filter_map(|id| machines[id].replica().map(Replica::term)).max()
+    }
+
+    /// Whether a leader has asked one of these members to campaign, which had its whole log.
+    fn has_asked(&self, ids: &[ReplicaId], since: Instant) -> bool {
+        let accepted = self.world.network.accepted_transfers.borrow();
+        ids.iter().any(|id| accepted.get(id) >= Some(&since))
     }
 
     async fn majority_serves(&self) -> bool {
@@ -236,9 +257,7 @@ impl Phase<'_> {
 
     async fn ask(&self, id: ReplicaId, key: &str, command: Command) -> bool {
         let key = Key::try_from(key).expect("a valid key");
-        submit(self.world, CLIENTS + id, id, key, command.into(), self.timeout.get())
-            .await
-            .is_some()
+        submit(self.world, CLIENTS + id, id, key, command.into(), TIMEOUT).await.is_some()
     }
 
     fn has_no_better_leader(&self) -> bool {

@@ -34,6 +34,13 @@ const SHORT: Lease = Lease::V2("short", 1);
 const RENEWED: [Lease; 3] = [Lease::V3(11), Lease::V2("long", 4), SHORT];
 const ABANDONED: [Lease; 2] = [Lease::V3(12), Lease::V2("abandoned", 1)];
 
+/// A renewed lease has ended.
+pub struct Expiry {
+    pub why: String,
+    /// Whether one leader has led since the last renewal.
+    pub has_kept_leader: bool,
+}
+
 /// The client, and the leases that it was granted.
 pub struct Renewals<'a> {
     world: &'a World,
@@ -50,12 +57,13 @@ impl<'a> Renewals<'a> {
     }
 
     /// Renews the leases. Resolves with the failure if one of them ends.
-    pub async fn keep_alive(&self) -> String {
+    pub async fn keep_alive(&self) -> Expiry {
         let hold = async |lease| {
             if self.granted.contains(&lease) {
                 let has_kept_leader = self.renew_until_lost(lease).await;
                 if has_kept_leader || lease != SHORT {
-                    return format!("{lease:?} has expired although it was renewed");
+                    let why = format!("{lease:?} has expired although it was renewed");
+                    return Expiry { why, has_kept_leader };
                 }
                 Limit::ShortTtl.note(self.world);
             }

@@ -68,7 +68,6 @@ seeds::statistics! {
     limit_undetected_copy,
     limit_torn_tail,
     limit_no_better_leader,
-    limit_slow_leader,
     limit_short_ttl,
     limit_voters_changed,
     locks,

@@ -418,6 +418,8 @@ impl World {
                     let has_all =
                         replica.metrics().last_log_index >= rpc.last_log_id().map(|id| id.index);
                     self.count(|counts| counts.accepted_transfers += u64::from(has_all));
+                    let accepted = has_all.then(|| (to, Instant::now()));
+                    self.network.accepted_transfers.borrow_mut().extend(accepted);
                 }
                 Call::Execute { command: MachineCommand::CountDown(_), .. } => {
                     self.count(|counts| counts.forwarded_expiries += 1);
