@@ -38,7 +38,6 @@ pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
 pub use listeners::{listen_while_founding, try_endpoints};
-#[doc(hidden)]
 use requests::Service;
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
@@ -57,6 +56,7 @@ use crate::operations::health_checks;
 use crate::raft::{self, Replica};
 use crate::serving::credentials::BOTH_KINDS_OF_USERS;
 pub use security::{check_security, secure_connections, tls_files};
+#[doc(hidden)]
 pub use systemd::notify_systemd;
 
 /// How much longer than a request's timeout a node waits for requests once it is told to stop.

@@ -22,11 +22,11 @@ pub use self::logging::{LIBRARY_LOG_FILTER, log_target, lost, start_audit_log};
 pub use self::logging::{LogFormat, start_log};
 #[doc(hidden)]
 pub use self::panics::end_on_panic;
+#[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
 use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, Threads};
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
-#[doc(hidden)]
 use crate::{client, node, output};
 
 /// How wide the text of `--help` is.

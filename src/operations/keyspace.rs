@@ -225,6 +225,10 @@ impl Proposers for ProposerKeyspace {
         (self.acceptors.feature_level(), self.acceptors.restore_mark())
     }
 
+    fn index_floor(&self) -> u64 {
+        self.acceptors.configuration().index_floor()
+    }
+
     fn unix_ms(&self) -> Option<i64> {
         self.published.time.unix_ms()
     }

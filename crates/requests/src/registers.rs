@@ -42,6 +42,9 @@ pub trait Proposers: Send + Sync {
     /// The time in milliseconds since 1970 that a majority's clocks have reached, if known.
     fn unix_ms(&self) -> Option<i64>;
 
+    /// Every write gets an index above this one.
+    fn index_floor(&self) -> u64;
+
     /// Reads from a quorum without a permit, and so learns the feature level and the restore mark.
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>>;
 

@@ -152,28 +152,29 @@ impl Batch {
 
     /// Remembers the origin of the value that the latest evaluation on `before` has committed.
     pub(crate) fn on_committed(&self, before: &State, after: &State) {
-        if let Some(value) = after.value.as_ref().filter(|_| after.is_permanent())
-            && after.version() != before.version()
-            && let Some((key, origins)) = self.origins()
-            && let Some((_, Some(origin))) =
-                self.stored().iter().find(|(it, _)| is_same(it, before))
-        {
-            origins.insert(key, after.index, value, *origin, true);
+        let is_change = after.version() != before.version();
+        let Some((key, origins)) = self.origins().filter(|_| is_change) else { return };
+        match after.value.as_ref().filter(|_| after.is_permanent()).zip(self.stored_on(before)) {
+            Some((value, origin)) => origins.on_done(key, after.index, value, origin),
+            None => origins.forget(key),
         }
     }
 
     /// Remembers the value that the latest attempt of a change has stored, if it has taken effect.
-    pub(crate) fn on_unknown(&self) {
-        if let Some((before, Ok(evaluation))) =
-            self.trials().iter().rfind(|it| it.1.as_ref().is_ok_and(|it| it.write.is_some()))
-            && let Some(Write::Set(value, Lifetime::Permanent)) = &evaluation.write
-            && self.origin_of(before).is_none()
-            && let Some((key, origins)) = self.origins()
-            && let Some((_, Some(origin))) =
-                self.stored().iter().find(|(it, _)| is_same(it, before))
-        {
-            origins.insert(key, before.index + 1, value, *origin, false);
+    pub(crate) fn on_unknown(&self, index_floor: u64) {
+        let Some((key, origins)) = self.origins() else { return };
+        for (before, evaluation) in self.trials().iter() {
+            if let Ok(Evaluation { write: Some(Write::Set(value, _)), .. }) = evaluation
+                && let Some(origin) = self.stored_on(before)
+            {
+                origins.on_unknown(key, before.index.max(index_floor) + 1, value, origin);
+            }
         }
+    }
+
+    /// The origin of the value without a TTL that the evaluation on this state leaves.
+    fn stored_on(&self, before: &State) -> Option<Origin> {
+        self.stored().iter().find(|(it, _)| is_same(it, before))?.1
     }
 
     fn origin_of(&self, state: &State) -> Option<Origin> {

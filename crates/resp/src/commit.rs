@@ -53,6 +53,12 @@ pub trait Register {
     fn changes_with_scripts(&self) -> bool {
         false
     }
+
+    /// Every write gets an index above this one.
+    #[doc(hidden)]
+    fn index_floor(&self) -> u64 {
+        0
+    }
 }
 
 /// A batch whose outcome is known.
@@ -98,7 +104,7 @@ async fn commit_together(
     let all = |refusal| Failed { requests: batch.requests().len(), refusal };
     let tried = |refusal| {
         if let Refusal::Unknown(_) = refusal {
-            batch.on_unknown();
+            batch.on_unknown(register.index_floor());
         }
         Failed { requests: batch.tried(), refusal }
     };

@@ -57,6 +57,11 @@ struct Entry {
 }
 
 impl Entry {
+    fn new(index: u64, value: &[u8], origin: Origin) -> Entry {
+        let count = origin.is_counter.then(|| parse_integer(value)).flatten();
+        Entry { index, origin, count, unconfirmed: None }
+    }
+
     fn explains(&self, index: u64, value: &[u8]) -> bool {
         let growth = || u64::try_from(parse_integer(value)?.checked_sub(self.count?)?).ok();
         match index.checked_sub(self.index) {
@@ -77,28 +82,54 @@ impl Weighed for Entry {
     }
 }
 
-/// The origins of the latest values without a TTL that a node has committed.
+/// The origins of the latest values without a TTL that a node has written.
 #[derive(Debug)]
-pub(crate) struct Origins(Mutex<Cache<Entry>>);
+pub(crate) struct Origins(Mutex<Entries>);
+
+#[derive(Debug)]
+struct Entries {
+    done: Cache<Entry>,
+    /// Later writes, which may or may not have replaced those.
+    unknown: Cache<Entry>,
+}
 
 impl Default for Origins {
     fn default() -> Origins {
-        Origins(Mutex::new(Cache::new(CACHE_BYTES)))
+        Origins(Mutex::new(Entries {
+            done: Cache::new(CACHE_BYTES),
+            unknown: Cache::new(CACHE_BYTES),
+        }))
     }
 }
 
 impl Origins {
     pub fn get(&self, key: &Key, index: u64, value: &[u8]) -> Option<Origin> {
-        self.lock().get(key).filter(|entry| entry.explains(index, value)).map(|entry| entry.origin)
+        let Entries { done, unknown } = &mut *self.lock();
+        let find = |cache: &mut Cache<Entry>| {
+            cache.get(key).filter(|it| it.explains(index, value)).map(|it| it.origin)
+        };
+        find(done).or_else(|| find(unknown))
     }
 
-    pub fn insert(&self, key: &Key, index: u64, value: &[u8], origin: Origin, is_done: bool) {
-        let count = origin.is_counter.then(|| parse_integer(value)).flatten();
-        let unconfirmed = (!is_done).then(|| hash(value));
-        self.lock().insert(key.clone(), Entry { index, origin, count, unconfirmed });
+    pub fn on_done(&self, key: &Key, index: u64, value: &[u8], origin: Origin) {
+        let mut entries = self.lock();
+        entries.unknown.take(key);
+        entries.done.insert(key.clone(), Entry::new(index, value, origin));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Cache<Entry>> {
+    pub fn on_unknown(&self, key: &Key, index: u64, value: &[u8], origin: Origin) {
+        let entry = Entry { unconfirmed: Some(hash(value)), ..Entry::new(index, value, origin) };
+        self.lock().unknown.insert(key.clone(), entry);
+    }
+
+    /// The value has got a TTL, or is gone.
+    pub fn forget(&self, key: &Key) {
+        let mut entries = self.lock();
+        entries.done.take(key);
+        entries.unknown.take(key);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Entries> {
         self.0.lock().expect("a panic ends the process")
     }
 }

@@ -257,9 +257,9 @@ impl<Tag> Pipeline<Tag> {
 
     /// The result of `WAIT`, once all earlier commands have replies: how many copies of their writes
     /// there are besides the first. A write is done when `quorum` acceptors hold it.
-    pub fn confirmed_replicas(&self, quorum: usize) -> Reply {
+    pub fn confirmed_replicas(&mut self, quorum: usize) -> Reply {
         let is_open =
-            self.has_open_group() || self.has_started() || self.rules.has_unknown_outcome();
+            self.has_open_group() || self.has_started() || self.rules.report_unknown_outcome();
         Reply::Integer(if is_open { 0 } else { quorum.saturating_sub(1) as i64 })
     }
 

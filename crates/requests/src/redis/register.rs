@@ -42,6 +42,10 @@ impl Register for KeyRegister<'_> {
         Instant::now() >= self.deadline
     }
 
+    fn index_floor(&self) -> u64 {
+        self.registers.proposers.as_ref().map_or(0, |it| it.index_floor())
+    }
+
     fn changes_with_scripts(&self) -> bool {
         true
     }

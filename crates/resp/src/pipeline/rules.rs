@@ -110,6 +110,10 @@ pub(super) struct Rules {
     learned: u64,
     /// A later such write, and when the client will know of it.
     learning: Option<(u64, Duration)>,
+    /// The latest unknown write that `WAIT` has reported.
+    reported: u64,
+    /// The latest unknown write that the client knew of when it sent another write.
+    left_behind: u64,
 }
 
 impl Rules {
@@ -124,6 +128,8 @@ impl Rules {
             fresh_since,
             learned: 0,
             learning: None,
+            reported: 0,
+            left_behind: 0,
         }
     }
 
@@ -141,8 +147,11 @@ impl Rules {
         }
     }
 
-    pub fn has_unknown_outcome(&self) -> bool {
-        self.shared.order.latest_unknown() > 0
+    /// Whether `WAIT` must confirm nothing. That ends with the first write after such a reply, because
+    /// a pool keeps the connection for its next user.
+    pub fn report_unknown_outcome(&mut self) -> bool {
+        self.reported = self.shared.order.latest_unknown();
+        self.reported > self.left_behind
     }
 
     /// Whether a write is withdrawn whatever its key holds.
@@ -151,7 +160,13 @@ impl Rules {
     }
 
     /// Makes each evaluation of a write follow the rules. Returns its turn, in key order.
-    pub fn govern(&self, request: &mut Request, number: u64, now: Duration) -> Option<Arc<Turn>> {
+    pub fn govern(
+        &mut self,
+        request: &mut Request,
+        number: u64,
+        now: Duration,
+    ) -> Option<Arc<Turn>> {
+        self.left_behind = self.reported.max(self.learned);
         let Shared { node, order, .. } = &*self.shared;
         let key = request.key().filter(|_| node.is_key_order);
         let turn = key.map(|key| order.append(number, key, request.is_deletion()));

@@ -281,10 +281,15 @@ fn wait_confirms_nothing_after_an_unknown_outcome() {
     for is_key_order in [false, true] {
         let mut connection = Connection::new(is_key_order);
         for (result, replicas) in
-            [(Ok(Reply::OK), 2), (Err(Refusal::Overloaded), 2), (unknown(), 0), (Ok(Reply::OK), 0)]
+            [(Ok(Reply::OK), 2), (Err(Refusal::Overloaded), 2), (unknown(), 0), (Ok(Reply::OK), 2)]
         {
             connection.fail("SET k 1", result, Duration::ZERO);
             assert_eq!(connection.pipeline.confirmed_replicas(3), Reply::Integer(replicas));
+        }
+        connection.fail("SET k 1", unknown(), Duration::ZERO);
+        connection.fail("SET other 1", Ok(Reply::OK), Duration::ZERO);
+        for _ in 0..2 {
+            assert_eq!(connection.pipeline.confirmed_replicas(3), Reply::Integer(0));
         }
     }
 }

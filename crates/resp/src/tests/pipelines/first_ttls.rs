@@ -112,17 +112,28 @@ fn increments_through_another_node_leave_no_counter_without_its_ttl() {
 #[test]
 fn a_lock_whose_outcome_was_unknown_gets_its_ttl() {
     for (value, index, expected) in
-        [("own", 1, ":1"), ("other", 1, "withdrawn"), ("own", 2, "withdrawn")]
+        [("own", 71, ":1"), ("other", 71, "withdrawn"), ("own", 72, "withdrawn")]
     {
         let mut client = node()();
         let (number, request) = client.start("SETNX k own").unwrap();
         let batch = Batch::new(vec![request]);
         batch.change_at(State::default(), 0, |_| unreachable!());
-        batch.on_unknown();
+        batch.on_unknown(70);
         client.clock.advance(TIMEOUT);
         client.pipeline.on_ended(number, unknown().into());
         assert_eq!(client.replies(), "?");
         let state = State { value: Some(value.into()), index, ttl_ms: None };
         assert_eq!(client.run("PEXPIRE k 5", &state), expected, "{state:?}");
     }
+}
+
+#[test]
+fn a_counter_that_has_had_its_ttl_explains_no_later_number() {
+    let mut state = State::default();
+    let mut client = node()();
+    client.commit("INCR k", &mut state);
+    client.commit("EXPIRE k 600", &mut state);
+    node()().commit("SET k 1000", &mut state);
+    client.pipeline.on_client_gone();
+    assert_eq!(client.run("PEXPIRE k 5", &state), "withdrawn");
 }

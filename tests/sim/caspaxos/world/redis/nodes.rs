@@ -60,6 +60,7 @@ struct Submitted {
 #[derive(Default)]
 pub struct Mailbox {
     submitted: Mutex<Vec<Submitted>>,
+    index_floor: AtomicU64,
     level_and_mark: Mutex<(FeatureLevel, RestoreMark)>,
     /// The time that a majority's clocks have reached, if the node knows it.
     pub time: Mutex<Option<Duration>>,
@@ -68,6 +69,10 @@ pub struct Mailbox {
 impl Proposers for Mailbox {
     fn level_and_mark(&self) -> (FeatureLevel, RestoreMark) {
         *self.level_and_mark.lock().unwrap()
+    }
+
+    fn index_floor(&self) -> u64 {
+        self.index_floor.load(Relaxed)
     }
 
     fn unix_ms(&self) -> Option<i64> {
@@ -194,6 +199,7 @@ impl World {
         let configuration = self.proposers[index].configuration();
         *node.mailbox.level_and_mark.lock().unwrap() =
             (configuration.feature_level(), configuration.restore_mark());
+        node.mailbox.index_floor.store(configuration.index_floor(), Relaxed);
         let elapsed = Duration::from_micros(self.now - std::mem::replace(runtime_us, self.now));
         runtime.block_on(async {
             tokio::time::advance(elapsed).await;
