@@ -51,7 +51,9 @@ fn wait_until_full(cluster: &Cluster, name: &str, count: usize, each_bytes: usiz
     let limit_bytes = share(cluster, name, "limit_bytes");
     let excess = count.checked_sub(limit_bytes / each_bytes).expect("more than fit");
     wait_until("the excess is held back", || {
+        // A request stops waiting when a slow reader is disconnected for it, perhaps between two looks.
         share(cluster, name, "rejected_total") + share(cluster, name, "waiting") >= excess
+            || cluster.log(0).contains("others wait for their memory")
     });
     assert!((limit_bytes / 2..=limit_bytes).contains(&share(cluster, name, "peak_bytes")));
 }
