@@ -31,7 +31,10 @@ impl Access {
 
     pub fn admits(&self, proposal: &Proposal, command: &Command) -> bool {
         let principal = proposal.principal().expect("it is valid");
-        let is_permitted = !self.is_enabled || principal.is_member || self.is_root(&principal.name);
+        // Only the transactions of users have a failure branch, and no member may vouch for them.
+        let is_users = matches!(command, Command::Txn(txn) if !txn.failure.is_empty());
+        let is_permitted =
+            !self.is_enabled || (principal.is_member && !is_users) || self.is_root(&principal.name);
         let is_alarmed = self.alarms.contains(&AlarmType::Corrupt)
             || (self.alarms.contains(&AlarmType::Nospace) && proposal.may_grow());
         match command {

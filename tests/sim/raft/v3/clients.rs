@@ -193,5 +193,9 @@ async fn ask_replica<T: 'static>(
     id: ReplicaId,
     request: impl AsyncFnOnce(Api) -> T + 'static,
 ) -> Option<T> {
-    timeout(2 * TIMEOUT, world.within(id, async |_, api| request(api).await)).await.ok()?
+    // A client that leaves early withdraws its command from a batch that others still wait for.
+    let leaves_early = !world.is_over() && world.random().random_bool(0.2);
+    let patience = if leaves_early { TIMEOUT / 8 } else { 2 * TIMEOUT };
+    let call = world.within(id, async move |_, api| timeout(patience, request(api)).await.ok());
+    timeout(2 * TIMEOUT, call).await.ok()??
 }

@@ -39,7 +39,8 @@ pub async fn follow(world: Rc<World>, healed: Rc<OnceCell<Vec<ReplicaId>>>) {
         match &mut connection {
             Some(open) if world.lives(open.replica) && stays(open.replica.id) => {
                 if let Err(error) = open.step(&world, &mut watchers).await
-                    && !world.is_crashing(open.replica)
+                    && !(world.is_crashing(open.replica)
+                        && (error == Error::Stopped || error.to_string().contains("fsync failed")))
                 {
                     world.fail(format!("a watch stream has failed: {error}"));
                 }
