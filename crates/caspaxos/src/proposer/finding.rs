@@ -60,7 +60,8 @@ impl Answers {
         newest
     }
 
-    fn of(&self, cluster: ClusterId) -> impl Iterator<Item = (&AcceptorId, &AcceptorStatus)> {
+    /// The answers of the acceptors that belong to a cluster.
+    pub fn of(&self, cluster: ClusterId) -> impl Iterator<Item = (&AcceptorId, &AcceptorStatus)> {
         self.by_acceptor.iter().filter(move |(_, status)| status.cluster == Some(cluster))
     }
 

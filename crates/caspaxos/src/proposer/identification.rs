@@ -8,6 +8,10 @@
 //! as like. All acceptors must answer: one that is silent may hold the data of a
 //! cluster that was founded before.
 //!
+//! All must also answer twice, with the same nonces, which shows that their stores were empty at
+//! one moment. Between two answers of a single survey, another proposer may have founded the cluster,
+//! and the acceptor that answers last may have lost its data since.
+//!
 //! What contradicts itself is refused, and asked again until an operator has
 //! mended it: acceptors of two clusters, acceptors that were founded with
 //! another configuration, a founded cluster most of whose acceptors are empty.
@@ -40,6 +44,8 @@ use kv::Key;
 pub struct Identification {
     token: Token,
     pub answers: Answers,
+    /// The id that the stores of the previous survey would give their cluster, if all were empty.
+    candidate: Option<ClusterId>,
     /// The cluster that is being founded, and the founders' stores that are to be admitted.
     founded: Option<(ClusterId, Vec<(AcceptorId, Nonce)>)>,
     /// How often those that are silent were asked again.
@@ -58,7 +64,7 @@ impl Identification {
     pub fn start(previous: Option<ClusterId>, context: &mut Context) -> Self {
         let token = Token { key: Key::configuration(), round: context.next_round() };
         let answers = Answers::new(context.configuration.clone(), previous);
-        let search = Identification { token, answers, founded: None, retries: 0 };
+        let search = Identification { token, answers, candidate: None, founded: None, retries: 0 };
         search.ask(context);
         context.set_timer(search.token.clone(), Self::RETRY_AFTER);
         search
@@ -121,6 +127,11 @@ impl Identification {
                 }
                 let (cluster, missing, is_known) = match self.answers.find().ok()? {
                     Finding::Belongs(cluster, missing) => (cluster, missing, true),
+                    Finding::Founds(cluster) if !self.may_found(cluster) => {
+                        *self = Identification::start(None, context);
+                        self.candidate = Some(cluster);
+                        return None;
+                    }
                     Finding::Founds(cluster) => {
                         (cluster, self.answers.given.acceptors().cloned().collect(), false)
                     }
@@ -140,6 +151,11 @@ impl Identification {
             // It is asked again.
             _ => None,
         }
+    }
+
+    /// Whether the stores were seen empty twice, by this proposer or by one that has admitted some.
+    fn may_found(&self, cluster: ClusterId) -> bool {
+        self.candidate == Some(cluster) || self.answers.of(cluster).next().is_some()
     }
 
     /// Admits founders in the cluster that is being founded.
