@@ -99,10 +99,11 @@ impl Repairer {
                 && (!now.is_quorum(copies.keys())
                     || refuted_by([status], copies).iter().any(|id| copies[id].is_confirmed))
         });
+        // The proposer may have missed steps, or have started on an old copy itself.
+        let newer = newest_fence(copies).configuration.filter(|it| it.epoch > now.epoch);
+        let now = newer.as_ref().unwrap_or(now);
         let found = copies.iter().find(|(_, status)| {
             is_half(now, stale)
-                // In an outdated configuration, one old copy may be half of the acceptors.
-                && newest_fence(copies).epoch <= now.epoch
                 && status.is_confirmed
                 && is_half(now, &refuted_by([*status], copies))
                 && !is_planted!(self.planted, ResumesBesideRunningAcceptor)
@@ -170,7 +171,7 @@ impl Repairer {
 }
 
 fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
-    2 * acceptors.len() >= now.acceptors().count()
+    2 * now.acceptors().filter(|id| acceptors.contains(id)).count() >= now.acceptors().count()
 }
 
 /// What follows if at least half of the acceptors are old copies, or while the cluster resumes.

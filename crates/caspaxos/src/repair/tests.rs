@@ -47,20 +47,12 @@ fn nothing_is_done_to_another_clusters_data_or_without_a_quorum() {
 
 #[test]
 fn a_cluster_resumes_only_from_the_copies_of_all_acceptors() {
-    let version =
-        |count| StoreVersion { epoch: Epoch(1), generation: Generation { count, tag: 0 } };
     // The copies of a, b and c were taken in this order.
-    let copy = |count, now: &Configuration| AcceptorStatus {
-        cluster: OURS,
-        fence: Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() },
-        claim: version(count).into(),
-        known: ["a", "b", "c"].map(|id| (id.into(), version(count))).into(),
-        ..Default::default()
-    };
     let next = |now: &Configuration, counts: &[u64]| {
         let ids = ["a", "b", "c"].map(AcceptorId::from);
-        let statuses =
-            Statuses::from_iter(ids.into_iter().zip(counts.iter().map(|it| copy(*it, now))));
+        let statuses = Statuses::from_iter(
+            ids.into_iter().zip(counts.iter().map(|it| store_at(*it, now, false))),
+        );
         let mut repairer = Repairer::default();
         repairer.next(OURS.unwrap(), now, statuses.clone());
         repairer.next(OURS.unwrap(), now, statuses)
@@ -78,19 +70,40 @@ fn a_cluster_resumes_only_from_the_copies_of_all_acceptors() {
     }
 }
 
+/// A store from the time at which all stores had this count.
+fn store_at(count: u64, now: &Configuration, is_confirmed: bool) -> AcceptorStatus {
+    let version = StoreVersion { epoch: Epoch(1), generation: Generation { count, tag: 0 } };
+    AcceptorStatus {
+        cluster: OURS,
+        fence: Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() },
+        claim: version.into(),
+        known: ["a", "b", "c"].map(|id| (id.into(), version)).into(),
+        is_confirmed,
+        ..Default::default()
+    }
+}
+
+#[test]
+fn an_outdated_proposer_counts_old_copies_in_the_newest_configuration() {
+    let halts = |own: Configuration, newest: Configuration| {
+        let old = own.acceptors().map(|id| (id.clone(), store_at(2, &own, true)));
+        let mut statuses = Statuses::from_iter(old);
+        let newest = Configuration { epoch: Epoch(2), ..newest };
+        statuses.insert("c".into(), store_at(9, &newest, true));
+        let mut repairer = Repairer::default();
+        repairer.next(OURS.unwrap(), &own, statuses.clone());
+        matches!(repairer.next(OURS.unwrap(), &own, statuses), Next::Halt(_))
+    };
+    let two = |ids: [&str; 2]| Configuration::uniform(Epoch(1), &ids.map(Into::into), 2, 2);
+    assert!(halts(three(2, 2), three(2, 2)));
+    assert!(!halts(two(["b", "c"]), three(2, 2)), "one of three is old");
+    assert!(!halts(three(2, 2), two(["c", "d"])), "the old ones have left");
+}
+
 #[test]
 fn a_newer_store_halts_serving_copies_only_if_it_has_kept_running() {
     let now = three(2, 2);
-    let version =
-        |count| StoreVersion { epoch: Epoch(1), generation: Generation { count, tag: 0 } };
-    let status = |count, is_confirmed| AcceptorStatus {
-        cluster: OURS,
-        fence: Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() },
-        claim: version(count).into(),
-        known: ["a", "b", "c"].map(|id| (id.into(), version(count))).into(),
-        is_confirmed,
-        ..Default::default()
-    };
+    let status = |count, is_confirmed| store_at(count, &now, is_confirmed);
     let mut repairer = Repairer::default();
     let mut next = |copies: &[&str], has_kept_running: Option<bool>| {
         let mut all = Statuses::from_iter(has_kept_running.map(|it| ("c".into(), status(9, it))));
