@@ -1,0 +1,73 @@
+//! Why a configuration, or a step to it, is refused.
+
+use super::{AcceptorId, Epoch, MAX_ACCEPTORS};
+
+/// Why a configuration is not safe.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum UnsafeConfiguration {
+    /// A list names an acceptor twice.
+    #[error("acceptor {0} is listed twice; list it once")]
+    Twice(AcceptorId),
+    /// A list is too long.
+    #[error("the {phase} list has {count} acceptors; use at most {MAX_ACCEPTORS}")]
+    TooMany {
+        /// Which phase.
+        phase: &'static str,
+        /// How many acceptors it lists.
+        count: usize,
+    },
+    /// A quorum is zero or larger than its list.
+    #[error("the {phase} quorum is {size} of {count} acceptors; it must be between 1 and {count}")]
+    Size {
+        /// Which phase.
+        phase: &'static str,
+        /// Its quorum.
+        size: usize,
+        /// How many acceptors it lists.
+        count: usize,
+    },
+    /// The step is of another configuration than the one in force.
+    #[error("the configuration is at version {}, not {}; read it and try again", .found.0, .expected.0)]
+    Mismatch {
+        /// The version that was read.
+        expected: Epoch,
+        /// The version in force.
+        found: Epoch,
+    },
+    /// A prepare quorum could miss values of an earlier configuration.
+    #[error(
+        "a prepare quorum of {prepare} could miss values that are held by {held} acceptors of an \
+         earlier configuration; rescan every key first, or change one acceptor at a time"
+    )]
+    Hidden {
+        /// The prepare quorum.
+        prepare: usize,
+        /// The earlier accept quorum.
+        held: usize,
+    },
+    /// Who has not heard of the step yet could miss what is accepted by it.
+    #[error(
+        "proposers that still use the old prepare quorum of {prepare} could miss keys written \
+         with the new accept quorum of {accept}; change the prepare quorum first, in a separate \
+         step"
+    )]
+    Missed {
+        /// The prepare quorum of now.
+        prepare: usize,
+        /// The next accept quorum.
+        accept: usize,
+    },
+    /// A prepare quorum and an accept quorum could miss each other.
+    #[error(
+        "a prepare quorum of {prepare} and an accept quorum of {accept} might not overlap among \
+         {count} acceptors; their sum must be greater than {count}"
+    )]
+    NeedNotMeet {
+        /// The prepare quorum.
+        prepare: usize,
+        /// The accept quorum.
+        accept: usize,
+        /// How many distinct acceptors there are.
+        count: usize,
+    },
+}

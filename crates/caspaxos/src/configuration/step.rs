@@ -1,0 +1,85 @@
+//! Which configuration may follow another.
+
+use std::collections::BTreeMap;
+
+use super::{AcceptorAddress, AcceptorId, Configuration, Epoch, Quorum, UnsafeConfiguration};
+
+/// A step from one configuration to the next.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ConfigurationStep {
+    /// The version of the configuration that was read.
+    pub from: Epoch,
+    /// Who is to be asked to promise, and to read.
+    pub prepare: Quorum,
+    /// Who is to be asked to accept.
+    pub accept: Quorum,
+    /// Where acceptors are that are new.
+    pub addresses: BTreeMap<AcceptorId, AcceptorAddress>,
+    /// Whether every key was rescanned under the configuration that was read,
+    /// so that its accept quorums hold all values.
+    pub is_rescanned: bool,
+}
+
+impl Configuration {
+    /// The configuration that a step leads to. Nothing that was chosen may be
+    /// hidden: the new prepare quorums meet the accept quorums of now, and
+    /// those of earlier steps that no rescan has followed. And a proposer that has not heard
+    /// of the step, and lists keys while others change them by it, meets an acceptor that has
+    /// promised or accepted by it: the prepare quorums of now meet those or the new accept
+    /// quorums.
+    pub fn after(&self, step: ConfigurationStep) -> Result<Configuration, UnsafeConfiguration> {
+        let next = self.unchecked_after(step)?;
+        if let Some(held) = next.held.iter().find(|held| !next.prepare.meets(held)) {
+            return Err(UnsafeConfiguration::Hidden {
+                prepare: next.prepare.size,
+                held: held.size,
+            });
+        }
+        if !self.prepare.meets(&next.prepare) && !self.prepare.meets(&next.accept) {
+            let (prepare, accept) = (self.prepare.size, next.accept.size);
+            return Err(UnsafeConfiguration::Missed { prepare, accept });
+        }
+        Ok(next)
+    }
+
+    /// As [`Configuration::after`], whatever it hides.
+    pub(crate) fn unchecked_after(
+        &self,
+        step: ConfigurationStep,
+    ) -> Result<Configuration, UnsafeConfiguration> {
+        if step.from != self.epoch {
+            return Err(UnsafeConfiguration::Mismatch { expected: step.from, found: self.epoch });
+        }
+        let mut held = if step.is_rescanned { Vec::new() } else { self.held.clone() };
+        if step.accept != self.accept && !held.contains(&self.accept) {
+            held.push(self.accept.clone());
+        }
+        let ConfigurationStep { prepare, accept, mut addresses, is_rescanned, .. } = step;
+        // An acceptor that left and returns is empty: it holds nothing for the earlier quorums.
+        let listed = prepare.acceptors.iter().chain(&accept.acceptors);
+        for newcomer in listed.filter(|id| self.acceptors().all(|member| member != *id)) {
+            for quorum in held.iter_mut().filter(|quorum| quorum.acceptors.contains(newcomer)) {
+                quorum.acceptors.retain(|id| id != newcomer);
+                quorum.size = quorum.size.saturating_sub(1);
+            }
+        }
+        let mut next = Configuration {
+            epoch: self.epoch.next(),
+            prepare,
+            accept,
+            held,
+            addresses: BTreeMap::new(),
+        };
+        next.validate()?;
+        let address = |id: &AcceptorId| {
+            let address = addresses.remove(id).or_else(|| self.addresses.get(id).cloned());
+            Some((id.clone(), address?))
+        };
+        next.addresses = next.acceptors().filter_map(address).collect();
+        next.inherit_numbers(&self.addresses);
+        next.inherit_numbers(&addresses);
+        next.inherit_patient(self, &addresses);
+        next.inherit_resumption(self, is_rescanned);
+        Ok(next)
+    }
+}
