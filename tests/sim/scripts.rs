@@ -18,7 +18,9 @@
 //! |---|---|
 //! | `p1 get k`, `put k VALUE`, `create k VALUE`, `cas k OLD NEW`, `add k NUMBER`, `delete k` | a client's command, with `as ID` at its end for a request with an id |
 //! | `p1 configure prepare 2 of a1 a2, accept 2 of a1 a2[, rescanned]` | a step to another configuration |
-//! | `p1 collect k`, `collect k#2` | deleted keys are to be removed, if the second change of `k` was the last deletion |
+//! | `p1 watermark #2` | a watermark is to be raised, with this index in its floor |
+//! | `p1 sweep k` | the tombstone is to be removed, if it is below a watermark that is due |
+//! | `p1 collect k`, `collect k#2` | `Event::Collect`, which no node uses: deleted keys are to be removed, if the second change of `k` was the last deletion |
 //! | `p1 mark` | it is time to mark the acceptors |
 //!
 //! What happens to them begins with a verb:
@@ -26,6 +28,7 @@
 //! | command | |
 //! |---|---|
 //! | `given p1 put k a` | a command, and all messages that it leads to; only its answer is shown |
+//! | `age p1 #2` | four times `given p1 watermark #2`, which makes the first watermark due |
 //! | `deliver` | all messages, oldest first, and those that they lead to |
 //! | `deliver p1 -> a1 a2` | those that are under way now, this way |
 //! | `deliver p1 <-> a1 a2` | all between them, until none is under way |

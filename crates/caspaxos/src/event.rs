@@ -80,7 +80,8 @@ pub enum Event {
         /// Deadline of the operator's request.
         deadline: Instant,
     },
-    /// Deleted registers are to be removed from the acceptors.
+    /// Deleted registers are to be removed from the acceptors. Each such batch restarts every round
+    /// in the cluster, so gryadka's nodes sweep instead (`proposer/sweeping.rs`).
     Collect {
         /// Comes back with the end of it.
         id: CommandId,

@@ -42,6 +42,8 @@ fn explore(scenario: &Scenario) -> Result<usize, String> {
     let moves = start.moves();
     let mut way = vec![Frame { state: start, came_by: "start".into(), moves }];
     let mut must_remove = scenario.tasks.iter().flatten().any(|task| matches!(task, Task::Sweep));
+    // A tombstone that is written during the search is above the watermark.
+    must_remove &= matches!(scenario.before.last(), None | Some(Command::Delete));
     while let Some(frame) = way.last_mut() {
         let Some(next) = frame.moves.pop() else {
             way.pop();
@@ -138,13 +140,6 @@ fn a_step_to_another_configuration() {
     holds("a step to another configuration", &scenario);
 }
 
-/// The key is there, or is not there yet, while its register is collected.
-#[test]
-fn a_collection() {
-    let rounds = if is_long() { [4, 4] } else { [2, 4] };
-    holds("a collection", &scenario(vec![add(1)], vec![Task::Collect], rounds));
-}
-
 #[test]
 fn a_deletion() {
     let rounds = if is_long() { [4, 4] } else { [3, 2] };
@@ -153,23 +148,13 @@ fn a_deletion() {
     holds("a deletion", &scenario);
 }
 
-/// The register of a deleted key is collected while the key is created anew.
+/// `Event::Collect`, which no node uses, removes a tombstone while its key is created again.
 #[test]
 fn the_collection_of_a_deleted_key() {
     let rounds = if is_long() { [5, 4] } else { [3, 4] };
     let mut scenario = scenario(vec![add(10)], vec![Task::Collect], rounds);
     scenario.before = vec![Command::Add(1), Command::Delete];
     holds("the collection of a deleted key", &scenario);
-}
-
-/// The same, and the key is deleted meanwhile.
-#[test]
-fn a_deletion_during_a_collection() {
-    let rounds = if is_long() { [5, 4] } else { [3, 4] };
-    let tasks = vec![Task::Command(Command::Delete), add(10)];
-    let mut scenario = scenario(tasks, vec![Task::Collect], rounds);
-    scenario.before = vec![Command::Add(1)];
-    holds("a deletion during a collection", &scenario);
 }
 
 /// The key is created while a sweep finds it absent.
@@ -186,6 +171,16 @@ fn the_sweep_of_a_deleted_key() {
     let mut scenario = scenario(vec![add(10)], vec![Task::Sweep], rounds);
     scenario.before = vec![Command::Add(1), Command::Delete];
     holds("the sweep of a deleted key", &scenario);
+}
+
+/// A sweep finds a live key, which is deleted and created again meanwhile.
+#[test]
+fn a_deletion_during_a_sweep() {
+    let rounds = if is_long() { [4, 3] } else { [3, 2] };
+    let tasks = vec![Task::Command(Command::Delete), add(10)];
+    let mut scenario = scenario(tasks, vec![Task::Sweep], rounds);
+    scenario.before = vec![Command::Add(1)];
+    holds("a deletion during a sweep", &scenario);
 }
 
 /// The planted bug breaks a promise in some state.

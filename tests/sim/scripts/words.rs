@@ -7,7 +7,7 @@ use caspaxos::acceptor::Register;
 use caspaxos::{
     AcceptorId, Ballot, Collected, Configuration, ConfigurationStep, Effect, Epoch, Fence,
     Membership, MembershipRequest, MemoryAcceptor, OldCopy, Quorum, RegisterRequest, Reply,
-    Request, StoreVersion,
+    Request, StoreVersion, TombstoneFloor,
 };
 use identity::ClusterId;
 use kv::{Command, Compare, Key, Outcome, Record, RequestId, Submission, Verdict};
@@ -22,6 +22,11 @@ pub fn deletion(text: &str) -> (Key, u64) {
         Some((name, index)) => (key(name), index.parse().expect("the index of a deletion")),
         None => (key(text), u64::MAX),
     }
+}
+
+/// The floor of a watermark, from its index: `#2`. The proposer adds its own counter.
+pub fn floor(text: &str) -> TombstoneFloor {
+    TombstoneFloor { counter: 0, index: text.trim_start_matches('#').parse().expect("an index") }
 }
 
 /// A client's command on a key: `put k a`, or `put k a as REQUEST-ID`.
@@ -130,6 +135,9 @@ pub fn effect(effect: &Effect, asked: &[String]) -> String {
         Effect::Answer { id, result: Err(failure) } => answers(id, format!("{failure:?}")),
         Effect::Reconfigured { id, result: Ok(epoch) } => answers(id, format!("epoch {}", epoch.0)),
         Effect::Reconfigured { id, result: Err(error) } => answers(id, without_advice(error)),
+        Effect::Collected { id, collected } if asked[*id as usize].starts_with("watermark") => {
+            answers(id, if collected.left == 0 { "raised" } else { "not raised" }.into())
+        }
         Effect::Collected { id, collected: Collected { removed, left } } => {
             answers(id, format!("{removed} removed, {left} left"))
         }

@@ -97,6 +97,9 @@ impl World {
                 told.retain(|line| line.text.contains(" answers "));
                 self.transcript.extend(told);
             }
+            ["age", proposer, index] => {
+                (0..4).for_each(|_| self.run(&format!("given {proposer} watermark {index}")));
+            }
             ["deliver", ref route @ ..] => self.deliver(&Route::parse(route), false),
             ["refuse", ref route @ ..] => self.deliver(&Route::parse(route), true),
             ["drop", ref route @ ..] => {
@@ -237,6 +240,23 @@ impl World {
                 let step = words::step(from, asked.trim_start_matches("configure "));
                 Event::Reconfigure { id, step, deadline }
             }
+            ["watermark", index] => {
+                return self.drive(proposer, |core, now, effects| {
+                    core.raise_watermark(
+                        now,
+                        id,
+                        words::floor(index),
+                        Duration::ZERO,
+                        TIMEOUT,
+                        effects,
+                    );
+                });
+            }
+            ["sweep", key] => {
+                return self.drive(proposer, |core, now, effects| {
+                    core.sweep(now, id, vec![words::key(key)], TIMEOUT, effects);
+                });
+            }
             ["collect", keys @ ..] => Event::Collect {
                 id,
                 keys: keys.iter().map(|key| words::deletion(key)).collect(),
@@ -251,10 +271,14 @@ impl World {
         self.give(proposer, event);
     }
 
-    /// Gives an event to a proposer and does what it wants done.
     fn give(&mut self, name: &str, event: Event) {
+        self.drive(name, |core, now, effects| core.handle(now, event, effects));
+    }
+
+    /// Gives an input to a proposer and does what it wants done.
+    fn drive(&mut self, name: &str, input: impl FnOnce(&mut Proposer, Duration, &mut Vec<Effect>)) {
         let (now, mut effects) = (self.now, Vec::new());
-        self.node(name).core.handle(now, event, &mut effects);
+        input(&mut self.node(name).core, now, &mut effects);
         for effect in effects {
             match &effect {
                 Effect::Send { to, token, call, may_wait } => {
