@@ -25,7 +25,7 @@
 //! # The cluster
 //!
 //! The set of acceptors changes in steps while the cluster serves ([`Event::Reconfigure`], §2.3).
-//! Garbage collection removes deleted registers from all acceptors ([`Event::Collect`], §3.1).
+//! Garbage collection removes deleted registers from all acceptors (`proposer/sweeping.rs`, §3.1).
 //! Both rely on the [`Fence`], with which an acceptor rejects proposers that missed such a step.
 //!
 //! The paper assumes that acceptors never lose data. Here an acceptor serves only after two
@@ -39,7 +39,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | `ballot`, `register`, `lineage` | the contents of a register |
-//! | `configuration` | the lists of acceptors and their quorums |
+//! | `configuration`, `plan` | the lists of acceptors, their quorums, and the steps that change them |
 //! | `message`, `event`, `error` | requests and replies; the proposer's inputs, outputs and errors |
 //! | [`acceptor`], `registers` | prepare and accept (rules 1 and 2), and the storage interface |
 //! | `membership`, `fence`, `store_version` | the checks that reject foreign clusters, outdated proposers and stale stores |
@@ -68,6 +68,8 @@ mod listing;
 mod membership;
 mod message;
 mod page;
+#[doc(hidden)]
+pub mod plan;
 mod planted;
 mod proposer;
 #[doc(hidden)]

@@ -351,16 +351,6 @@ impl AcceptorControl {
     }
 }
 
-impl Operation {
-    /// Who comes.
-    fn newcomer(&self) -> Option<&AcceptorId> {
-        match self {
-            Operation::Grow(new) | Operation::Replace { new, .. } => Some(new),
-            Operation::Shrink(_) => None,
-        }
-    }
-}
-
 /// Whether a node did not ask an acceptor at a place that it does not know.
 pub(super) fn is_unknown_place(asked: &Result<Value, OperatorError>) -> bool {
     matches!(asked, Err(OperatorError::Refused { code, .. }) if code == "UnknownPlace")

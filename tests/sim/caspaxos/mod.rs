@@ -18,11 +18,11 @@ pub mod flaw;
 mod invariants;
 mod network;
 mod nodes;
+mod operator;
 mod parameters;
 mod proposer;
 mod runner;
 mod statistics;
-mod steps;
 mod stored;
 mod world;
 

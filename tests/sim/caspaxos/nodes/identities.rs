@@ -7,7 +7,7 @@ use kv::Command;
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use super::super::steps::next_step;
+use super::super::operator::next_step;
 use super::{Flaw, SECOND, Volume, World, name};
 
 /// How many seeds run without a planted bug. Each bug must be found among the same seeds.
@@ -16,15 +16,14 @@ const SEEDS: u64 = 90;
 /// The cluster has grown from one node to three, and the first comes back empty.
 fn wipe_first_node(seed: u64, flaw: Option<Flaw>) -> Result<(), String> {
     let mut world = World::new(seed, flaw, 1);
-    for _ in 0..8 {
+    for _ in 0..40 {
         let (_, now) = world.volumes[0].kept.clone().ok_or("no cluster is bootstrapped")?;
-        let Some(mut plan) = next_step(&now, 3, &[0, 1, 2].map(name), &mut world.random) else {
+        let Some(step) = next_step(&now, 3, &[0, 1, 2].map(name), &mut world.random) else {
             break;
         };
         // There is no key to rescan yet.
-        plan.step.is_rescanned = plan.needs_rescan;
         let deadline = world.now + SECOND;
-        world.give(0, Event::Reconfigure { id: 0, step: plan.step, deadline });
+        world.give(0, Event::Reconfigure { id: 0, step, deadline });
         world.wait(SECOND);
     }
     assert!((0..3).all(|node| world.write(node, "held")), "seed {seed}: it has not grown");

@@ -14,7 +14,7 @@ use rand::Rng;
 use rand::seq::SliceRandom;
 use seeds::pick;
 
-use super::super::steps::next_step;
+use super::super::operator::next_step;
 use super::clients::{COUNTER, KEYS};
 use super::links::Link;
 use super::{Flaw, SECOND, Volume, World, key, name};
@@ -158,10 +158,7 @@ impl Scenario {
         if world.random.random_ratio(1, 4) {
             self.wanted_size = world.random.random_range(self.quorum.len()..=all.len());
         }
-        let change = next_step(&now, self.wanted_size, &all, &mut world.random).map(|mut plan| {
-            plan.step.is_rescanned = plan.needs_rescan;
-            plan.step
-        });
+        let change = next_step(&now, self.wanted_size, &all, &mut world.random);
         let change = change.filter(|step| {
             self.quorum.iter().all(|node| step.prepare.acceptors.contains(&name(*node)))
         });

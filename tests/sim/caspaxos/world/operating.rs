@@ -7,15 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use caspaxos::{
-    AcceptorId, Caller, CommandId, Configuration, Epoch, Event, Fence, ListKind, ListRequest,
-    MembershipRequest, ReconfigurationError, Reply, Request, Token,
+    AcceptorId, Caller, CommandId, Configuration, ConfigurationStep, Epoch, Event, Fence, ListKind,
+    ListRequest, MembershipRequest, ReconfigurationError, Reply, Request, Token,
 };
 use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
 use rand::Rng;
 
-use super::super::steps::{Plan, next_step, uneven_step};
-use super::{Bug, Flaw, Happening, World};
+use super::super::operator::{next_step, uneven_step};
+use super::{Flaw, Happening, World};
 
 /// The operator's commands are named apart from those of clients.
 const FIRST_ID: CommandId = 1 << 40;
@@ -26,14 +26,14 @@ enum Doing {
     Nothing,
     /// Asks a prepare quorum which keys there are.
     Listing {
-        plan: Plan,
+        plan: ConfigurationStep,
         configuration: Configuration,
         answered: Vec<AcceptorId>,
         keys: BTreeSet<Key>,
     },
     /// Reads each key, by which its value comes to be held as is demanded now.
     Rescanning {
-        plan: Plan,
+        plan: ConfigurationStep,
         left: BTreeMap<CommandId, Key>,
     },
     /// Waits for the end of a step.
@@ -157,10 +157,10 @@ impl World {
         let caller = self.proposers[proposer].caller();
         if self.parameters.repairs {
             match self.plan_repair(proposer)? {
-                Some(plan) if plan.needs_rescan && self.flaw != Flaw::VotesBeforeFetching => {
+                Some(plan) if plan.is_rescanned && self.flaw != Flaw::VotesBeforeFetching => {
                     return self.list(plan, configuration, caller);
                 }
-                Some(plan) => return self.make_step(plan.clone(), plan.needs_rescan),
+                Some(plan) => return self.make_step(plan),
                 None if self.is_whole()
                     && configuration.patient().is_none()
                     && self.parameters.changes.is_some() => {}
@@ -176,7 +176,7 @@ impl World {
             && self.random.random_bool(0.3)
         {
             self.statistics.upgrades += 1;
-            return self.make_step(Plan { step, needs_rescan: false }, false);
+            return self.make_step(step);
         }
         let wanted = self.operator.wanted;
         let plan = next_step(&configuration, wanted, &self.names, &mut self.random);
@@ -184,21 +184,19 @@ impl World {
             return Ok(());
         };
         self.note(|_| format!("the operator at {:?} plans {plan:?}", configuration.epoch));
-        if self.flaw == Flaw::RescansNothing && plan.needs_rescan {
-            return self.make_step(plan, true);
+        if self.flaw == Flaw::RescansNothing && plan.is_rescanned {
+            return self.make_step(plan);
         }
-        let is_down = plan.step.prepare.acceptors.len() < configuration.accept.acceptors.len();
-        let is_reverse = self.flaw == Flaw::Proposer(Bug::HidesValues) && is_down;
-        if !is_reverse && (plan.needs_rescan || self.random.random_bool(0.2)) {
+        if plan.is_rescanned || self.random.random_bool(0.2) {
             self.statistics.rescans += 1;
             return self.list(plan, configuration, caller);
         }
-        self.make_step(plan, false)
+        self.make_step(plan)
     }
 
     /// The number that was wanted is reached: draws another and rests, or goes
     /// to uneven quorums meanwhile.
-    fn another_plan(&mut self, configuration: &Configuration) -> Option<Plan> {
+    fn another_plan(&mut self, configuration: &Configuration) -> Option<ConfigurationStep> {
         if self.is_settling {
             if self.parameters.repairs {
                 self.plan_operator();
@@ -219,7 +217,7 @@ impl World {
 
     fn list(
         &mut self,
-        plan: Plan,
+        plan: ConfigurationStep,
         configuration: Configuration,
         caller: Caller,
     ) -> Result<(), String> {
@@ -332,14 +330,14 @@ impl World {
     fn go_on_when_rescanned(&mut self) -> Result<(), String> {
         let Doing::Rescanning { plan, left } = &self.operator.doing else { return Ok(()) };
         match left.is_empty() {
-            true => self.make_step(plan.clone(), true),
+            true => self.make_step(ConfigurationStep { is_rescanned: true, ..plan.clone() }),
             false => Ok(()),
         }
     }
 
     // ---- the step ----
 
-    fn make_step(&mut self, plan: Plan, is_rescanned: bool) -> Result<(), String> {
+    fn make_step(&mut self, step: ConfigurationStep) -> Result<(), String> {
         let proposer = self.operator.proposer;
         if self.proposers[proposer].is_down {
             self.retry_operator();
@@ -350,8 +348,6 @@ impl World {
         self.operator.doing = Doing::Stepping { id };
         let timeout = self.random.random_range(50_000..500_000);
         self.expect_operator_after(timeout + 100_000);
-        let mut step = plan.step;
-        step.is_rescanned = is_rescanned;
         let deadline = Duration::from_micros(self.now + timeout);
         let life = self.proposers[proposer].life;
         self.give(proposer, life, Event::Reconfigure { id, step, deadline })

@@ -2,12 +2,11 @@
 //! self-repair does about that.
 
 use caspaxos::repair::{Next, Repairer, Statuses};
-use caspaxos::{Configuration, Epoch, Reply, Request, StoreVersion};
+use caspaxos::{Configuration, ConfigurationStep, Epoch, Reply, Request, StoreVersion};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 
 use super::super::acceptor::IdleDisk;
-use super::super::steps::Plan;
 use super::{Flaw, Happening, World};
 
 #[derive(Default)]
@@ -128,7 +127,10 @@ impl World {
     }
 
     /// The next step of a repair, as this proposer sees the acceptors.
-    pub(super) fn plan_repair(&mut self, proposer: usize) -> Result<Option<Plan>, String> {
+    pub(super) fn plan_repair(
+        &mut self,
+        proposer: usize,
+    ) -> Result<Option<ConfigurationStep>, String> {
         let (now, caller) =
             (self.proposers[proposer].configuration().clone(), self.proposers[proposer].caller());
         let Some(cluster) = caller.cluster else { return Ok(None) };
@@ -153,7 +155,7 @@ impl World {
             Next::Wipe(patient) => self.wipe(&patient.id)?,
             Next::Step(step) => {
                 self.repairing.planned_from = self.repairing.planned_from.max(Some(step.from));
-                return Ok(Some(Plan { needs_rescan: step.is_rescanned, step }));
+                return Ok(Some(step));
             }
             Next::Resume(..) | Next::Halt(_) => {
                 return Err("it sees a restore that never was".into());

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use caspaxos::{Configuration, ConfigurationStep};
+use crate::{Configuration, ConfigurationStep};
 
 fn id(number: usize) -> AcceptorId {
     format!("a{number}").as_str().into()
