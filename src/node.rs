@@ -25,6 +25,7 @@ use actix::Arbiter;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use load::LoadHandle;
+use requests::Service;
 use requests::context::context;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
@@ -38,7 +39,9 @@ pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
 pub use listeners::{listen_while_founding, try_endpoints};
-use requests::Service;
+pub use security::{check_security, secure_connections, tls_files};
+#[doc(hidden)]
+pub use systemd::notify_systemd;
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
@@ -55,9 +58,6 @@ use crate::identity::ClusterId;
 use crate::operations::health_checks;
 use crate::raft::{self, Replica};
 use crate::serving::credentials::BOTH_KINDS_OF_USERS;
-pub use security::{check_security, secure_connections, tls_files};
-#[doc(hidden)]
-pub use systemd::notify_systemd;
 
 /// How much longer than a request's timeout a node waits for requests once it is told to stop.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);

@@ -11,13 +11,16 @@ use etcd_proto::response_op::Response;
 use etcd_proto::watch_create_request::FilterType;
 use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{
-    Code, Compare, DeleteRangeRequest, Error, Event, LeaseGrantRequest, PutRequest, RangeRequest,
-    RequestOp, ResponseHeader, TxnRequest, WatchCreateRequest,
+    Code, Compare, DeleteRangeRequest, Error, Event, KeyValue, LeaseGrantRequest, PutRequest,
+    RangeRequest, RequestOp, ResponseHeader, TxnRequest, WatchCreateRequest,
 };
+use futures::future::join_all;
+use mvcc::Command;
 use tokio::sync::oneshot;
 
 use super::V3;
 use super::watches::WatchStream;
+use crate::clients;
 
 /// The TTL of the lease that a contender without one is given, as in etcd. Nobody renews it.
 const DEFAULT_TTL_SECONDS: i64 = 60;
@@ -70,27 +73,40 @@ pub async fn acquire(
         0 => v3.lease_grant(LeaseGrantRequest { id: 0, ttl: DEFAULT_TTL_SECONDS }).await?.id,
         lease => lease,
     };
+    let holder = clients::holder();
     let suffix = format!("{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
     let key = Bytes::from([&queue.key, suffix.as_bytes()].concat());
-    let mut contender = v3.contend(key.clone())?;
+    let mut contender = v3.contend(key.clone(), holder)?;
     let v3 = v3.clone();
     let put = PutRequest { key, value, lease, ..PutRequest::default() };
     let ((mut sender, result), (confirm, confirmed)) = (oneshot::channel(), oneshot::channel());
     // A task, so that the entry of a client that leaves is withdrawn and does not block the queue.
     actix::spawn(async move {
+        let mut second = None;
         let acquired = async {
-            let revision = contender.join(put.clone()).await?;
-            tokio::select! {
+            let revision = contender.put(Command::Put(put.clone())).await?.ok_or_else(expired)?;
+            let (own, mut header) = tokio::select! {
                 biased;
-                acquired = wait(&v3, &queue, put, revision, authorize) => acquired,
                 () = sender.closed() => Err(Error::Stopped),
+                first = wait(&v3, &queue, &put.key, revision, &authorize) => first,
+            }?;
+            let KeyValue { key, create_revision, mod_revision, .. } = own;
+            // Another call has put the key since. If that failed, its withdrawal must miss. Its
+            // value is newer, and stays.
+            if mod_revision != revision {
+                let put = PutRequest { value: Bytes::new(), ignore_value: true, ..put };
+                let again = if_created_at(key.clone(), create_revision, Request::RequestPut(put));
+                authorize(&again).await?;
+                let second = second.insert(v3.contend(key.clone(), holder)?);
+                header = v3.header(second.put(Command::Txn(again)).await?.ok_or_else(expired)?);
             }
+            Ok::<_, Error>((Entry { key, create_revision, lease }, header))
         };
         let acquired = acquired.await;
         // The call may end before it takes the result.
         let _ = sender.send(acquired);
         if confirmed.await.is_err() {
-            contender.withdraw(queue).await;
+            join_all([contender].into_iter().chain(second).map(|it| it.withdraw(&queue))).await;
         }
     });
     let acquired = result.await.map_err(|_| Error::Stopped)??;
@@ -98,23 +114,24 @@ pub async fn acquire(
     Ok(acquired)
 }
 
-/// Waits until the key that was put at `revision` is first.
+fn expired() -> Error {
+    Error::new(Code::Unknown, "mutex: session is expired")
+}
+
+/// Waits until the key that was put at `revision` is first, and returns it without its value.
 async fn wait(
     v3: &V3,
     queue: &RangeRequest,
-    put: PutRequest,
+    key: &Bytes,
     revision: i64,
     authorize: impl AsyncFn(&TxnRequest) -> Result<(), Error>,
-) -> Result<(Entry, ResponseHeader), Error> {
-    let expired = || Error::new(Code::Unknown, "mutex: session is expired");
+) -> Result<(KeyValue, ResponseHeader), Error> {
     // Any state that includes the put was current at some time during this call.
     let mut serializable = v3.status().revision >= revision;
-    let key = put.key.clone();
     let own =
         RangeRequest { key: key.clone(), keys_only: true, serializable, ..Default::default() };
     let create_revision =
         v3.range(own.clone()).await?.kvs.pop().ok_or_else(expired)?.create_revision;
-    let entry = Entry { key: key.clone(), create_revision, lease: put.lease };
     let predecessor = RangeRequest {
         sort_order: SortOrder::Descend.into(),
         max_create_revision: create_revision - 1,
@@ -136,20 +153,8 @@ async fn wait(
             _ => None,
         });
         let (ahead, own) = (found.next().flatten(), found.next().flatten().ok_or_else(expired)?);
-        match ahead {
-            Some(ahead) => await_delete(v3, [ahead.key, own.key], header.revision + 1).await?,
-            None if own.mod_revision == revision => return Ok((entry, header)),
-            // Another call has put the key since. If that failed, its withdrawal must miss. Its
-            // value is newer, and stays.
-            None => {
-                let put = PutRequest { value: Bytes::new(), ignore_value: true, ..put };
-                let again = if_created_at(key, create_revision, Request::RequestPut(put));
-                authorize(&again).await?;
-                let again = v3.txn(again).await?;
-                let header = again.header.filter(|_| again.succeeded).ok_or_else(expired)?;
-                return Ok((entry, header));
-            }
-        }
+        let Some(ahead) = ahead else { return Ok((own, header)) };
+        await_delete(v3, [ahead.key, own.key], header.revision + 1).await?;
         serializable = false;
     }
 }

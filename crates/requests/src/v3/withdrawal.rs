@@ -13,7 +13,7 @@ use bytes::Bytes;
 use etcd_proto::compare::{CompareTarget, TargetUnion};
 use etcd_proto::request_op::Request;
 use etcd_proto::{
-    Compare, DeleteRangeRequest, Error, KeyValue, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    Compare, DeleteRangeRequest, Error, KeyValue, RangeRequest, RequestOp, TxnRequest,
 };
 use mvcc::{Bug, Command, Proposal};
 use raft::{MachineCommand, to_v3_output};
@@ -21,14 +21,14 @@ use tokio::time::sleep;
 
 use super::contenders::Registration;
 use super::{V3, explain};
-use crate::clients::{self, Holder};
+use crate::clients::Holder;
 
 /// How long a put of unknown outcome may be delayed in the network, generously.
 const MAX_DELAY: Duration = Duration::from_secs(300);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// One Lock or Campaign call.
+/// One put of a Lock or Campaign call.
 pub(crate) struct Contender {
     v3: V3,
     registration: Registration,
@@ -45,41 +45,39 @@ enum Put {
 
 impl V3 {
     /// Admits a call that is about to put this key.
-    pub(crate) fn contend(&self, key: Bytes) -> Result<Contender, Error> {
+    pub(crate) fn contend(&self, key: Bytes, holder: Holder) -> Result<Contender, Error> {
         // A key that is too long to withdraw must not join.
         Proposal::new(&delete_if(&key, i64::MAX, i64::MAX))?;
         let tag = u64::from_le_bytes(self.context().random());
         let registration = self.member.feed.contenders.register(key, tag)?;
-        Ok(Contender {
-            v3: self.clone(),
-            registration,
-            put: Put::NotApplied,
-            holder: clients::holder(),
-        })
+        Ok(Contender { v3: self.clone(), registration, put: Put::NotApplied, holder })
     }
 }
 
 impl Contender {
-    /// Puts the key, and returns the revision. An existing key keeps its position.
-    pub async fn join(&mut self, put: PutRequest) -> Result<i64, Error> {
-        let proposal = Proposal::new(&Command::Put(put))?.tagged(self.registration.tag)?;
-        let revision = self.v3.propose(proposal).await.map(|(output, _)| output.revision);
+    /// Puts the key, which keeps its position if it exists. Returns the revision, unless the command
+    /// is a transaction whose comparison has failed.
+    pub async fn put(&mut self, command: Command) -> Result<Option<i64>, Error> {
+        let proposal = Proposal::new(&command)?.tagged(self.registration.tag)?;
+        let revision = self.v3.propose(proposal).await.map(|(output, _)| {
+            (matches!(command, Command::Put(_)) || output.succeeded()).then_some(output.revision)
+        });
         self.put = match revision {
-            Ok(revision) => Put::AppliedAt(revision),
+            Ok(Some(revision)) => Put::AppliedAt(revision),
             Err(Error::Timeout) if !self.v3.has_bug(Bug::ForgetsUnknownLockPut) => Put::Unknown,
-            Err(_) => Put::NotApplied,
+            Ok(None) | Err(_) => Put::NotApplied,
         };
         revision
     }
 
     /// Removes the key from `queue`, however long the cluster is away. It ends with the lease at
     /// the latest, since that deletes the key.
-    pub async fn withdraw(mut self, queue: RangeRequest) {
+    pub async fn withdraw(mut self, queue: &RangeRequest) {
         // The client may have lost its permission.
         self.v3 = self.v3.as_member();
         let Some(revision) = self.revision().await else { return };
         self.registration.fail(revision);
-        while let Err(error) = self.try_withdraw(&queue, revision).await {
+        while let Err(error) = self.try_withdraw(queue, revision).await {
             log::debug!("withdrawing a failed lock call, again: {error}");
             sleep(RETRY_AFTER).await;
         }
