@@ -45,9 +45,10 @@
 //! | [`demo`] | three local nodes under load | |
 //! | [`process`] | arguments, logging, signals and exit codes for all binaries | what a node does |
 //!
-//! `tests/contract/layers.rs` checks imports against this table. Three more crates lie below
-//! all of it: `crates/log` (the storage engine), `crates/address` (server addresses) and
-//! `crates/etcd-proto` (etcd v3's messages). `crates/migrate` is a separate tool.
+//! `tests/contract/layers.rs` checks imports against this table. Four more crates lie below
+//! all of it: `crates/log` (the storage engine), `crates/address` (server addresses),
+//! `crates/node-status` (a node's status) and `crates/etcd-proto` (etcd v3's messages).
+//! `crates/migrate` is a separate tool.
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
+use node_status::Repair;
 
 use crate::caspaxos::readiness::{OwnAcceptor, Reach};
 use crate::caspaxos::{AcceptorId, Call, Reply};
@@ -27,7 +27,7 @@ pub(crate) struct StoreProblems {
     reach: Mutex<Reach>,
     observed: Mutex<BTreeMap<AcceptorId, Problems>>,
     /// The description of a repair that is under way.
-    repair: Mutex<Value>,
+    repair: Mutex<Option<Repair>>,
 }
 
 #[derive(Default)]
@@ -84,11 +84,11 @@ impl StoreProblems {
         }
     }
 
-    pub fn repair(&self) -> Value {
+    pub fn repair(&self) -> Option<Repair> {
         self.repair.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    pub fn set_repair(&self, description: Value) {
+    pub fn set_repair(&self, description: Option<Repair>) {
         *self.repair.lock().unwrap_or_else(PoisonError::into_inner) = description;
     }
 

@@ -1,5 +1,6 @@
 //! JSON fields that an earlier release named differently. Responses carry both names.
 
+use node_status::ProposerStatus;
 use serde_json::{Value, json};
 
 use crate::operations::CollectorView;
@@ -18,10 +19,7 @@ pub fn collector(collector: &CollectorView) -> Value {
 }
 
 /// Adds the previous names to the description of a proposer and its shards.
-pub fn proposer(mut description: Value) -> Value {
-    description["kept"] = description["cachedPromises"].clone();
-    if let Some(Value::Array(shards)) = description.get_mut("shards") {
-        shards.iter_mut().for_each(|shard| *shard = proposer(shard.take()));
-    }
-    description
+pub fn proposer(status: &mut ProposerStatus) {
+    status.kept = status.cached_promises.clone();
+    status.shards.iter_mut().for_each(proposer);
 }

@@ -112,6 +112,7 @@ impl StartError {
     /// releases, which scripts rely on.
     #[doc(hidden)]
     pub fn disk_status(&self) -> Option<i32> {
+        // The released `OpenError` and `StoreError` have no room for more than the text.
         self.damage().filter(|why| why.contains("(os error ")).map(|_| DISK_STATUS)
     }
 

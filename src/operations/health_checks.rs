@@ -1,18 +1,18 @@
 //! Finds damage before a read does: scrubs of the stored bytes, and comparisons of Raft states.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
 use etcd_proto::AlarmType;
+use node_status::{Repair, Scrub};
+use requests::context::context;
 use requests::raft_loop::Task;
 use requests::v3::V3;
-use serde::Serialize;
-use serde_json::{Value, json};
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::actors::damage::repair_if_damaged;
-use crate::raft::Comparison;
+use crate::raft::{Comparison, lock};
 use crate::rpc::RepeatedWarning;
 use crate::store::Disk;
 
@@ -23,27 +23,8 @@ const BYTES_PER_SECOND: f64 = 50e6;
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_secs(1);
 
-/// The latest scrub of this process.
-#[derive(Clone, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Scrub {
-    is_running: bool,
-    bytes: u64,
-    finished: u64,
-    has_found_damage: bool,
-    damage: Option<String>,
-}
-
-static SCRUB: Mutex<Scrub> = Mutex::new(Scrub {
-    is_running: false,
-    bytes: 0,
-    finished: 0,
-    has_found_damage: false,
-    damage: None,
-});
-
-fn latest() -> MutexGuard<'static, Scrub> {
-    SCRUB.lock().unwrap_or_else(PoisonError::into_inner)
+fn latest() -> Scrub {
+    lock(&context().scrub).clone()
 }
 
 /// Whether a scrub has found damage, or may be about to.
@@ -54,16 +35,19 @@ pub(crate) fn is_suspect() -> bool {
 
 /// Starts a scrub unless one is running.
 pub(crate) fn start(disk: &Disk, v3: Option<V3>) -> Result<(), String> {
-    if !std::mem::replace(&mut latest().is_running, true) {
+    if !std::mem::replace(&mut lock(&context().scrub).is_running, true) {
         let disk = disk.clone();
+        let node = context();
         let thread = std::thread::Builder::new().name("scrub".into()).spawn(move || {
-            scrub(&disk, |scrub| {
+            scrub(&disk, &node.scrub, |scrub| {
                 v3.iter().for_each(|v3| {
                     v3.replica().note_scrub(scrub.is_running, scrub.has_found_damage)
                 });
             });
         });
-        thread.inspect_err(|_| latest().is_running = false).map_err(|error| error.to_string())?;
+        thread
+            .inspect_err(|_| lock(&context().scrub).is_running = false)
+            .map_err(|error| error.to_string())?;
     }
     Ok(())
 }
@@ -78,12 +62,12 @@ pub(crate) async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
 }
 
 /// `report` sees the start and the end, each before the next scrub can begin.
-fn scrub(disk: &Disk, report: impl Fn(&Scrub)) {
-    report(&latest());
+fn scrub(disk: &Disk, state: &Mutex<Scrub>, report: impl Fn(&Scrub)) {
+    report(&lock(state));
     let began = Instant::now();
-    latest().bytes = 0;
+    lock(state).bytes = 0;
     let pace = |bytes| {
-        let mut scrub = latest();
+        let mut scrub = lock(state);
         scrub.bytes += bytes;
         let due = Duration::from_secs_f64(scrub.bytes as f64 / BYTES_PER_SECOND);
         drop(scrub);
@@ -95,7 +79,7 @@ fn scrub(disk: &Disk, report: impl Fn(&Scrub)) {
     if let Some(damage) = &damage {
         log::error!("a scrub has found damage: {damage}");
     }
-    let mut scrub = latest();
+    let mut scrub = lock(state);
     (scrub.is_running, scrub.has_found_damage, scrub.damage) = (false, damage.is_some(), damage);
     scrub.finished += 1;
     report(&scrub);
@@ -184,21 +168,20 @@ pub(crate) async fn raise_alarms(v3: V3) {
 }
 
 /// The checks and the repair of this node, for `/debug`.
-pub(crate) fn describe(v3: Option<&V3>) -> Value {
+pub(crate) fn describe(v3: Option<&V3>) -> Repair {
     let replica = v3.map(V3::replica);
     let (doubt, waits_for) = replica.and_then(|it| it.doubt()).unzip();
     let (fetched, total) = replica.and_then(|it| it.snapshot_progress()).unzip();
     let (index, result) = replica.and_then(|it| it.comparison()).unzip();
-    json!({
-        "isUnderWay": doubt.is_some(),
-        "store": doubt.map(|it| format!("{it:?}").to_lowercase()),
-        "waitsFor": waits_for.flatten(),
-        "fetchedKeys": 0,
-        "totalKeys": 0,
-        "fetchedBytes": fetched.unwrap_or(0),
-        "totalBytes": total.unwrap_or(0),
-        "scrub": latest().clone(),
-        "comparedIndex": index,
-        "agrees": result.map(|it| it == Comparison::Agrees),
-    })
+    Repair {
+        is_under_way: doubt.is_some(),
+        store: doubt.map(|it| format!("{it:?}").to_lowercase()),
+        waits_for: waits_for.flatten(),
+        fetched_bytes: fetched.unwrap_or(0),
+        total_bytes: total.unwrap_or(0),
+        scrub: latest(),
+        compared_index: index,
+        agrees: result.map(|it| it == Comparison::Agrees),
+        ..Repair::default()
+    }
 }

@@ -1,8 +1,8 @@
 //! What clients and operators read from a replica without a message.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use node_status::{Contact, LogStatus, Progress, ReplicaStatus};
 use requests::context::context;
 use requests::{LocalView, MemberView, distances};
 use serde_json::{Value, json};
@@ -78,31 +78,30 @@ impl LocalView for Replica {
         let replication = metrics.replication.as_ref().map(|replication| {
             let progress = replication.iter().map(|(id, matched)| {
                 let (matched, lag) = (index(matched), lags.get(id));
-                let progress = json!({
-                    "matchIndex": matched,
-                    "nextIndex": matched.map_or(0, |index| index + 1),
-                    "lagMs": lag.map(|lag| milliseconds(lag.time)),
-                    "blocksWrites": lag.is_some_and(|lag| lag.blocks_writes),
-                });
+                let progress = Progress {
+                    match_index: matched,
+                    next_index: matched.map_or(0, |index| index + 1),
+                    lag_ms: lag.map(|lag| milliseconds(lag.time)),
+                    blocks_writes: lag.is_some_and(|lag| lag.blocks_writes),
+                };
                 (id.to_string(), progress)
             });
-            progress.collect::<serde_json::Map<String, Value>>()
+            progress.collect()
         });
         let committed = index(&metrics.cluster_committed);
         let uncommitted =
             metrics.last_log_index.map(|last| last.saturating_sub(committed.unwrap_or_default()));
         let summary = self.0.state().summary();
         let generations = self.0.generations();
-        let known: BTreeMap<u64, u64> =
-            generations.known.iter().map(|(id, known)| (*id, known.count)).collect();
+        let known =
+            generations.known.iter().map(|(id, known)| (id.to_string(), known.count)).collect();
         let contacts =
             self.0.contacts().into_iter().map(|(id, raft::Contact { silence, round_trip })| {
                 let silence =
                     distances::unexplained(silence, round_trip.min(context().distances.farthest()));
-                let (silent, round_trip) = (milliseconds(silence), milliseconds(round_trip));
-                (id.to_string(), json!({ "silentMs": silent, "roundTripMs": round_trip }))
+                let silent_ms = milliseconds(silence);
+                (id.to_string(), Contact { silent_ms, round_trip_ms: milliseconds(round_trip) })
             });
-        let contacts: serde_json::Map<String, Value> = contacts.collect();
         // Under a timeout that is far too short, probes are given up, and only the links know.
         let others = self.0.other_voters().into_iter();
         let farthest = others
@@ -110,39 +109,37 @@ impl LocalView for Replica {
             .max();
         let suggested =
             farthest.and_then(|it| election_timeout::suggest(self.0.election_timeout(), it));
-        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-        let learners: Vec<u64> =
-            metrics.membership_config.membership().non_write_voter_ids().collect();
-        json!({
-            "id": metrics.id,
-            "role": role,
-            "term": metrics.current_term,
-            "votedFor": metrics.vote.leader_id.voted_for,
-            "leader": leader,
-            "log": {
-                "lastIndex": metrics.last_log_index,
-                "commitIndex": committed,
-                "uncommitted": uncommitted,
-                "appliedIndex": summary.applied.index(),
-                "purgedIndex": index(&metrics.purged),
-                "snapshotIndex": index(&metrics.snapshot),
+        let status = ReplicaStatus {
+            id: Some(metrics.id),
+            role: Some(role),
+            term: Some(metrics.current_term),
+            voted_for: Some(metrics.vote.leader_id.voted_for),
+            leader,
+            log: LogStatus {
+                last_index: metrics.last_log_index,
+                commit_index: committed,
+                uncommitted,
+                applied_index: summary.applied.index(),
+                purged_index: index(&metrics.purged),
+                snapshot_index: index(&metrics.snapshot),
             },
-            "changes": summary.applied.changes,
-            "voters": voters,
-            "voterSets": metrics.membership_config.membership().get_joint_config(),
-            "isConfirmed": self.0.takes_part(),
-            "fullMembers": self.0.full_members(),
-            "unfitMembers": self.0.unfit_members(),
-            "learners": learners,
-            "retired": summary.members.retired,
-            "replication": replication,
-            "contacts": contacts,
-            "suggestedElectionMs": suggested.map_or(0.0, milliseconds),
-            "learnerLagMs": standby::lag(summary.members.is_learner(metrics.id)).map(milliseconds),
-            "leaderChanges": self.0.leader_changes(),
-            "generation": generations.own.count,
-            "knownGenerations": known,
-        })
+            changes: summary.applied.changes,
+            voters: metrics.membership_config.voter_ids().collect(),
+            voter_sets: metrics.membership_config.membership().get_joint_config().clone(),
+            is_confirmed: self.0.takes_part(),
+            full_members: self.0.full_members(),
+            unfit_members: self.0.unfit_members(),
+            learners: metrics.membership_config.membership().non_write_voter_ids().collect(),
+            retired: summary.members.retired.iter().copied().collect(),
+            replication,
+            contacts: contacts.collect(),
+            suggested_election_ms: suggested.map_or(0.0, milliseconds),
+            learner_lag_ms: standby::lag(summary.members.is_learner(metrics.id)).map(milliseconds),
+            leader_changes: self.0.leader_changes(),
+            generation: generations.own.count,
+            known_generations: known,
+        };
+        json!(status)
     }
 
     fn hash(&self) -> Result<Value, Refusal> {

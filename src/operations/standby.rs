@@ -4,13 +4,13 @@
 //! linearizable reads: once one has succeeded, the learner has every write that was acknowledged
 //! before that read began.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use requests::context::context;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use crate::raft::Replica;
+use crate::raft::{Replica, lock};
 use crate::store::{CompleteUntil, Disk};
 
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,18 +22,11 @@ const MAX_SILENCE: Duration = Duration::from_secs(10);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// `None` unless this process runs a learner that has been current once.
-static COMPLETE_UNTIL: Mutex<Option<SystemTime>> = Mutex::new(None);
-
-fn complete_until() -> MutexGuard<'static, Option<SystemTime>> {
-    COMPLETE_UNTIL.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The age of the latest moment before which this learner has every acknowledged write.
 /// It is zero on a voter.
 pub fn lag(is_learner: bool) -> Option<Duration> {
     match is_learner {
-        true => complete_until().map(|time| time.elapsed().unwrap_or_default()),
+        true => lock(&context().complete_until).map(|time| time.elapsed().unwrap_or_default()),
         false => Some(Duration::ZERO),
     }
 }
@@ -43,20 +36,20 @@ pub async fn track_learner(replica: Replica, id: u64, disk: Disk) {
     let is_learner = || replica.state().members().is_learner(id) && replica.doubt().is_none();
     let applied = || replica.state().summary().applied.index();
     let (mut saved, mut saved_index) = (CompleteUntil::read(&disk).map(|it| it.0), applied());
-    *complete_until() = saved.filter(|_| is_learner());
+    *lock(&context().complete_until) = saved.filter(|_| is_learner());
     let read = async {
         loop {
             let began = SystemTime::now();
             if is_learner() && catches_up(&replica).await {
-                *complete_until() = Some(began);
+                *lock(&context().complete_until) = Some(began);
             }
             sleep(READ_INTERVAL).await;
         }
     };
     let save = async {
         loop {
-            let time = complete_until().filter(|_| is_learner());
-            *complete_until() = time;
+            let time = lock(&context().complete_until).filter(|_| is_learner());
+            *lock(&context().complete_until) = time;
             let interval =
                 if applied() == saved_index { IDLE_SAVE_INTERVAL } else { SAVE_INTERVAL };
             let is_due = time.zip(saved).is_none_or(|(time, saved)| {

@@ -15,11 +15,13 @@ use requests::clocks::{self, Reading};
 use requests::context::context;
 use resolver::Responder;
 use tokio::sync::oneshot;
+use tokio_rustls::rustls;
 
 use super::batch::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, MAX_REPLY_BYTES,
     OLDEST_WIRE_VERSION, WIRE_HEADER, WIRE_VERSION, decode, encode_in,
 };
+use super::call_error::CallError;
 use super::pool::Pool;
 use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender, STUCK_AFTER};
 use super::session::{SESSION_HEADER, Ticket};
@@ -27,14 +29,12 @@ use super::stall::{Transfer, Transfers};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
 use super::{responder, schemes};
-use crate::client::{ErrorKind, peer_url};
+use crate::client::peer_url;
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
 /// Without the timeout, which varies, so that the log sees a repeated warning as such.
 pub(super) const NO_ANSWER: &str = "no answer in time";
-/// How rustls reports a certificate of another host or another CA.
-const BAD_CERTIFICATE: &str = "invalid peer certificate";
 /// How etcd's peer listener responds to a batch.
 const ETCD_NOT_FOUND: &str = "404 page not found";
 const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
@@ -79,12 +79,12 @@ struct Copies {
 /// Why there are no replies.
 enum Failure {
     /// No byte of the batch has left.
-    NotSent(String),
+    NotSent(CallError),
     /// The node could not read it, or is not the one that it is meant for.
-    Unread(String),
+    Unread(CallError),
     /// The node does not know the ticket or the path.
-    NotFound(String),
-    MaybeServed(String),
+    NotFound(CallError),
+    MaybeServed(CallError),
 }
 
 impl PeerClient {
@@ -160,8 +160,10 @@ impl PeerClient {
                 self.pool.note_response(began.elapsed());
                 self.note_responder(&batch.calls, replies);
             }
-            Err(Failure::NotSent(why)) if why.contains(BAD_CERTIFICATE) => {
-                self.pool.report(Responder::Other(why.clone()));
+            Err(Failure::NotSent(why))
+                if matches!(why.tls.as_deref(), Some(rustls::Error::InvalidCertificate(_))) =>
+            {
+                self.pool.report(Responder::Other(why.to_string()));
             }
             Err(Failure::NotSent(_)) => self.pool.note_no_connection(began.elapsed()),
             Err(_) => {}
@@ -312,7 +314,7 @@ impl PeerClient {
             }),
             Ok(()) = &mut leaves => {
                 let result = transfer.wait(timeout, replies).await;
-                result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.into())))
+                result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.to_owned().into())))
             }
         }
     }
@@ -328,8 +330,8 @@ impl PeerClient {
             self.clock.asked.set(Some(began));
             request = request.insert_header((clocks::HEADER, context().environment.unix_ms()));
         }
-        let sent = request.send_body(body).await.map_err(ErrorKind::from);
-        let mut response = sent.map_err(|kind| Failure::MaybeServed(kind.to_string()))?;
+        let sent = request.send_body(body).await.map_err(CallError::from);
+        let mut response = sent.map_err(Failure::MaybeServed)?;
         if reads_clock && response.status().is_success() {
             let header = response.headers().get(clocks::HEADER);
             self.clock
@@ -347,7 +349,7 @@ impl PeerClient {
             tickets.borrow_mut().push(Ticket { session, number: 1 });
         }
         let body = response.body().limit(MAX_REPLY_BYTES + 1024).await;
-        let body = body.map_err(|error| Failure::MaybeServed(error.to_string()))?;
+        let body = body.map_err(|error| Failure::MaybeServed(error.to_string().into()))?;
         TRAFFIC.received_bytes.inc_by(body.len() as u64);
         if !response.status().is_success() {
             let start: String = String::from_utf8_lossy(&body).chars().take(300).collect();
@@ -355,6 +357,7 @@ impl PeerClient {
                 ETCD_NOT_FOUND if response.status() == StatusCode::NOT_FOUND => IS_ETCD.into(),
                 start => format!("{}: {start}", response.status()),
             };
+            let why = CallError::from(why);
             let other = responder::of_rejection(response.headers(), &start);
             let is_misdirected = other.is_some();
             self.pool.report(other.unwrap_or(Responder::Unknown));
@@ -366,7 +369,7 @@ impl PeerClient {
             });
         }
         let replies = decode(&body).inspect_err(|_| self.pool.report(Responder::Unknown));
-        replies.map_err(|error| Failure::MaybeServed(error.to_string()))
+        replies.map_err(|error| Failure::MaybeServed(error.to_string().into()))
     }
 }
 

@@ -12,9 +12,10 @@ use requests::RepeatedWarning;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::call_error::CallError;
 use super::pool::{Pool, raised};
 use super::schemes;
-use crate::client::{ErrorKind, peer_url};
+use crate::client::peer_url;
 use crate::config::HttpUrl;
 use crate::raft::ReplicaId;
 
@@ -118,6 +119,17 @@ impl Inquirer {
         path: &str,
         body: &str,
     ) -> Result<(StatusCode, Bytes), String> {
+        self.call(peer, path, body).await.map_err(|error| error.text)
+    }
+
+    /// Like [`Self::get`], with the cause of a failure.
+    #[doc(hidden)]
+    pub async fn call(
+        &self,
+        peer: &HttpUrl,
+        path: &str,
+        body: &str,
+    ) -> Result<(StatusCode, Bytes), CallError> {
         if self.connected.get().elapsed() >= CONNECTION_LIFETIME {
             self.connected.set(Instant::now());
             self.pool.disconnect();
@@ -125,23 +137,24 @@ impl Inquirer {
         let url = peer_url(&peer.to_string());
         let attempt = async || {
             let request = self.pool.get(&(schemes::choose(&url) + path));
-            let sent = request.send_body(body.to_owned()).await;
-            let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
+            let mut response = request.send_body(body.to_owned()).await?;
             let body = response.body().limit(MAX_RESPONSE_BYTES).await;
             Ok((response.status(), body.map_err(|error| error.to_string())?))
         };
         let exchange = async {
-            let first: Result<(StatusCode, Bytes), String> = attempt().await;
+            let first: Result<(StatusCode, Bytes), CallError> = attempt().await;
             let failure = match &first {
-                Ok((StatusCode::BAD_REQUEST, body)) => str::from_utf8(body).unwrap_or_default(),
-                Ok(_) => "",
+                Ok((StatusCode::BAD_REQUEST, body)) => {
+                    &CallError::from(String::from_utf8_lossy(body).into_owned())
+                }
+                Ok(_) => return first,
                 Err(why) => why,
             };
             if schemes::learn(&url, failure) { attempt().await } else { first }
         };
         // Connecting and the handshake may each take the raised timeout.
         let limit = REQUEST_TIMEOUT + 2 * raised(Duration::ZERO);
-        let silent = |_| Err(format!("no response within {limit:?}"));
+        let silent = |_| Err(format!("no response within {limit:?}").into());
         timeout(limit, exchange).await.unwrap_or_else(silent)
     }
 }

@@ -22,6 +22,7 @@
 
 mod acceptor;
 mod batch;
+mod call_error;
 mod client;
 mod discovery;
 mod inquiries;

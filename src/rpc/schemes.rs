@@ -9,13 +9,14 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use tokio_rustls::rustls::{Error, InvalidMessage};
+
+use super::call_error::CallError;
 use crate::client::tls_generation;
 use crate::raft::lock;
 
-/// How a TLS listener responds to plain HTTP.
+/// How a TLS listener responds to plain HTTP. Released peers give no other sign of it.
 const SPEAKS_TLS: &str = "This listener speaks TLS";
-/// How rustls reports a plain HTTP response.
-const SPEAKS_HTTP: &str = "InvalidContentType";
 
 static PREFERS_TLS: AtomicBool = AtomicBool::new(false);
 static SPOKE_TLS: Mutex<BTreeMap<String, bool>> = Mutex::new(BTreeMap::new());
@@ -35,11 +36,12 @@ pub(super) fn choose(url: &str) -> String {
 }
 
 /// Takes note of a failed call, and returns whether the other scheme is worth a try.
-pub(super) fn learn(url: &str, failure: &str) -> bool {
-    let is_other = url.starts_with("http:")
-        && tls_generation().is_some()
-        && [SPEAKS_TLS, SPEAKS_HTTP].iter().any(|sign| failure.contains(sign));
-    let speaks_tls = failure.contains(SPEAKS_TLS);
+pub(super) fn learn(url: &str, failure: &CallError) -> bool {
+    let speaks_tls = failure.text.contains(SPEAKS_TLS);
+    let speaks_http =
+        failure.tls.as_deref() == Some(&Error::InvalidMessage(InvalidMessage::InvalidContentType));
+    let is_other =
+        url.starts_with("http:") && tls_generation().is_some() && (speaks_tls || speaks_http);
     if is_other && lock(&SPOKE_TLS).insert(url.into(), speaks_tls) != Some(speaks_tls) {
         let how = if speaks_tls { "with" } else { "without" };
         log::warn!(

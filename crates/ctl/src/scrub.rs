@@ -3,16 +3,18 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use serde_json::{Value, json};
+use node_status::{Repair, read};
+use serde_json::json;
 
 use super::ControlError;
 use super::output::say;
 use super::status::repair::trouble;
-use super::status::{endpoint, summary};
+use super::status::{Report, endpoint, summary};
 use client::{Endpoint, Operator, OperatorError};
 
 const PATH: &str = "/v2/admin/scrub";
-/// How a node's rejection says that it has nothing to scrub.
+/// How a node's rejection says that it has nothing to scrub. Released nodes give it the status of
+/// an unknown route, so the text has to tell them apart.
 const NO_STORE: &str = "no store of its own";
 const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,9 +27,9 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     let nodes = Vec::from_iter(endpoints.iter().map(|it| Operator::new(it.url())));
     let body = json!({});
     let scrubs = nodes.iter().map(async |node| match node.post(PATH, &body, TIMEOUT).await {
-        Ok(_) => wait(node, None, Duration::ZERO).await,
+        Ok(_) => wait(node, None, Duration::ZERO).await.map(Some),
         Err(OperatorError::Refused { message, .. }) if message.contains(NO_STORE) => {
-            check_acceptors(node).await
+            check_acceptors(node).await.map(|()| None)
         }
         Err(error) => Err(error.to_string()),
     });
@@ -42,18 +44,18 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
         let patience = 2 * began.elapsed() + PATIENCE;
         let scrubbed = nodes.iter().zip(started).zip(results);
         let compared = scrubbed.map(async |((node, started), result)| {
-            if result.as_deref() == Ok(ACCEPTORS_SERVE) {
+            if result == Ok(None) {
                 return result;
             }
             started.map_err(|error| error.to_string())?;
-            wait(node, index, patience).await
+            wait(node, index, patience).await.map(Some)
         });
         results = join_all(compared).await;
     }
     let mut failed = Vec::new();
     for (name, result) in names.iter().zip(results) {
         failed.extend(result.is_err().then_some(name.as_str()));
-        let (Ok(line) | Err(line)) = result;
+        let (Ok(line) | Err(line)) = result.map(|line| line.unwrap_or(ACCEPTORS_SERVE.into()));
         say(&format!("{name}: {line}"));
     }
     match failed[..] {
@@ -63,11 +65,11 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
 }
 
 /// A node without a store, such as one whose acceptors are in Redis, can only tell whether they serve.
-async fn check_acceptors(node: &Operator) -> Result<String, String> {
-    let told = [endpoint::describe(node).await.map_err(|error| error.to_string())?];
+async fn check_acceptors(node: &Operator) -> Result<(), String> {
+    let told = [Report::of(&endpoint::describe(node).await.map_err(|error| error.to_string())?)];
     match summary::problems(&told).first() {
         Some((member, _, problem)) => Err(format!("{member} {problem}")),
-        None => Ok(ACCEPTORS_SERVE.into()),
+        None => Ok(()),
     }
 }
 
@@ -86,19 +88,20 @@ async fn name(endpoint: &Endpoint) -> String {
 async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result<String, String> {
     let began = Instant::now();
     loop {
-        let mut state = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
-        if state["scrub"]["isRunning"] == false {
-            let is_compared = state["comparedIndex"].as_u64() >= index;
+        let told = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
+        let mut state: Repair = read(&told);
+        if !state.scrub.is_running {
+            let is_compared = state.compared_index >= index;
             if index.is_none() || !is_compared {
                 // That is the result of an earlier comparison.
-                state["agrees"] = Value::Null;
+                state.agrees = None;
             }
             if let Some(trouble) = trouble(&state) {
                 return Err(trouble);
-            } else if state["scrub"]["finished"] == 0 {
+            } else if state.scrub.finished == 0 {
                 return Err("it has restarted; see its log".into());
             } else if is_compared {
-                let megabytes = state["scrub"]["bytes"].as_u64().unwrap_or(0).div_ceil(1_000_000);
+                let megabytes = state.scrub.bytes.div_ceil(1_000_000);
                 let compared = if index.is_some() { ", and a majority has its state" } else { "" };
                 return Ok(format!("{megabytes} MB are intact{compared}"));
             } else if began.elapsed() > patience {

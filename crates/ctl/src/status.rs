@@ -3,6 +3,7 @@
 pub(crate) mod endpoint;
 mod links;
 pub(crate) mod repair;
+mod report;
 pub(crate) mod summary;
 
 use std::collections::BTreeMap;
@@ -10,8 +11,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use node_status::{NodeStatus, read};
 use serde_json::{Value, json};
 
+pub(crate) use self::report::Report;
 use super::ControlError;
 use super::dump::{Format, aligned, row};
 use super::output::{say, say_anew};
@@ -78,23 +81,21 @@ pub async fn show_status_at(
 }
 
 async fn show(
-    survey: impl AsyncFn() -> Vec<Value>,
+    survey: impl AsyncFn() -> Vec<Report>,
     StatusOptions { within, watch, format, has_summary }: StatusOptions,
 ) -> Result<(), ControlError> {
     let (began, mut settling_polls) = (Instant::now(), 0);
     loop {
         let statuses = survey().await;
-        let is_away = |status: &&Value| status["ready"] == false;
-        let waits_for: Vec<&str> =
-            statuses.iter().filter(is_away).filter_map(|status| status["node"].as_str()).collect();
+        let away = statuses.iter().filter(|it| it.ready == Some(false));
+        let waits_for = Vec::from_iter(away.map(|it| it.node.as_str()));
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
         // A failed health check may stop a node that still serves, and that the quorum needs.
         let is_health_check = statuses.len() == 1 && within.is_zero();
-        let first_with =
-            |flag: &str| statuses.iter().find(|it| !is_health_check && it[flag] == true);
-        let is_repairing = first_with("isRepairing").is_some();
-        let damaged = first_with("isDamaged").and_then(|status| status["node"].as_str());
+        let mut checked = statuses.iter().filter(|_| !is_health_check);
+        let is_repairing = checked.clone().any(|it| it.status.repair.is_under_way);
+        let damaged = checked.find(|it| it.status.repair.scrub.damage.is_some()).map(|it| &it.node);
         let is_healing = is_settling || is_repairing || damaged.is_some();
         let prints_summary_once = has_summary && watch.is_none() && matches!(format, Format::Table);
         let is_summary_stale = prints_summary_once && summary::counts_dead_node(&statuses);
@@ -106,7 +107,9 @@ async fn show(
         }
         let mismatch = cluster_mismatch(&statuses);
         let mut lines = match format {
-            Format::Json => vec![serde_json::to_string_pretty(&statuses).expect("plain values")],
+            Format::Json => {
+                vec![format!("{:#}", Value::from_iter(statuses.iter().map(Report::to_json)))]
+            }
             Format::Table => {
                 let summary = if has_summary { summary::lines(&statuses) } else { Vec::new() };
                 let mut notes = [troubles(&statuses), summary].concat();
@@ -135,11 +138,11 @@ async fn show(
 }
 
 /// Names every cluster and its nodes, if there is more than one.
-fn cluster_mismatch(statuses: &[Value]) -> Option<String> {
+fn cluster_mismatch(statuses: &[Report]) -> Option<String> {
     let mut clusters: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for status in statuses {
-        if let Some(id) = status["clusterId"].as_str() {
-            clusters.entry(id).or_default().extend(status["node"].as_str());
+        if let Some(id) = &status.cluster_id {
+            clusters.entry(id).or_default().push(&status.node);
         }
     }
     let each = clusters.iter().map(|(id, nodes)| format!("{id} ({})", nodes.join(", ")));
@@ -152,47 +155,60 @@ fn cluster_mismatch(statuses: &[Value]) -> Option<String> {
     })
 }
 
+/// An element of `GET /acceptors`.
+#[derive(Default, serde::Deserialize)]
+struct Acceptor {
+    id: String,
+    status: Option<Standing>,
+}
+
+#[derive(serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Standing {
+    is_member: Option<bool>,
+    is_confirmed: Option<bool>,
+}
+
 /// A node whose acceptor does not serve is not ready, though its proposer may be. All
 /// proposers are asked: the network may be cut between one of them and an acceptor.
-async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Value]) {
+async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report]) {
     let asked = nodes.iter().zip(&*statuses);
-    let asked = asked.filter(|(_, told)| told["protocol"] == "caspaxos" && told["ready"] == true);
+    let asked = asked.filter(|(_, told)| told.is_caspaxos() && told.ready == Some(true));
     let told = join_all(asked.filter_map(|(node, _)| node.admin_url()).map(async |admin| {
         Operator::new(&admin.to_string()).get("/acceptors", TIMEOUT).await.unwrap_or_default()
     }));
     let told = told.await;
-    let mut standings: BTreeMap<&str, &Value> = BTreeMap::new();
-    for acceptor in told.iter().filter_map(Value::as_array).flatten() {
-        let id = acceptor["id"].as_str().unwrap_or_default();
-        let known = standings.entry(id).or_insert(&acceptor["status"]);
-        if known.is_null() {
-            *known = &acceptor["status"];
-        }
+    let mut standings: BTreeMap<String, Option<Standing>> = BTreeMap::new();
+    for Acceptor { id, status } in told.iter().filter_map(Value::as_array).flatten().map(read) {
+        let known = standings.entry(id).or_default();
+        *known = known.take().or(status);
     }
     for (id, standing) in standings {
         let has_it = |node: &&Deployment| {
             node.actors.acceptor.as_ref().is_some_and(|own| own.id.to_string() == id)
         };
         let Some(index) = nodes.iter().position(has_it) else { continue };
-        let trouble = match (standing.is_null(), &standing["isMember"], &standing["isConfirmed"]) {
-            (true, ..) => "does not answer",
-            (_, Value::Bool(false), _) => {
+        let trouble = match standing {
+            None => "does not answer",
+            Some(Standing { is_member: Some(false), .. }) => {
                 "is rejected: it has lost its data or belongs to another cluster"
             }
-            (.., Value::Bool(false)) => "does not serve yet: the others have not confirmed it",
+            Some(Standing { is_confirmed: Some(false), .. }) => {
+                "does not serve yet: the others have not confirmed it"
+            }
             _ => "",
         };
         let shown = &mut statuses[index];
         // This is more precise than what the node says about its own acceptor.
-        if !trouble.is_empty() && (shown["ready"] != false || shown["storeCounts"] == false) {
-            shown["reason"] = format!("acceptor {id} {trouble}").into();
+        if !trouble.is_empty() && (shown.ready != Some(false) || shown.has_store_problem) {
+            shown.reason = format!("acceptor {id} {trouble}").into();
         }
-        shown["ready"] = (trouble.is_empty() && shown["ready"] != false).into();
+        shown.ready = (trouble.is_empty() && shown.ready != Some(false)).into();
     }
 }
 
 /// What one node tells of itself.
-async fn status(node: &Deployment) -> Value {
+async fn status(node: &Deployment) -> Report {
     let client = node.client_url().map(|url| url.to_string());
     let admin = node.admin_url().map(|url| url.to_string());
     let shown = json!({
@@ -202,7 +218,9 @@ async fn status(node: &Deployment) -> Value {
         "peer": node.peer_url(),
         "data": node.data_dir,
     });
-    let Some(url) = client else { return shown };
+    let Some(url) = client else {
+        return Report { node: node.node.clone(), shown, ..Report::default() };
+    };
     let told = async {
         match admin {
             Some(admin) => Some(Operator::new(&admin).get("/debug", TIMEOUT).await),
@@ -213,13 +231,13 @@ async fn status(node: &Deployment) -> Value {
 }
 
 /// A node that was given no name is shown under its own.
-async fn status_at(node: &Endpoint) -> Value {
+async fn status_at(node: &Endpoint) -> Report {
     let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
     let client = Operator::new(node.url());
     let told = async { Some(endpoint::describe(&client).await) };
     let mut shown = complete(json!({ "node": name, "client": node.url() }), &client, told).await;
-    if !shown["node"].is_string() {
-        shown["node"] = node.name().into();
+    if shown.node.is_empty() {
+        shown.node = node.name().into();
     }
     shown
 }
@@ -229,7 +247,7 @@ async fn complete(
     mut shown: Value,
     client: &Operator,
     told: impl Future<Output = Option<Result<Value, OperatorError>>>,
-) -> Value {
+) -> Report {
     let (version, health, told) =
         futures::join!(client.get("/version", TIMEOUT), client.get("/health", TIMEOUT), told);
     let (told, refused) = match told {
@@ -241,18 +259,15 @@ async fn complete(
     let health = health.and_then(|health| version.clone().map(|_| health));
     let version = version.unwrap_or_default();
     (shown["protocol"], shown["pid"]) = (version["protocol"].clone(), version["pid"].clone());
-    if shown["node"].is_null() {
-        shown["node"] = version["node"].clone();
-    }
     shown["clusterId"] = version["clusterId"].clone();
     shown["release"] = version["gryadka"].clone();
-    shown["ready"] = health.as_ref().is_ok_and(|health| health["store"].is_null()).into();
+    let store_problem = health.as_ref().ok().and_then(|it| read::<Option<String>>(&it["store"]));
+    let has_store_problem = store_problem.is_some();
+    let reason = store_problem.or(health.as_ref().err().map(ToString::to_string));
     match health {
-        Ok(health) if health["store"].is_string() => {
-            (shown["reason"], shown["storeCounts"]) = (health["store"].clone(), false.into());
-        }
+        Ok(_) if has_store_problem => shown["storeCounts"] = false.into(),
         Ok(health) => shown["chaos"] = health["chaos"].clone(),
-        Err(error) => shown["reason"] = error.to_string().into(),
+        Err(_) => {}
     }
     for field in ["role", "leaderName", "term", "uptimeSeconds", "redundancy", "v3", "memberNames"]
     {
@@ -261,20 +276,34 @@ async fn complete(
     shown["appliedIndex"] = told["log"]["appliedIndex"].clone();
     shown["diskBytes"] = told["disk"]["writtenBytes"].clone();
     shown["diskFreeBytes"] = told["disk"]["freeBytes"].clone();
-    shown["alarms"] = match told.is_null() && shown["ready"] == true {
+    shown["alarms"] = match told.is_null() && reason.is_none() {
         true => alarm_of_probe(client).await,
         false => told["v3"]["alarms"].clone(),
     };
     shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
-    shown["isDamaged"] = told["repair"]["scrub"]["damage"].is_string().into();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
-    let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
-    let repair = repair::trouble(&told["repair"]);
-    let addresses = told["addressProblems"].as_array().into_iter().flatten();
-    let addresses = addresses.filter_map(|problem| problem.as_str().map(str::to_owned));
-    let troubles = refused.into_iter().chain(full).chain(repair).chain(addresses);
-    shown["troubles"] = troubles.chain(links::troubles(&told)).collect::<Vec<String>>().into();
-    shown
+    let status: NodeStatus = read(&told);
+    let mut troubles = Vec::from_iter(refused);
+    troubles.extend(status.is_disk_full().then(|| "its disk is full".to_owned()));
+    troubles.extend(repair::trouble(&status.repair));
+    troubles.extend(status.address_problems.iter().cloned().chain(links::troubles(&status)));
+    shown["isDamaged"] = status.repair.scrub.damage.is_some().into();
+    shown["troubles"] = json!(troubles);
+    Report {
+        node: shown["node"].as_str().or(version["node"].as_str()).unwrap_or_default().into(),
+        ready: Some(reason.is_none()),
+        reason,
+        has_store_problem,
+        has_chaos: !shown["chaos"].is_null(),
+        protocol: read(&version["protocol"]),
+        cluster_id: read(&version["clusterId"]),
+        release: read(&version["gryadka"]),
+        unused_acceptor: None,
+        alarms: read(&shown["alarms"]),
+        troubles,
+        status,
+        shown,
+    }
 }
 
 /// etcd's probe names an alarm even to a caller who may not read the details.
@@ -287,46 +316,33 @@ async fn alarm_of_probe(client: &Operator) -> Value {
     }
 }
 
-fn table(statuses: &[Value]) -> Vec<Vec<String>> {
+fn table(statuses: &[Report]) -> Vec<Vec<String>> {
     let columns =
         ["node", "ready", "role", "leader", "term", "applied", "lag", "up", "log", "release"];
-    let applied = |status: &Value| status["appliedIndex"].as_u64();
-    let newest = statuses.iter().filter_map(applied).max();
+    let newest = statuses.iter().filter_map(|it| it.status.replica.log.applied_index).max();
     let mut table = vec![row(columns)];
-    for status in statuses {
-        let text = |field: &str| match &status[field] {
-            Value::Null => "-".to_owned(),
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
-        };
-        let ready = match (&status["ready"], status["chaos"].is_null()) {
-            (Value::Bool(true), true) => "yes",
-            (Value::Bool(true), false) => "chaos",
-            (Value::Bool(false), _) => "no",
-            // It serves no clients.
-            _ => "-",
-        };
-        let role = match (status["protocol"].as_str(), &status["role"]) {
-            (Some("caspaxos"), _) => "proposer".to_owned(),
-            _ => text("role"),
-        };
-        let lag = newest.zip(applied(status)).map(|(newest, applied)| newest - applied);
-        let uptime = status["uptimeSeconds"].as_u64().map(short_time);
-        let log =
-            status["diskBytes"].as_u64().map(|bytes| format!("{} MB", bytes.div_ceil(1_000_000)));
-        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());
-        table.push(vec![
-            text("node"),
-            ready.into(),
-            role,
-            text("leaderName"),
-            text("term"),
-            text("appliedIndex"),
-            or_dash(lag.map(|lag| lag.to_string())),
-            or_dash(uptime),
-            or_dash(log),
-            text("release"),
-        ]);
+    for report in statuses {
+        let NodeStatus { replica, disk, leader_name, uptime_seconds, .. } = &report.status;
+        let ready = report.ready.map(|ready| match ready {
+            true if report.has_chaos => "chaos",
+            true => "yes",
+            false => "no",
+        });
+        let applied = replica.log.applied_index;
+        let log_bytes = disk.as_ref().and_then(|disk| disk.written_bytes);
+        let cells = [
+            Some(report.node.clone()),
+            ready.map(str::to_owned),
+            report.is_caspaxos().then(|| "proposer".into()).or(replica.role.clone()),
+            leader_name.clone().flatten(),
+            replica.term.map(|term| term.to_string()),
+            applied.map(|index| index.to_string()),
+            newest.zip(applied).map(|(newest, applied)| (newest - applied).to_string()),
+            uptime_seconds.map(short_time),
+            log_bytes.map(|bytes| format!("{} MB", bytes.div_ceil(1_000_000))),
+            report.release.clone(),
+        ];
+        table.push(cells.map(|cell| cell.unwrap_or_else(|| "-".into())).into());
     }
     table
 }
@@ -342,12 +358,9 @@ fn short_time(seconds: u64) -> String {
 }
 
 /// Why a node is not ready, and who does not answer it.
-fn troubles(statuses: &[Value]) -> Vec<String> {
-    let lines = statuses.iter().flat_map(|status| {
-        let node = status["node"].as_str().unwrap_or_default();
-        let more = status["troubles"].as_array().into_iter().flatten();
-        let all = [&status["reason"]].into_iter().chain(more).filter_map(Value::as_str);
-        all.map(move |why| format!("{node}: {why}"))
+fn troubles(statuses: &[Report]) -> Vec<String> {
+    let lines = statuses.iter().flat_map(|Report { node, reason, troubles, .. }| {
+        reason.iter().chain(troubles).map(move |why| format!("{node}: {why}"))
     });
     lines.collect()
 }
@@ -361,16 +374,16 @@ mod tests {
         let replica = |number: u64, role: &str, applied: u64| {
             json!({
                 "node": format!("node-{number}"), "ready": true, "protocol": "raft", "role": role,
-                "leaderName": "node-2", "term": 12, "appliedIndex": applied,
-                "uptimeSeconds": 40_000 * number, "diskBytes": 750_000_000_u64, "release": "0.10.2",
+                "leaderName": "node-2", "term": 12, "log": { "appliedIndex": applied },
+                "uptimeSeconds": 40_000 * number, "disk": { "writtenBytes": 750_000_000 }, "release": "0.10.2",
             })
         };
         let statuses = [replica(1, "follower", 1_234_000), replica(2, "leader", 1_234_567)];
-        let lines = aligned(&table(&statuses));
+        let lines = aligned(&table(&statuses.each_ref().map(read)));
         assert!(lines.iter().all(|line| line.len() <= 80), "{lines:#?}");
         assert!(lines[1].contains(" 567 ") && lines[1].contains("11h"), "{lines:#?}");
         let away =
             json!({ "node": "p3", "ready": false, "reason": "no answer", "troubles": ["x"] });
-        assert_eq!(troubles(&[away]), ["p3: no answer", "p3: x"]);
+        assert_eq!(troubles(&[read(&away)]), ["p3: no answer", "p3: x"]);
     }
 }

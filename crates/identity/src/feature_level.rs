@@ -23,8 +23,9 @@ pub struct FeatureLevel(u8);
 /// A feature needs a higher level than the cluster has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "this needs feature level {needed} and the cluster is at level {current}; upgrade all nodes, \
-     then run `gryadkactl upgrade finish`"
+    "{start}{needed} and the cluster is at level {current}; upgrade all nodes, \
+     then run `gryadkactl upgrade finish`",
+    start = crate::reasons::NEEDS_LEVEL
 )]
 #[non_exhaustive]
 pub struct LevelTooLow {

@@ -6,6 +6,8 @@ mod cluster;
 mod feature_level;
 pub mod generation;
 mod raise;
+#[doc(hidden)]
+pub mod reasons;
 mod restore_mark;
 mod restore_step;
 #[doc(hidden)]

@@ -33,15 +33,9 @@ impl RestoreMark {
     /// Why this mark does not admit a write.
     pub fn rejection(self) -> &'static str {
         match self.unfinished() {
-            Some(_) if self == Self::AWAITED => {
-                "a restore is awaited (--await-restore); run `gryadkactl restore`, or `gryadkactl \
-                 abort-restore` to serve without one"
-            }
-            Some(_) => {
-                "a restore is unfinished; if it was interrupted, run `gryadkactl restore` again \
-                 with the same file, or `gryadkactl abort-restore`"
-            }
-            None => "this restore has ended, or another has begun",
+            Some(_) if self == Self::AWAITED => crate::reasons::RESTORE_AWAITED,
+            Some(_) => crate::reasons::RESTORE_UNFINISHED,
+            None => crate::reasons::RESTORE_ENDED,
         }
     }
 

@@ -4,8 +4,8 @@
 //! one, so it asks for that of its thread with [`context`].
 
 use std::cell::RefCell;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, SystemTime};
 
 use config::MemoryBudget;
 use kv::Refusal;
@@ -54,6 +54,9 @@ pub struct Context {
     /// Each backup and each rescan reads all keys.
     pub backups: Limit,
     pub rescans: Limit,
+    pub scrub: Mutex<node_status::Scrub>,
+    /// On a learner that has been current once, the moment before which it has every write.
+    pub complete_until: Mutex<Option<SystemTime>>,
 }
 
 /// What a program may set once, before its node starts.
@@ -83,6 +86,8 @@ impl Context {
             codec_threads: Limit::with_unbounded_queue(4),
             backups: Limit::new(2),
             rescans: Limit::new(1),
+            scrub: Mutex::default(),
+            complete_until: Mutex::default(),
         })
     }
 

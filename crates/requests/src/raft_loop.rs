@@ -24,7 +24,7 @@ use crate::failed_proposals::FAILED_PROPOSALS;
 use crate::handoff::{self, Handoff, Inbox};
 use crate::permit::Permit;
 
-const STOPPED: &str = "the node stopped before it had a response";
+const STOPPED: &str = identity::reasons::STOPPED_BEFORE_RESPONSE;
 
 /// A handle to the replica actor, for any thread.
 #[derive(Clone)]

@@ -400,6 +400,11 @@ impl Service {
         self.replica.as_ref().map(|replica| replica.view.describe())
     }
 
+    #[doc(hidden)]
+    pub fn replica_status(&self) -> Option<node_status::ReplicaStatus> {
+        self.state().as_ref().map(node_status::read)
+    }
+
     /// A hash over all keys; `None` where there is nothing to see. It counts
     /// as a listing.
     pub async fn hash(&self) -> Option<Result<serde_json::Value, Refusal>> {
@@ -429,22 +434,27 @@ impl Service {
 
     /// What is under way, and how much may be.
     pub fn describe(&self) -> serde_json::Value {
+        serde_json::json!(self.under_way())
+    }
+
+    #[doc(hidden)]
+    pub fn under_way(&self) -> node_status::UnderWay {
         let (value_bytes, most_value_bytes) = self.admitter.values.in_use();
-        serde_json::json!({
-            "commands": self.admitter.commands.used(),
-            "mostCommands": Self::MAX_COMMANDS,
-            "listings": self.admitter.listings.used(),
-            "mostListings": Self::MAX_LISTINGS,
-            "waiting": self.admitter.queue.waiting(),
-            "rejected": self.admitter.queue.rejected(),
-            "valueBytes": value_bytes,
-            "mostValueBytes": most_value_bytes,
-            "watchers": self.watch_counts().watchers,
-            "watchEvents": self.watch_counts().events,
-            "droppedWatchers": self.watch_counts().dropped,
-            "ttlKeys": self.ttl_counts().tracked,
-            "expiredKeys": self.ttl_counts().expired,
-        })
+        node_status::UnderWay {
+            commands: self.admitter.commands.used(),
+            most_commands: Self::MAX_COMMANDS,
+            listings: self.admitter.listings.used(),
+            most_listings: Self::MAX_LISTINGS,
+            waiting: self.admitter.queue.waiting(),
+            rejected: self.admitter.queue.rejected(),
+            value_bytes,
+            most_value_bytes,
+            watchers: self.watch_counts().watchers,
+            watch_events: self.watch_counts().events,
+            dropped_watchers: self.watch_counts().dropped,
+            ttl_keys: self.ttl_counts().tracked,
+            expired_keys: self.ttl_counts().expired,
+        }
     }
 
     /// Refuses everything from now on and ends all watches; what is under way goes on.
@@ -481,4 +491,4 @@ pub fn shard_of(key: &Key, shards: usize) -> usize {
     (hasher.finish() % shards as u64) as usize
 }
 
-const STOPPED: &str = "the node stopped before it had an answer";
+const STOPPED: &str = identity::reasons::STOPPED_BEFORE_ANSWER;

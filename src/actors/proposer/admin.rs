@@ -1,7 +1,8 @@
 //! What operators ask of a proposer.
 
 use actix::{Context, Handler};
-use serde_json::{Map, Value, json};
+use node_status::{AcceptorLink, ProposerStatus};
+use serde_json::json;
 
 use super::super::admin::{Collect, Describe, Follow, Inquire, Reconfigure, Siblings};
 use super::sweeps::Raised;
@@ -239,37 +240,38 @@ impl Handler<Describe> for Proposer {
         let blocking = self.blocking_acceptors(self.now());
         let acceptors = links.map(|(id, link)| {
             let load = link.load();
-            let shown = json!({
-                "queued": load.queued,
-                "batchesUnderWay": load.batches_under_way,
-                "roundTripMs": load.round_trip.as_secs_f64() * 1000.0,
-                "problem": self.view.store_problems.current(id),
-                "silentMs": load.silence.as_secs_f64() * 1000.0,
-                "blocksWrites": blocking.contains(id),
-            });
+            let shown = AcceptorLink {
+                queued: load.queued,
+                batches_under_way: load.batches_under_way,
+                round_trip_ms: load.round_trip.as_secs_f64() * 1000.0,
+                problem: self.view.store_problems.current(id),
+                silent_ms: load.silence.as_secs_f64() * 1000.0,
+                blocks_writes: blocking.contains(id),
+            };
             (id.to_string(), shown)
         });
-        let acceptors: Map<String, Value> = acceptors.collect();
         let load = self.core.load();
         let counts = load.counts;
-        // Who asked may have gone.
-        let _ = answer.send(json!({
-            "clusterId": self.core.cluster(),
-            "unidentified": self.unidentified.as_ref().map(|(why, _)| self.explain_unidentified(why)),
-            "ballot": self.core.last_ballot().to_string(),
-            "age": self.core.age(),
-            "cachedPromises": { "keys": load.cached, "bytes": load.cached_bytes },
-            "queues": { "keys": load.keys, "commands": load.commands, "backingOff": load.backing_off },
-            "roundTripMs": load.round_trip.as_secs_f64() * 1000.0,
-            "acceptors": acceptors,
-            "counts": {
+        let status = ProposerStatus {
+            cluster_id: json!(self.core.cluster()),
+            unidentified: self.unidentified.as_ref().map(|(why, _)| self.explain_unidentified(why)),
+            ballot: self.core.last_ballot().to_string(),
+            age: json!(self.core.age()),
+            cached_promises: json!({ "keys": load.cached, "bytes": load.cached_bytes }),
+            queues: json!({ "keys": load.keys, "commands": load.commands, "backingOff": load.backing_off }),
+            round_trip_ms: load.round_trip.as_secs_f64() * 1000.0,
+            acceptors: acceptors.collect(),
+            counts: json!({
                 "phases": counts.phases,
                 "reads": counts.reads,
                 "accepts": counts.accepts,
                 "oneRoundAccepts": counts.one_round_accepts,
                 "conflicts": counts.conflicts,
                 "givenUp": counts.given_up,
-            },
-        }));
+            }),
+            ..ProposerStatus::default()
+        };
+        // Who asked may have gone.
+        let _ = answer.send(json!(status));
     }
 }

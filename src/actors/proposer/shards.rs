@@ -20,7 +20,7 @@ use crate::identity::RestoreMark;
 use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Node, Ttl, Write};
 use crate::kv::{Answer, Command, Key, Refusal, Submission, Verdict};
 
-pub(crate) const STOPPED: &str = "the node stopped before the request finished";
+pub(crate) const STOPPED: &str = identity::reasons::STOPPED_BEFORE_END;
 
 /// While expiry lags by more than this, a write that creates a key with a TTL is answered later.
 const TOLERATED_LAG_MS: u64 = 1000;

@@ -69,7 +69,7 @@ pub async fn batch(
     // This check only gives a clear error. The protocol repeats it where it orders the writes.
     let mark = state.restore_mark().await?;
     if options.run.map_or(mark.unfinished() != options.backup, |run| run != mark) {
-        return Err(ApiError::Conflict("this restore has ended, or another has begun".into()));
+        return Err(ApiError::Conflict(identity::reasons::RESTORE_ENDED.into()));
     }
     let has_alarm = state.service.v3().is_some_and(|v3| !v3.alarms().is_empty());
     if has_alarm && work.v3.is_some() && mark.admits(None) {

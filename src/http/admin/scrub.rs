@@ -9,7 +9,7 @@ use crate::operations::health_checks;
 
 /// `GET /v2/admin/scrub`.
 pub async fn show(state: web::Data<ClientState>) -> HttpResponse {
-    HttpResponse::Ok().json(health_checks::describe(state.service.v3().as_ref()))
+    HttpResponse::Ok().json(json!(health_checks::describe(state.service.v3().as_ref())))
 }
 
 /// `POST /v2/admin/scrub`.

@@ -80,8 +80,7 @@ pub async fn add_member(state: &ClientState, peer_url: String) -> Result<MemberV
     // After a linearizable read, this node knows every earlier member.
     state.upgrader().index().await?;
     let members = state.service.members().unwrap_or_default();
-    let replica = state.service.state().unwrap_or_default();
-    let retired = replica["retired"].as_array().into_iter().flatten().filter_map(|id| id.as_u64());
+    let retired = state.service.replica_status().unwrap_or_default().retired;
     let used: Vec<ReplicaId> = members.iter().map(|member| member.id).chain(retired).collect();
     let id = (1..=ReplicaId::MAX).find(|id| !used.contains(id)).expect("not all ids are in memory");
     let change = MemberChange::Add { id, peer_url: peer_url.clone() };

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use actix_web::{HttpRequest, HttpResponse, web};
+use node_status::ReplicaStatus;
 use serde_json::{Map, Value, json};
 
 use super::members::{answer, check_read, leaderless};
@@ -12,17 +13,17 @@ use crate::http::{ApiError, ClientState};
 /// `GET /v2/stats/self`.
 pub async fn own(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let stats = replica(&request, &state).map(|replica| {
-        let role = match replica["role"].as_str() {
+        let role = match replica.role.as_deref() {
             Some("leader") => "StateLeader",
             Some("candidate") => "StateCandidate",
             _ => "StateFollower",
         };
         json!({
             "name": state.node,
-            "id": hexadecimal(replica["id"].as_u64()),
+            "id": hexadecimal(replica.id),
             "state": role,
             "startTime": timestamp(SystemTime::now() - state.metrics.age()),
-            "leaderInfo": { "leader": hexadecimal(replica["leader"].as_u64()) },
+            "leaderInfo": { "leader": hexadecimal(replica.leader) },
         })
     });
     answer(&state, stats)
@@ -31,17 +32,18 @@ pub async fn own(request: HttpRequest, state: web::Data<ClientState>) -> HttpRes
 /// `GET /v2/stats/leader`, which only the leader serves.
 pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let replica = replica(&request, &state);
-    if replica.as_ref().is_ok_and(|replica| replica["leader"] != replica["id"]) {
+    if replica.as_ref().is_ok_and(|replica| replica.leader != replica.id) {
         return HttpResponse::Forbidden().json(json!({ "message": "not current leader" }));
     }
     let stats = replica.map(|replica| {
         let members = state.service.members().into_iter().flatten();
-        let followers = members.filter(|member| replica["id"] != member.id).map(|member| {
-            let round_trip_ms = &replica["contacts"][member.id.to_string()]["roundTripMs"];
+        let followers = members.filter(|member| replica.id != Some(member.id)).map(|member| {
+            let round_trip_ms =
+                replica.contacts.get(&member.id.to_string()).map(|it| it.round_trip_ms);
             (hexadecimal(Some(member.id)), json!({ "latency": { "current": round_trip_ms } }))
         });
         let followers: Map<String, Value> = followers.collect();
-        json!({ "leader": hexadecimal(replica["id"].as_u64()), "followers": followers })
+        json!({ "leader": hexadecimal(replica.id), "followers": followers })
     });
     answer(&state, stats)
 }
@@ -55,9 +57,9 @@ pub async fn store(request: HttpRequest, state: web::Data<ClientState>) -> HttpR
     answer(&state, check_read(&request).map(|()| stats))
 }
 
-fn replica(request: &HttpRequest, state: &ClientState) -> Result<Value, ApiError> {
+fn replica(request: &HttpRequest, state: &ClientState) -> Result<ReplicaStatus, ApiError> {
     check_read(request)?;
-    state.service.state().ok_or_else(leaderless)
+    state.service.replica_status().ok_or_else(leaderless)
 }
 
 fn hexadecimal(id: Option<u64>) -> String {

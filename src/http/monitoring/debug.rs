@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
+use node_status::{
+    Alarms, DiskStatus, NodeStatus, Progress, Repair, ReplicaStatus, V3Status, read,
+};
+use requests::V3;
 use requests::context::context;
-use requests::{MemberView, V3};
 use serde_json::{Map, Value, json};
 
-use super::redundancy::Redundancy;
+use super::redundancy;
 use crate::http::admin::configuration;
 use crate::http::{ApiError, ClientState, Configurations, field_aliases};
 use crate::kv::{Consistency, Listed};
@@ -30,14 +33,12 @@ const NO_REPLICA: &str = "no replica runs on this node";
 
 /// `GET /debug`: everything, but for the stored pairs.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
-    HttpResponse::Ok().json(with_redundancy(&state).await)
+    HttpResponse::Ok().json(json!(with_redundancy(&state).await))
 }
 
-pub(super) async fn with_redundancy(state: &ClientState) -> Map<String, Value> {
-    let redundancy = Redundancy::measure(state).await;
-    let mut all = variables(state).await;
-    all.insert(REDUNDANCY.into(), json!(redundancy));
-    all
+pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
+    let redundancy = redundancy::measure(state).await;
+    NodeStatus { redundancy, ..status(state).await }
 }
 
 /// `GET /debug/{variable}`: one thing.
@@ -46,16 +47,16 @@ pub async fn one(
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
     if *variable == REDUNDANCY {
-        return Ok(HttpResponse::Ok().json(Redundancy::measure(&state).await));
+        return Ok(HttpResponse::Ok().json(redundancy::measure(&state).await));
     }
-    let mut variables = variables(&state).await;
+    let mut variables: Map<String, Value> = read(&json!(status(&state).await));
     if *variable == LOG {
         return Ok(HttpResponse::Ok().json(log(&state, variables.remove(LOG)).await));
     }
     match variables.remove(variable.as_str()) {
         Some(value) => Ok(HttpResponse::Ok().json(value)),
         None => {
-            variables.extend([LOG, REDUNDANCY].map(|name| (name.into(), Value::Null)));
+            variables.insert(LOG.into(), Value::Null);
             let names: Vec<&str> = variables.keys().map(String::as_str).collect();
             let (variable, names) = (variable.into_inner(), names.join(", "));
             Err(ApiError::NotFound(format!("there is no {variable:?} here; there are {names}")))
@@ -66,10 +67,7 @@ pub async fn one(
 /// What is stored, as the original's `log` is, and with a log how far it has come. On
 /// Raft it is what this replica has applied.
 async fn log(state: &ClientState, progress: Option<Value>) -> Map<String, Value> {
-    let mut shown = match progress {
-        Some(Value::Object(progress)) => progress,
-        _ => Map::new(),
-    };
+    let mut shown: Map<String, Value> = read(&progress.unwrap_or_default());
     match state.service.list(String::new(), Consistency::Stale, pairs).await {
         Ok((pairs, left)) => {
             shown.insert("pairs".into(), pairs.into());
@@ -97,94 +95,96 @@ fn pairs(listed: Listed) -> (Map<String, Value>, usize) {
     (shown, left)
 }
 
-/// What the protocol, the matrix and the node tell, each by its name.
-pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
-    let mut all = Map::new();
-    all.insert("node".into(), state.node.clone().into());
-    all.insert("cluster".into(), state.cluster.clone().into());
-    all.insert("protocol".into(), json!(state.protocol));
-    all.insert("release".into(), env!("CARGO_PKG_VERSION").into());
-    all.insert("uptimeSeconds".into(), state.metrics.age().as_secs().into());
-    all.insert("processorSeconds".into(), processor_time().as_secs_f64().into());
-    all.insert("killed".into(), state.chaos.is_cut().into());
-    all.insert("chaosInForce".into(), state.chaos.is_in_force().into());
-    all.insert("restoring".into(), state.is_restoring().into());
-    all.insert("underWay".into(), state.service.describe());
-    all.insert("addressProblems".into(), resolver::problems().into());
-    all.insert("clockLeadMs".into(), json!(context().clocks.leads(state.etcd().is_etcd)));
-    all.insert("memory".into(), context().memory().describe());
-    if let Some(disk) = &state.disk {
-        let Usage { segments, written_bytes, live_bytes } = disk.usage();
-        let is_full = disk.is_full();
-        all.insert("disk".into(), json!({
-            "segments": segments, "writtenBytes": written_bytes, "liveBytes": live_bytes, "isFull": is_full,
-            "freeBytes": state.metrics.free_bytes(),
-        }));
-    }
-    let mut repair = health_checks::describe(state.service.v3().as_ref());
-    if let Configurations::Acceptors { acceptors, .. } = &state.configuration
-        && let (Value::Object(all), Value::Object(more)) =
-            (&mut repair, acceptors.describe_repair())
-    {
-        all.extend(more);
-    }
-    all.insert("repair".into(), repair);
-    if let Some(v3) = state.service.v3() {
-        all.insert("v3".into(), describe_v3(&v3, state));
-    }
+/// All but the redundancy.
+async fn status(state: &ClientState) -> NodeStatus {
+    let mut all = NodeStatus {
+        node: state.node.clone(),
+        cluster: state.cluster.clone(),
+        protocol: json!(state.protocol),
+        release: env!("CARGO_PKG_VERSION").into(),
+        uptime_seconds: Some(state.metrics.age().as_secs()),
+        processor_seconds: processor_time().as_secs_f64(),
+        killed: state.chaos.is_cut(),
+        chaos_in_force: state.chaos.is_in_force(),
+        restoring: state.is_restoring(),
+        under_way: state.service.under_way(),
+        address_problems: resolver::problems(),
+        clock_lead_ms: context().clocks.leads(state.etcd().is_etcd),
+        memory: context().memory().describe(),
+        disk: describe_disk(state),
+        repair: health_checks::describe(state.service.v3().as_ref()),
+        v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
+        ..NodeStatus::default()
+    };
     if let Ok(Some((matrix, _))) = state.chaos.matrix() {
-        all.insert("conn_mat".into(), json!(matrix.drop));
-        all.insert("delay_mat".into(), json!(matrix.delay));
-        all.insert("matrixVersion".into(), matrix.version.into());
+        all.other.insert("conn_mat".into(), json!(matrix.drop));
+        all.other.insert("delay_mat".into(), json!(matrix.delay));
+        all.other.insert("matrixVersion".into(), matrix.version.into());
     }
-    let told = match &state.configuration {
+    match &state.configuration {
         Configurations::Acceptors { acceptors, collector } => {
-            all.insert("configuration".into(), configuration::describe(acceptors));
-            all.insert("collector".into(), field_aliases::collector(collector));
-            acceptors.describe().await.map(field_aliases::proposer)
+            if let Some(repair) = acceptors.describe_repair() {
+                all.repair = Repair { scrub: all.repair.scrub, ..repair };
+            }
+            all.configuration = configuration::describe(acceptors);
+            all.other.insert("collector".into(), field_aliases::collector(collector));
+            all.proposer = read(&acceptors.describe().await.unwrap_or_default());
+            field_aliases::proposer(&mut all.proposer);
         }
         Configurations::Fixed(configuration) => {
-            all.insert("configuration".into(), configuration.clone());
-            let members = state.service.members().unwrap_or_default();
-            let names = members.iter().filter(|it| !it.name.is_empty());
-            let names = names.map(|it| (it.id.to_string(), it.name.clone().into()));
-            all.insert("memberNames".into(), Map::from_iter(names).into());
-            let leader = members.into_iter().find(|member| member.is_leader);
-            state.service.state().map(|told| with_progress(told, leader))
+            all.configuration = configuration.clone();
+            add_replica(&mut all, state);
         }
-    };
-    if let Some(Value::Object(told)) = told {
-        all.extend(told);
     }
-    let silence = silence(&all);
-    all.insert("silentSeconds".into(), silence.into());
+    let acceptors = all.proposer.acceptors.iter().map(|(id, it)| ("acceptor", id, it.silent_ms));
+    let replicas = all.replica.contacts.iter().map(|(id, it)| ("replica", id, it.silent_ms));
+    for (kind, id, silent_ms) in acceptors.chain(replicas) {
+        all.silent_seconds.insert(format!("{kind} {id}"), silent_ms / 1000.0);
+    }
     all
 }
 
-fn describe_v3(v3: &V3, state: &ClientState) -> Value {
+fn describe_disk(state: &ClientState) -> Option<DiskStatus> {
+    let disk = state.disk.as_ref()?;
+    let Usage { segments, written_bytes, live_bytes } = disk.usage();
+    Some(DiskStatus {
+        segments,
+        written_bytes: Some(written_bytes),
+        live_bytes,
+        is_full: disk.is_full(),
+        free_bytes: state.metrics.free_bytes(),
+    })
+}
+
+fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
     let status = v3.status();
     let (allocated_bytes, size_bytes) = v3.sizes();
-    let quota_bytes = v3.size_limit(state.metrics.free_bytes());
     let is_active = |kind| v3.alarms().iter().any(|it| it.alarm() == kind);
-    json!({
-        "sizeBytes": size_bytes,
+    let other = json!({
         "allocatedBytes": allocated_bytes,
-        "quotaBytes": quota_bytes,
-        "hasQuota": v3.quota_bytes().is_some(),
-        "alarms": { "NOSPACE": is_active(AlarmType::Nospace), "CORRUPT": is_active(AlarmType::Corrupt) },
         "isLearner": v3.replica().state().members().is_learner(v3.header(0).member_id),
-        "revision": status.revision,
         "authRevision": v3.auth().revision(),
-        "compactedRevision": status.compacted.max(0),
-        "keys": status.keys,
         "versions": status.versions,
-        "leases": status.leases,
         "expiredLeases": status.expired_leases,
         "puts": status.puts,
         "deletes": status.deletes,
         "txns": status.txns,
-        "watchers": state.metrics.gauge("gryadka_v3_watchers").unwrap_or_default() as u64,
-    })
+    });
+    V3Status {
+        revision: Some(status.revision),
+        compacted_revision: Some(status.compacted.max(0)),
+        keys: status.keys,
+        leases: Some(status.leases),
+        watchers: Some(state.metrics.gauge("gryadka_v3_watchers").unwrap_or_default() as u64),
+        size_bytes: Some(size_bytes),
+        quota_bytes: v3.size_limit(state.metrics.free_bytes()),
+        has_quota: v3.quota_bytes().is_some(),
+        alarms: Alarms {
+            nospace: is_active(AlarmType::Nospace),
+            corrupt: is_active(AlarmType::Corrupt),
+        },
+        other: read(&other),
+    }
 }
 
 /// How long the process has used a processor. The crate for figures tells whole seconds.
@@ -193,37 +193,30 @@ fn processor_time() -> Duration {
     Duration::try_from(used).unwrap_or_default()
 }
 
-/// For how long each acceptor or replica has owed this node an answer.
-fn silence(told: &Map<String, Value>) -> Map<String, Value> {
-    let kinds = [("acceptor", "acceptors"), ("replica", "contacts")];
-    let each = kinds.into_iter().flat_map(|(kind, field)| {
-        let contacts = told.get(field).and_then(Value::as_object).into_iter().flatten();
-        contacts.map(move |(id, contact)| {
-            let seconds = contact["silentMs"].as_f64().unwrap_or_default() / 1000.0;
-            (format!("{kind} {id}"), seconds.into())
-        })
-    });
-    each.collect()
-}
-
-/// What the leader knows of each member, also under the names of the paper. Another
+/// What the leader knows of each member also appears under the names of the paper. Another
 /// replica knows nothing of it, and says who leads.
-fn with_progress(mut state: Value, leader: Option<MemberView>) -> Value {
-    let name = leader.map(|leader| leader.name);
-    let is_leading = state["leader"] == state["id"];
-    for index in ["matchIndex", "nextIndex"] {
-        state[index] = match (is_leading, &name) {
-            (true, _) => {
-                let each = state["replication"].as_object().into_iter().flatten();
-                let each = each.map(|(id, progress)| (id.clone(), progress[index].clone()));
-                each.collect::<Map<String, Value>>().into()
-            }
-            (false, Some(name)) => format!("{name} leads: ask its admin listener").into(),
-            (false, None) => "no leader is known here; ask again, or another node".into(),
-        };
+fn add_replica(all: &mut NodeStatus, state: &ClientState) {
+    let members = state.service.members().unwrap_or_default();
+    let named = members.iter().filter(|it| !it.name.is_empty());
+    all.member_names = Some(named.map(|it| (it.id.to_string(), it.name.clone())).collect());
+    let Some(told) = state.service.state() else { return };
+    let replica: ReplicaStatus = read(&told);
+    let leader = members.into_iter().find(|it| it.is_leader).map(|it| it.name);
+    let indices = |index: fn(&Progress) -> Option<u64>| match &leader {
+        _ if replica.leader == replica.id => {
+            Value::from_iter(replica.replication.iter().flatten().map(|(id, it)| (id, index(it))))
+        }
+        Some(name) => format!("{name} leads: ask its admin listener").into(),
+        None => "no leader is known here; ask again, or another node".into(),
+    };
+    all.other.insert("matchIndex".into(), indices(|it| it.match_index));
+    all.other.insert("nextIndex".into(), indices(|it| Some(it.next_index)));
+    all.leader_name = Some(leader);
+    // A foreign `LocalView` may return any JSON, which is shown as it is.
+    match json!(replica) == told {
+        true => all.replica = replica,
+        false => all.other.append(&mut read(&told)),
     }
-    state["leaderName"] = name.into();
-    state
 }
 
 /// `GET /raft`: the state of the replica.

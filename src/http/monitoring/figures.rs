@@ -5,16 +5,16 @@
 //! an etcd can watch a node of Raft; all others begin with `gryadka_`. None has a key in
 //! a label.
 //!
-//! A new figure is a line of [`FIGURES`], if `GET /debug` has its value: what a proposer
-//! counts is described in `src/actors/proposer/admin.rs`, what a replica knows in
-//! `src/actors/replica.rs`. Times and counts of requests are in [`Metrics`](crate::http::Metrics),
+//! A new figure is a line of [`FIGURES`], if `GET /debug` has its value: see [`NodeStatus`].
+//! Times and counts of requests are in [`Metrics`](crate::http::Metrics),
 //! those of calls to other nodes in `src/rpc/link.rs`.
 
 use actix_web::{HttpResponse, web};
+use node_status::{NodeStatus, ReplicaStatus, read};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, GaugeVec, Opts, TextEncoder};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::{debug, health};
 use crate::http::ClientState;
@@ -63,29 +63,23 @@ fn add_etcds_names(families: &mut Vec<MetricFamily>) {
 }
 
 /// What `GET /debug` tells, and what follows from it.
-fn complete(mut description: Map<String, Value>, versions: (&str, &str)) -> Value {
-    if let Some(leader) = description.get("leader").cloned() {
-        description.insert("hasLeader".into(), (!leader.is_null()).into());
-        let is_leader = !leader.is_null() && description.get("id") == Some(&leader);
-        description.insert("isLeader".into(), is_leader.into());
-        description.insert("leaderId".into(), leader.as_u64().map(|id| id.to_string()).into());
+fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
+    let mut all = json!(status);
+    if !status.proposer.acceptors.is_empty() && status.proposer.shards.is_empty() {
+        all["shards"] = json!([status.proposer]);
     }
-    if description.contains_key("acceptors") && !description.contains_key("shards") {
-        let only = Value::Object(description.clone());
-        description.insert("shards".into(), vec![only].into());
+    let protocol = status.protocol.as_str().unwrap_or_default();
+    all["build"] = json!({ status.node: { status.release: { protocol: 1 } } });
+    all["addressProblemCount"] = status.address_problems.len().into();
+    // The fields of a foreign `LocalView` are in the JSON only.
+    if let ReplicaStatus { id: Some(id), leader, .. } = read(&all) {
+        all["hasLeader"] = leader.is_some().into();
+        all["isLeader"] = (leader == Some(id)).into();
+        all["leaderId"] = leader.map(|id| id.to_string()).into();
+        let cluster = cluster.strip_suffix(".0").unwrap_or(cluster);
+        all["etcd"] = json!({ "id": { format!("{id:x}"): 1 }, "server": { server: 1 }, "cluster": { cluster: 1 } });
     }
-    let text = |name| description.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let (node, protocol) = (text("node"), text("protocol"));
-    let build = json!({ node: { env!("CARGO_PKG_VERSION"): { protocol: 1 } } });
-    description.insert("build".into(), build);
-    let problems = description.get("addressProblems").and_then(Value::as_array).map(Vec::len);
-    description.insert("addressProblemCount".into(), problems.into());
-    if let Some(id) = description.get("id").and_then(Value::as_u64) {
-        let (server, cluster) = versions;
-        let labels = json!({ "id": { format!("{id:x}"): 1 }, "server": { server: 1 }, "cluster": { cluster.strip_suffix(".0").unwrap_or(cluster): 1 } });
-        description.insert("etcd".into(), labels);
-    }
-    description.into()
+    all
 }
 
 /// A figure that the description of the node has.

@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use actix_web::{HttpRequest, HttpResponse, web};
+use node_status::Redundancy;
 use requests::context::context;
 use serde_json::{Value, json};
 
-use super::redundancy::Redundancy;
+use super::redundancy;
 use crate::http::{ClientState, Configurations};
 use crate::kv::Refusal;
 use crate::raft::TREE_LEVEL;
@@ -88,10 +89,12 @@ async fn checks(checked: Result<(), Refusal>, state: &ClientState) -> HttpRespon
     if state.chaos.is_in_force() {
         lines.push("[-]chaos in force: messages are dropped or delayed on purpose".into());
     }
-    if let Some(Redundancy { kind, members, fault_tolerance }) = Redundancy::measure(state).await {
+    if let Some(Redundancy { kind, members, fault_tolerance: Some(fault_tolerance) }) =
+        redundancy::measure(state).await
+    {
         lines.extend(members.iter().map(|(id, member)| match &member.problem {
             None => format!("[+]{kind} {id} ok"),
-            Some(silence) if silence.starts_with("silent") => format!("[-]{kind} {id} {silence}"),
+            Some(silence) if member.is_silent => format!("[-]{kind} {id} {silence}"),
             Some(problem) => format!("[-]{kind} {id} failed: {problem}"),
         }));
         let sign = if fault_tolerance > 0 { '+' } else { '-' };

@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use node_status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatus, read};
 use requests::context::context;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use tokio::time::timeout;
 
 use crate::caspaxos::AcceptorStatus;
@@ -20,122 +19,106 @@ use crate::operations::AcceptorAdmin;
 const UNCONFIRMED: &str = "its data is not confirmed to be current";
 const UNREACHABLE: &str = "unreachable";
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct Redundancy {
-    /// `acceptor` or `replica`.
-    pub kind: &'static str,
-    pub members: BTreeMap<String, Member>,
-    /// Negative if that many members are missing for a quorum.
-    pub fault_tolerance: i64,
-}
-
-#[derive(Serialize)]
-pub(super) struct Member {
-    serving: bool,
-    pub problem: Option<String>,
-}
-
-impl Member {
-    fn new(problem: Option<String>) -> Member {
-        Member { serving: problem.is_none(), problem }
-    }
-}
-
-impl Redundancy {
-    /// Takes at most [`SILENT`] and three round trips. `None` on a replica that is not a voter, which
-    /// probes nobody.
-    pub async fn measure(state: &ClientState) -> Option<Redundancy> {
-        match &state.configuration {
-            Configurations::Acceptors { acceptors, .. } => {
-                Self::of_acceptors(acceptors, state.cluster_id.get()).await
-            }
-            Configurations::Fixed(_) => Self::of_replicas(&state.service.state()?),
+/// Takes at most [`SILENT`] and three round trips. `None` on a replica that is not a voter, which
+/// probes nobody.
+pub async fn measure(state: &ClientState) -> Option<Redundancy> {
+    match &state.configuration {
+        Configurations::Acceptors { acceptors, .. } => {
+            of_acceptors(acceptors, state.cluster_id.get()).await
         }
+        Configurations::Fixed(_) => of_replicas(&state.service.replica_status()?),
     }
+}
 
-    async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Option<Redundancy> {
-        let configuration = admin.configuration();
-        let limit = SILENT + 3 * context().distances.farthest();
-        let probes = configuration.acceptors().map(async |id| {
-            (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
-        });
-        let statuses = join_all(probes).await;
-        let proposer = admin.describe().await?;
-        let members = statuses.into_iter().map(|(id, status)| {
-            let problem = acceptor_problem(status, &proposer["acceptors"][&id], cluster);
-            let is_repaired = configuration.patient().is_some_and(|it| it.id.to_string() == id);
-            (id, Member::new(problem.or(is_repaired.then(|| "it is being repaired".into()))))
-        });
-        let quorums = [&configuration.prepare, &configuration.accept]
-            .map(|quorum| (&quorum.acceptors[..], quorum.size));
-        Self::new("acceptor", members.collect(), quorums)
-    }
-
-    fn of_replicas(replica: &Value) -> Option<Redundancy> {
-        let sets = Vec::<Vec<u64>>::deserialize(&replica["voterSets"]).ok()?;
-        sets.iter().flatten().find(|id| replica["id"] == **id)?;
-        let members = sets
-            .iter()
-            .flatten()
-            .map(|id| (id.to_string(), Member::new(replica_problem(replica, *id))));
-        Self::new(
-            "replica",
-            members.collect(),
-            sets.iter().map(|set| (&set[..], set.len() / 2 + 1)),
+async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Option<Redundancy> {
+    let configuration = admin.configuration();
+    let limit = SILENT + 3 * context().distances.farthest();
+    let probes = configuration.acceptors().map(async |id| {
+        (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
+    });
+    let statuses = join_all(probes).await;
+    let proposer: ProposerStatus = read(&admin.describe().await?);
+    let members = statuses.into_iter().map(|(id, status)| {
+        let link = proposer.acceptors.get(&id).cloned().unwrap_or_default();
+        let problem = acceptor_problem(status, link, cluster);
+        let is_repaired = configuration.patient().is_some_and(|it| it.id.to_string() == id);
+        (
+            id,
+            problem.or(is_repaired.then(|| failed("it is being repaired"))).unwrap_or_else(serving),
         )
-    }
+    });
+    let quorums = [&configuration.prepare, &configuration.accept]
+        .map(|quorum| (quorum.acceptors.iter(), quorum.size));
+    rate("acceptor", members.collect(), quorums)
+}
 
-    /// Each quorum is a list of members and how many of them it needs. All must be met.
-    fn new<'a, Id: ToString + 'a>(
-        kind: &'static str,
-        members: BTreeMap<String, Member>,
-        quorums: impl IntoIterator<Item = (&'a [Id], usize)>,
-    ) -> Option<Redundancy> {
-        let spare = quorums.into_iter().map(|(ids, needed)| {
-            let serving = ids.iter().filter(|id| members[&id.to_string()].serving);
-            serving.count() as i64 - needed as i64
-        });
-        Some(Redundancy { kind, fault_tolerance: spare.min()?, members })
-    }
+fn of_replicas(replica: &ReplicaStatus) -> Option<Redundancy> {
+    let sets = &replica.voter_sets;
+    sets.iter().flatten().find(|id| replica.id == Some(**id))?;
+    let member = |id: &u64| (id.to_string(), replica_problem(replica, *id).unwrap_or_else(serving));
+    let quorums = sets.iter().map(|set| (set.iter(), set.len() / 2 + 1));
+    rate("replica", sets.iter().flatten().map(member).collect(), quorums)
+}
+
+/// Each quorum is a list of members and how many of them it needs. All must be met.
+fn rate(
+    kind: &str,
+    members: BTreeMap<String, Member>,
+    quorums: impl IntoIterator<Item = (impl Iterator<Item: ToString>, usize)>,
+) -> Option<Redundancy> {
+    let spare = quorums.into_iter().map(|(ids, needed)| {
+        let serving = ids.filter(|id| members[&id.to_string()].problem.is_none());
+        serving.count() as i64 - needed as i64
+    });
+    Some(Redundancy { kind: kind.into(), fault_tolerance: Some(spare.min()?), members })
 }
 
 fn acceptor_problem(
     status: Option<AcceptorStatus>,
-    link: &Value,
+    link: AcceptorLink,
     ours: Option<ClusterId>,
-) -> Option<String> {
-    if let Some(problem) = link["problem"].as_str() {
-        return Some(problem.into());
+) -> Option<Member> {
+    if let Some(problem) = link.problem {
+        return Some(failed(problem));
     }
-    let Some(status) = status else { return silence(link).or(Some(UNREACHABLE.into())) };
+    let Some(status) = status else { return silence(link.silent_ms).or(Some(failed(UNREACHABLE))) };
     match (status.cluster, ours) {
-        (None, None) => Some("not bootstrapped".into()),
-        (None, Some(_)) => Some("it has lost its data".into()),
-        (Some(held), Some(ours)) if held != ours => Some(format!("it belongs to cluster {held}")),
-        (Some(_), _) => (!status.is_confirmed).then(|| UNCONFIRMED.into()),
+        (None, None) => Some(failed("not bootstrapped")),
+        (None, Some(_)) => Some(failed("it has lost its data")),
+        (Some(held), Some(ours)) if held != ours => {
+            Some(failed(format!("it belongs to cluster {held}")))
+        }
+        (Some(_), _) => (!status.is_confirmed).then(|| failed(UNCONFIRMED)),
     }
 }
 
-fn replica_problem(replica: &Value, id: u64) -> Option<String> {
-    let is_among = |list: &str| replica[list].as_array().is_some_and(|it| it.contains(&id.into()));
-    if is_among("fullMembers") {
-        return Some("its disk is full".into());
+fn replica_problem(replica: &ReplicaStatus, id: u64) -> Option<Member> {
+    if replica.full_members.contains(&id) {
+        return Some(failed("its disk is full"));
     }
-    if is_among("unfitMembers") {
-        return Some("it is being repaired, or cannot reach a quorum".into());
+    if replica.unfit_members.contains(&id) {
+        return Some(failed("it is being repaired, or cannot reach a quorum"));
     }
-    if replica["id"] == id {
-        return (replica["isConfirmed"] != true).then(|| UNCONFIRMED.into());
+    if replica.id == Some(id) {
+        return (!replica.is_confirmed).then(|| failed(UNCONFIRMED));
     }
-    let contact = &replica["contacts"][id.to_string()];
-    let has_responded = contact["roundTripMs"].as_f64() > Some(0.0);
-    silence(contact).or_else(|| (!has_responded).then(|| UNREACHABLE.into()))
+    let contact = replica.contacts.get(&id.to_string()).cloned().unwrap_or_default();
+    let has_responded = contact.round_trip_ms > 0.0;
+    silence(contact.silent_ms).or_else(|| (!has_responded).then(|| failed(UNREACHABLE)))
 }
 
-fn silence(contact: &Value) -> Option<String> {
-    let seconds = contact["silentMs"].as_f64()? / 1000.0;
-    (seconds >= SILENT.as_secs_f64()).then(|| format!("silent for {seconds:.1} s"))
+fn silence(silent_ms: f64) -> Option<Member> {
+    let seconds = silent_ms / 1000.0;
+    let is_silent = seconds >= SILENT.as_secs_f64();
+    is_silent.then(|| Member { is_silent, ..failed(format!("silent for {seconds:.1} s")) })
+}
+
+fn serving() -> Member {
+    Member { serving: Some(true), problem: None, is_silent: false }
+}
+
+fn failed(problem: impl Into<String>) -> Member {
+    Member { serving: Some(false), problem: Some(problem.into()), is_silent: false }
 }
 
 #[cfg(test)]
@@ -161,7 +144,7 @@ mod tests {
             (json!([[2, 3]]), None),
         ] {
             replica["voterSets"] = sets;
-            let found = Redundancy::of_replicas(&replica).map(|found| found.fault_tolerance);
+            let found = of_replicas(&read(&replica)).and_then(|found| found.fault_tolerance);
             assert_eq!(found, expected, "{}", replica["voterSets"]);
         }
     }

@@ -6,7 +6,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use serde_json::{Value, json};
+use node_status::Repair;
 use tokio::time::{sleep, timeout};
 
 use super::AcceptorAdmin;
@@ -129,19 +129,13 @@ impl AcceptorAdmin {
     }
 
     /// What this node knows of a repair, for `/debug`.
-    pub(crate) fn describe_repair(&self) -> Value {
+    pub(crate) fn describe_repair(&self) -> Option<Repair> {
         let surveyed = self.view.store_problems.repair();
         // The repair may have begun or ended since the last survey.
-        match self.configuration().patient() {
-            None if !surveyed["acceptor"].is_null() => Value::Null,
-            Some(patient) if surveyed.is_null() => json!({
-                "isUnderWay": true,
-                "acceptor": patient.id,
-                "waitsFor": null,
-                "fetchedKeys": 0,
-                "totalKeys": 0,
-            }),
-            None | Some(_) => surveyed,
+        let now = self.configuration();
+        match now.patient() {
+            None => surveyed.filter(|it| it.acceptor == Some(None)),
+            Some(_) => surveyed.or_else(|| describe(&now, &Next::Nothing, None, 0)),
         }
     }
 
@@ -192,16 +186,15 @@ impl AcceptorAdmin {
     }
 }
 
-fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -> Value {
+fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -> Option<Repair> {
     let waits_for = if let Next::Wait(why) | Next::Halt(why) = next { Some(why) } else { None };
-    match now.patient() {
-        None if waits_for.is_none() => Value::Null,
-        patient => json!({
-            "isUnderWay": true,
-            "acceptor": patient.as_ref().map(|it| &it.id),
-            "waitsFor": waits_for,
-            "fetchedKeys": fetched.unwrap_or(0),
-            "totalKeys": if patient.is_some() { keys } else { 0 },
-        }),
-    }
+    let patient = now.patient();
+    (patient.is_some() || waits_for.is_some()).then(|| Repair {
+        is_under_way: true,
+        acceptor: Some(patient.as_ref().map(|it| it.id.to_string())),
+        waits_for: waits_for.cloned(),
+        fetched_keys: fetched.unwrap_or(0),
+        total_keys: if patient.is_some() { keys } else { 0 },
+        ..Repair::default()
+    })
 }

@@ -1,6 +1,9 @@
 //! The status of a node that is known only by its client address.
 
-use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+
+use node_status::{Alarms, Member, NodeStatus, Redundancy, V3Status};
+use serde_json::{Value, json};
 
 use super::TIMEOUT;
 use crate::metrics;
@@ -13,22 +16,20 @@ pub async fn describe(node: &Operator) -> Result<Value, OperatorError> {
         node.get("/v2/stats/self", TIMEOUT),
         node.get("/v2/members", TIMEOUT)
     );
-    let (mut told, stats, members) =
-        (from_metrics(&metrics?), stats.unwrap_or_default(), members.unwrap_or_default());
+    let stats = stats.unwrap_or_default();
+    let members = members.unwrap_or_default();
+    let role = stats["state"].as_str().and_then(|state| state.strip_prefix("State"));
+    let mut status = from_metrics(&metrics?, role);
     // Only Raft has these.
-    if let Some(role) = stats["state"].as_str().and_then(|state| state.strip_prefix("State")) {
+    if role.is_some() {
         let mut members = members["members"].as_array().into_iter().flatten();
         let leader = members.find(|member| member["id"] == stats["leaderInfo"]["leader"]);
-        told["leaderName"] = leader.map_or(Value::Null, |leader| leader["name"].clone());
-        told["role"] = role.to_lowercase().into();
+        status.leader_name = leader.map(|leader| leader["name"].as_str().map(str::to_owned));
     }
-    if told["isLearner"] == true {
-        told["role"] = "learner".into();
-    }
-    Ok(told)
+    Ok(json!(status))
 }
 
-fn from_metrics(text: &str) -> Value {
+fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
     let samples = text.lines().filter_map(|line| {
         let (name, value) = line.rsplit_once(' ')?;
         Some((name, value.parse::<f64>().ok()? as i64))
@@ -36,13 +37,14 @@ fn from_metrics(text: &str) -> Value {
     let get = |name: &str| samples.clone().find(|sample| sample.0 == name).map(|sample| sample.1);
     let members = samples.clone().filter_map(|(name, serves)| {
         let id = name.strip_prefix("gryadka_member_serving{member=\"")?.strip_suffix("\"}")?;
-        Some((id.to_owned(), json!({ "problem": (serves == 0).then_some("does not serve") })))
+        let problem = (serves == 0).then(|| "does not serve".into());
+        Some((id.to_owned(), Member { problem, ..Member::default() }))
     });
     let names = samples.clone().filter_map(|(name, _)| {
         let labels = name.strip_prefix("gryadka_member_info{member=\"")?.strip_suffix("\"}")?;
         labels.split_once("\",name=\"").map(|(id, name)| (id.to_owned(), name.into()))
     });
-    let names: Map<String, Value> = names.collect();
+    let names: BTreeMap<String, String> = names.collect();
     let leader = samples.clone().find_map(|(name, _)| {
         names.get(name.strip_prefix("gryadka_leader_info{member=\"")?.strip_suffix("\"}")?)
     });
@@ -56,59 +58,64 @@ fn from_metrics(text: &str) -> Value {
         let ids = samples.clone().filter(|sample| sample.1 == 1).filter_map(|(name, _)| {
             Some(name.strip_prefix(&metric)?.split_once(&label)?.1.split_once('"')?.0)
         });
-        Map::from_iter(ids.map(|id| (id.to_owned(), json!({ "blocksWrites": true }))))
+        Vec::from_iter(ids.map(str::to_owned))
     };
     let suggested_election = text.lines().find_map(|line| {
         line.strip_prefix("gryadka_suggested_election_timeout_seconds ")?.parse::<f64>().ok()
     });
-    let is_active = |alarm| get(&format!("gryadka_alarm_active{{alarm=\"{alarm}\"}}")) == Some(1);
-    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
-    let v3 = get("gryadka_v3_keys").map(|keys| {
-        json!({
-            "revision": get("etcd_debugging_mvcc_current_revision"),
-            "compactedRevision": get("etcd_debugging_mvcc_compact_revision"),
-            "keys": keys,
-            "sizeBytes": get("etcd_mvcc_db_total_size_in_use_in_bytes"),
-            "quotaBytes": get("etcd_server_quota_backend_bytes"),
-            "hasQuota": get("gryadka_has_quota") == Some(1),
-            "alarms": { "NOSPACE": is_active("NOSPACE"), "CORRUPT": is_active("CORRUPT") },
-            "leases": get("gryadka_v3_leases"),
-            "watchers": get("gryadka_v3_watchers"),
-        })
-    });
-    let term = get("gryadka_raft_term");
-    json!({
-        "term": term,
-        "leaderName": leader,
-        "memberNames": names,
-        "replication": blocking("replica"),
-        "acceptors": blocking("acceptor"),
-        "suggestedElectionMs": suggested_election.map(|seconds| seconds * 1000.0),
-        "addressProblems": address_problems.collect::<Vec<_>>(),
-        "role": term.map(|_| if get("etcd_server_is_leader") == Some(1) { "leader" } else { "follower" }),
-        "isLearner": get("etcd_server_is_learner") == Some(1),
-        "uptimeSeconds": get("process_start_time_seconds").map(|start| (now - start).max(0)),
-        "log": { "appliedIndex": term.and(get("etcd_server_proposals_applied_total")) },
-        "disk": {
-            "writtenBytes": get("gryadka_log_written_bytes"),
-            "freeBytes": get("gryadka_disk_free_bytes"),
-            "isFull": get("gryadka_disk_full") == Some(1),
-        },
-        "redundancy": {
-            "kind": if term.is_some() { "replica" } else { "acceptor" },
-            "members": members.collect::<Map<String, Value>>(),
-            "faultTolerance": get("gryadka_fault_tolerance"),
-        },
-        "repair": {
-            "isUnderWay": get("gryadka_repair_under_way") == Some(1),
-            "fetchedBytes": get("gryadka_snapshot_received_bytes"),
-            "totalBytes": get("gryadka_snapshot_total_bytes"),
-            "fetchedKeys": get("gryadka_repair_fetched_keys"),
-            "totalKeys": get("gryadka_repair_total_keys"),
-            "scrub": {
-                "damage": (get("gryadka_scrub_found_damage") == Some(1)).then_some("a scrub has found damage"),
-            },
-        },
-        "v3": v3,
-    })
+    let count = |name: &str| u64::try_from(get(name)?).ok();
+    let is_set = |name: &str| get(name) == Some(1);
+    let is_active = |alarm| is_set(&format!("gryadka_alarm_active{{alarm=\"{alarm}\"}}"));
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+    let term = count("gryadka_raft_term");
+    let mut status = NodeStatus {
+        leader_name: Some(leader.cloned()),
+        member_names: Some(names),
+        address_problems: address_problems.collect(),
+        uptime_seconds: count("process_start_time_seconds").map(|start| now.saturating_sub(start)),
+        redundancy: Some(Redundancy {
+            kind: if term.is_some() { "replica" } else { "acceptor" }.into(),
+            members: members.collect(),
+            fault_tolerance: get("gryadka_fault_tolerance"),
+        }),
+        v3: count("gryadka_v3_keys").map(|keys| V3Status {
+            revision: get("etcd_debugging_mvcc_current_revision"),
+            compacted_revision: get("etcd_debugging_mvcc_compact_revision"),
+            keys,
+            size_bytes: count("etcd_mvcc_db_total_size_in_use_in_bytes"),
+            quota_bytes: count("etcd_server_quota_backend_bytes"),
+            has_quota: is_set("gryadka_has_quota"),
+            alarms: Alarms { nospace: is_active("NOSPACE"), corrupt: is_active("CORRUPT") },
+            leases: count("gryadka_v3_leases"),
+            watchers: count("gryadka_v3_watchers"),
+            ..V3Status::default()
+        }),
+        ..NodeStatus::default()
+    };
+    let NodeStatus { replica, proposer, disk, repair, .. } = &mut status;
+    let measured =
+        term.map(|_| if is_set("etcd_server_is_leader") { "leader" } else { "follower" });
+    let learner = is_set("etcd_server_is_learner").then_some("learner");
+    replica.role = learner.or(role).or(measured).map(str::to_lowercase);
+    replica.term = term;
+    replica.log.applied_index = term.and(count("etcd_server_proposals_applied_total"));
+    replica.suggested_election_ms = suggested_election.unwrap_or(0.0) * 1000.0;
+    for id in blocking("replica") {
+        replica.replication.get_or_insert_default().entry(id).or_default().blocks_writes = true;
+    }
+    for id in blocking("acceptor") {
+        proposer.acceptors.entry(id).or_default().blocks_writes = true;
+    }
+    let disk = disk.insert(Default::default());
+    disk.written_bytes = count("gryadka_log_written_bytes");
+    disk.free_bytes = count("gryadka_disk_free_bytes");
+    disk.is_full = is_set("gryadka_disk_full");
+    repair.is_under_way = is_set("gryadka_repair_under_way");
+    repair.fetched_bytes = count("gryadka_snapshot_received_bytes").unwrap_or(0);
+    repair.total_bytes = count("gryadka_snapshot_total_bytes").unwrap_or(0);
+    repair.fetched_keys = count("gryadka_repair_fetched_keys").unwrap_or(0);
+    repair.total_keys = count("gryadka_repair_total_keys").unwrap_or(0);
+    repair.scrub.damage =
+        is_set("gryadka_scrub_found_damage").then(|| "a scrub has found damage".into());
+    status
 }

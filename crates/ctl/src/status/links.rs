@@ -2,25 +2,25 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use node_status::NodeStatus;
 
 use super::summary::{SILENCE, about};
 use kv::SILENT;
 
-/// A line for each problem in `told`, which has the form of `/debug`.
-pub fn troubles(told: &Value) -> Vec<String> {
-    let name = |who: &str| told["memberNames"][who.trim_start_matches("replica ")].as_str();
-    let silent = members(&told["silentSeconds"]).filter_map(|(who, seconds)| {
-        let seconds = seconds.as_f64().filter(|seconds| *seconds >= SILENT.as_secs_f64())?;
-        Some(about(who, name(who), &format!("{SILENCE}{seconds:.1} s")))
-    });
-    let shards = told["shards"].as_array().into_iter().flatten().chain([told]);
-    let acceptors = shards.flat_map(|shard| blockers("acceptor", &shard["acceptors"]));
-    let blocking = BTreeSet::from_iter(blockers("replica", &told["replication"]).chain(acceptors));
+/// A line for each problem.
+pub fn troubles(status: &NodeStatus) -> Vec<String> {
+    let name = |who: &str| status.member_name(who.trim_start_matches("replica "));
+    let silent = status.silent_seconds.iter().filter(|it| *it.1 >= SILENT.as_secs_f64());
+    let silent = silent.map(|(who, time)| about(who, name(who), &format!("{SILENCE}{time:.1} s")));
+    let shards = status.proposer.shards.iter().chain([&status.proposer]);
+    let acceptors = shards.flat_map(|it| &it.acceptors).filter(|(_, it)| it.blocks_writes);
+    let replicas = status.replica.replication.iter().flatten().filter(|(_, it)| it.blocks_writes);
+    let mut blocking = BTreeSet::from_iter(acceptors.map(|(id, _)| format!("acceptor {id}")));
+    blocking.extend(replicas.map(|(id, _)| format!("replica {id}")));
     let blocking = blocking
         .iter()
         .map(|who| about(who, name(who), " has not acknowledged its writes for over 10 s"));
-    let election = told["suggestedElectionMs"].as_f64().filter(|ms| *ms > 0.0).map(|ms| {
+    let election = Some(status.replica.suggested_election_ms).filter(|ms| *ms > 0.0).map(|ms| {
         format!(
             "its election timeout is too short for the distance to the other voters; on every \
              member, set --election-timeout={ms:.0}, or \"election_ms\": {{\"min\": {:.0}, \
@@ -29,13 +29,4 @@ pub fn troubles(told: &Value) -> Vec<String> {
         )
     });
     silent.chain(blocking).chain(election).collect()
-}
-
-fn members(map: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    map.as_object().into_iter().flatten()
-}
-
-fn blockers(kind: &str, map: &Value) -> impl Iterator<Item = String> {
-    let blocking = members(map).filter(|(_, member)| member["blocksWrites"] == true);
-    blocking.map(move |(id, _)| format!("{kind} {id}"))
 }

@@ -1,25 +1,21 @@
 //! What a node reports about the checks and the repair of its store.
 
-use serde_json::Value;
+use node_status::Repair;
 
 /// What is wrong according to a node's description of its checks and its repair.
-pub(crate) fn trouble(state: &Value) -> Option<String> {
-    let megabytes = |field: &str| state[field].as_u64().unwrap_or(0) / 1_000_000;
-    if let Some(why) = state["waitsFor"].as_str().or(state["scrub"]["damage"].as_str()) {
-        Some(why.into())
-    } else if let Some(keys) = state["totalKeys"].as_u64().filter(|keys| *keys > 0) {
+pub(crate) fn trouble(state: &Repair) -> Option<String> {
+    if let Some(why) = state.waits_for.as_ref().or(state.scrub.damage.as_ref()) {
+        Some(why.clone())
+    } else if let Repair { total_keys: keys @ 1.., fetched_keys, acceptor, .. } = state {
         let who =
-            state["acceptor"].as_str().map_or("an acceptor".into(), |id| format!("acceptor {id}"));
-        Some(format!("{who} is being repaired, and holds {} of {keys} keys", state["fetchedKeys"]))
-    } else if state["isUnderWay"] == true && state["totalBytes"] == 0 {
+            acceptor.clone().flatten().map_or("an acceptor".into(), |id| format!("acceptor {id}"));
+        Some(format!("{who} is being repaired, and holds {fetched_keys} of {keys} keys"))
+    } else if state.is_under_way && state.total_bytes == 0 {
         Some("a repair is awaited or under way; see its log".into())
-    } else if state["isUnderWay"] == true {
-        Some(format!(
-            "it is being repaired, and has fetched {} of {} MB",
-            megabytes("fetchedBytes"),
-            megabytes("totalBytes")
-        ))
+    } else if state.is_under_way {
+        let [fetched, total] = [state.fetched_bytes, state.total_bytes].map(|it| it / 1_000_000);
+        Some(format!("it is being repaired, and has fetched {fetched} of {total} MB"))
     } else {
-        (state["agrees"] == false).then(|| "no majority has its state".into())
+        (state.agrees == Some(false)).then(|| "no majority has its state".into())
     }
 }

@@ -1,37 +1,35 @@
 //! What the statuses of all nodes say about the cluster as a whole.
 
-use serde_json::Value;
+use node_status::Redundancy;
+use serde_json::json;
 
+use super::Report;
 use config::Deployment;
 
 /// How a node's line goes on about a member that does not respond to it.
 pub const SILENCE: &str = " has not answered it for ";
 
-const CORRUPT: (&str, &str) = (
-    "CORRUPT",
-    "members hold different data, so v3 writes are rejected; replace those in `etcdctl alarm list`, and disarm it",
-);
-const NOSPACE: (&str, &str) =
-    ("NOSPACE", "v3 puts are rejected; compact, defragment, and run `etcdctl alarm disarm`");
+const CORRUPT: &str = "alarm CORRUPT: members hold different data, so v3 writes are rejected; \
+    replace those in `etcdctl alarm list`, and disarm it";
+const NOSPACE: &str =
+    "alarm NOSPACE: v3 puts are rejected; compact, defragment, and run `etcdctl alarm disarm`";
 
 /// Marks the nodes whose acceptor is not in the configuration, as after `shrink` or `recover`.
-pub fn note_copies(nodes: &[&Deployment], statuses: &mut [Value]) {
-    let Some(view) = cluster_view(statuses).filter(|view| view["kind"] == "acceptor") else {
+pub fn note_copies(nodes: &[&Deployment], statuses: &mut [Report]) {
+    let Some(view) = cluster_view(statuses).filter(|view| view.kind == "acceptor") else {
         return;
     };
-    let members = view["members"].clone();
+    let members = view.members.clone();
     for (node, status) in nodes.iter().zip(statuses) {
         let own = node.actors.acceptor.as_ref().map(|acceptor| acceptor.id.to_string());
-        if let Some(id) = own.filter(|id| members.get(id).is_none()) {
-            status["unusedAcceptor"] = id.into();
-        }
+        status.unused_acceptor = own.filter(|id| !members.contains_key(id));
     }
 }
 
 /// The lines below the table.
-pub fn lines(statuses: &[Value]) -> Vec<String> {
+pub fn lines(statuses: &[Report]) -> Vec<String> {
     let unused = statuses.iter().filter_map(|status| {
-        let (node, id) = (status["node"].as_str()?, status["unusedAcceptor"].as_str()?);
+        let Report { node, unused_acceptor: Some(id), .. } = status else { return None };
         Some(format!("{node}: holds no copy: acceptor {id} is not in the configuration"))
     });
     // Scripts read the last lines.
@@ -39,16 +37,14 @@ pub fn lines(statuses: &[Value]) -> Vec<String> {
     first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
 }
 
-fn is_dead(status: &Value) -> bool {
-    status["ready"] == false && status["protocol"].is_null()
+fn is_dead(status: &Report) -> bool {
+    status.ready == Some(false) && status.protocol.is_none()
 }
 
 /// Whether [`lines`] seems to count a node that does not respond as serving. That is so just after
 /// a crash.
-pub fn counts_dead_node(statuses: &[Value]) -> bool {
-    let Some(members) = cluster_view(statuses).and_then(|view| view["members"].as_object()) else {
-        return false;
-    };
+pub fn counts_dead_node(statuses: &[Report]) -> bool {
+    let Some(Redundancy { members, .. }) = cluster_view(statuses) else { return false };
     let live = statuses.iter().filter(|status| !is_dead(status)).count();
     let missed = problems(statuses).len();
     missed < statuses.len() - live && live < members.len() - missed
@@ -56,11 +52,11 @@ pub fn counts_dead_node(statuses: &[Value]) -> bool {
 
 /// If one node does not respond and one member does not serve, that is nearly always one event.
 /// The node's line then also names the member, and the other lines about that member go.
-pub fn join_lines_of_dead_node(statuses: &[Value], lines: &mut Vec<String>) {
+pub fn join_lines_of_dead_node(statuses: &[Report], lines: &mut Vec<String>) {
     let dead = Vec::from_iter(statuses.iter().filter(|status| is_dead(status)));
     let ([dead], [(member, name, problem)]) = (&dead[..], &problems(statuses)[..]) else { return };
-    let node = dead["node"].as_str().unwrap_or_default();
-    let own = format!("{node}: {}", dead["reason"].as_str().unwrap_or_default());
+    let node = dead.node.as_str();
+    let own = format!("{node}: {}", dead.reason.as_deref().unwrap_or_default());
     let of_member = about(member, *name, &format!(": {problem}"));
     if !lines.contains(&own) || !lines.contains(&of_member) {
         return;
@@ -75,12 +71,11 @@ pub fn join_lines_of_dead_node(statuses: &[Value], lines: &mut Vec<String>) {
 }
 
 /// The members that do not serve, such as `replica 2`, each with its name and the reason.
-pub fn problems(statuses: &[Value]) -> Vec<(String, Option<&str>, &str)> {
+pub fn problems(statuses: &[Report]) -> Vec<(String, Option<&str>, &str)> {
     let Some(view) = cluster_view(statuses) else { return Vec::new() };
-    let members = view["members"].as_object().into_iter().flatten();
-    let problems = members.filter_map(|(id, member)| {
-        let name = statuses.iter().find_map(|status| status["memberNames"][id].as_str());
-        Some((format!("{} {id}", view["kind"].as_str()?), name, member["problem"].as_str()?))
+    let problems = view.members.iter().filter_map(|(id, member)| {
+        let name = statuses.iter().find_map(|it| it.status.member_name(id));
+        Some((format!("{} {id}", view.kind), name, member.problem.as_deref()?))
     });
     problems.collect()
 }
@@ -99,33 +94,32 @@ pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
 
 /// An active alarm, or a full disk. A script that waits for the nodes may be about to free space,
 /// so for it only CORRUPT counts.
-pub fn why_writes_fail(statuses: &[Value], has_waited: bool) -> Option<String> {
-    let full = statuses.iter().filter(|status| status["isDiskFull"] == true);
-    let full = full.filter_map(|it| Some(format!("the disk of {} is full", it["node"].as_str()?)));
+pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> {
+    let full = statuses.iter().find(|it| it.status.is_disk_full());
+    let full = full.map(|it| format!("the disk of {} is full", it.node));
     match has_waited {
-        true => alarm(statuses, CORRUPT),
+        true => corruption(statuses),
         false => alarms(statuses).chain(full).next(),
     }
 }
 
-fn alarms(statuses: &[Value]) -> impl Iterator<Item = String> {
-    [CORRUPT, NOSPACE].into_iter().filter_map(|it| alarm(statuses, it))
+fn alarms(statuses: &[Report]) -> impl Iterator<Item = String> {
+    let no_space = statuses.iter().any(|it| it.alarms.nospace).then(|| NOSPACE.into());
+    corruption(statuses).into_iter().chain(no_space)
 }
 
-fn alarm(statuses: &[Value], (name, effect): (&str, &str)) -> Option<String> {
-    let is_active = statuses.iter().any(|status| status["alarms"][name] == true);
-    is_active.then(|| format!("alarm {name}: {effect}"))
+fn corruption(statuses: &[Report]) -> Option<String> {
+    statuses.iter().any(|it| it.alarms.corrupt).then(|| CORRUPT.into())
 }
 
 /// The node with the least free disk space, and the one closest to its quota.
-fn space(statuses: &[Value]) -> Option<String> {
+fn space(statuses: &[Report]) -> Option<String> {
     let size = |bytes: u64| indicatif::DecimalBytes(bytes);
-    let disks = statuses
-        .iter()
-        .filter_map(|it| Some((it["diskFreeBytes"].as_u64()?, it["node"].as_str()?)));
+    let disks =
+        statuses.iter().filter_map(|it| Some((it.status.disk.as_ref()?.free_bytes?, &it.node)));
     let disk = disks.min().map(|(free, node)| format!("{} free on the disk of {node}", size(free)));
-    let quotas = statuses.iter().map(|it| &it["v3"]).filter(|it| it["hasQuota"] == true);
-    let quotas = quotas.filter_map(|it| it["sizeBytes"].as_u64().zip(it["quotaBytes"].as_u64()));
+    let quotas = statuses.iter().flat_map(|it| &it.status.v3).filter(|it| it.has_quota);
+    let quotas = quotas.filter_map(|it| it.size_bytes.zip(it.quota_bytes));
     let quota = quotas.min_by_key(|(used, quota)| quota.saturating_sub(*used));
     let quota =
         quota.map(|(used, quota)| format!("{} of the quota of {} used", size(used), size(quota)));
@@ -134,30 +128,29 @@ fn space(statuses: &[Value]) -> Option<String> {
 }
 
 /// Whether [`lines`] names a member that does not serve.
-pub fn has_problems(statuses: &[Value]) -> bool {
+pub fn has_problems(statuses: &[Report]) -> bool {
     !problems(statuses).is_empty()
 }
 
 /// The v3 keyspace on the most current replica, and the watchers of all.
-fn v3(statuses: &[Value]) -> Option<String> {
-    let replicas = statuses.iter().filter(|status| status["v3"].is_object());
-    let watchers: u64 =
-        replicas.clone().filter_map(|status| status["v3"]["watchers"].as_u64()).sum();
-    let newest = &replicas.max_by_key(|status| status["appliedIndex"].as_u64())?["v3"];
+fn v3(statuses: &[Report]) -> Option<String> {
+    let replicas = statuses.iter().filter_map(|it| Some((&it.status, it.status.v3.as_ref()?)));
+    let watchers: u64 = replicas.clone().filter_map(|(_, v3)| v3.watchers).sum();
+    let (_, v3) = replicas.max_by_key(|(status, _)| status.replica.log.applied_index)?;
     let [revision, compacted, keys, leases] =
-        ["revision", "compactedRevision", "keys", "leases"].map(|field| &newest[field]);
+        [json!(v3.revision), json!(v3.compacted_revision), json!(v3.keys), json!(v3.leases)];
     Some(format!(
         "v3: revision {revision}, compacted {compacted}, keys {keys}, leases {leases}, watchers {watchers}"
     ))
 }
 
-fn redundancy(statuses: &[Value]) -> Option<Vec<String>> {
+fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
     let view = cluster_view(statuses)?;
-    let (kind, members) = (view["kind"].as_str()?, view["members"].as_object()?);
+    let Redundancy { kind, members, .. } = view;
     let line =
         |(member, name, problem): (String, _, _)| about(&member, name, &format!(": {problem}"));
     let mut lines = Vec::from_iter(problems(statuses).into_iter().map(line));
-    let verdict = match view["faultTolerance"].as_i64()? {
+    let verdict = match view.fault_tolerance? {
         ..0 => "no quorum".to_owned(),
         0 => "the next failure stops the cluster".to_owned(),
         1 => "tolerates 1 more failure".to_owned(),
@@ -170,15 +163,16 @@ fn redundancy(statuses: &[Value]) -> Option<Vec<String>> {
 
 /// The most cautious view among the nodes that have a quorum. A partitioned node knows little
 /// about the rest, so its view is the last resort.
-fn cluster_view(statuses: &[Value]) -> Option<&Value> {
-    let views = statuses.iter().map(|status| &status["redundancy"]);
-    let rated = views.filter_map(|view| Some((view["faultTolerance"].as_i64()?, view)));
+fn cluster_view(statuses: &[Report]) -> Option<&Redundancy> {
+    let views = statuses.iter().flat_map(|it| &it.status.redundancy);
+    let rated = views.filter_map(|view| Some((view.fault_tolerance?, view)));
     rated.min_by_key(|(spare, _)| (*spare < 0, spare.unsigned_abs())).map(|(_, view)| view)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use node_status::read;
+    use serde_json::Value;
 
     use super::*;
 
@@ -189,7 +183,7 @@ mod tests {
         let view =
             json!({ "kind": "acceptor", "members": { "a1": {}, "a2": {} }, "faultTolerance": 0 });
         let mut statuses =
-            ["p1", "p2", "p3"].map(|node| json!({ "node": node, "redundancy": view }));
+            ["p1", "p2", "p3"].map(|node| read(&json!({ "node": node, "redundancy": view })));
         note_copies(&Vec::from_iter(cluster.in_order()), &mut statuses);
         assert_eq!(
             lines(&statuses),
@@ -213,6 +207,7 @@ mod tests {
                 json!({ "protocol": "raft", "redundancy": view, "memberNames": { "3": "r3" } }),
                 json!({ "node": node, "ready": false, "reason": "refused" }),
             ];
+            let statuses: [Report; 2] = statuses.each_ref().map(read);
             let other = "r1: replica 30 has not answered it for 2.1 s";
             let own = format!("{node}: refused");
             let all = [
@@ -238,13 +233,13 @@ mod tests {
             json!({ "protocol": "raft", "redundancy": view })
         };
         let (unaware, aware) = (live(json!({})), live(json!({ "problem": "silent" })));
-        assert!(counts_dead_node(&[&unaware, &unaware, &dead].map(Value::clone)));
-        assert!(!counts_dead_node(&[&aware, &aware, &dead].map(Value::clone)));
+        assert!(counts_dead_node(&[&unaware, &unaware, &dead].map(read)));
+        assert!(!counts_dead_node(&[&aware, &aware, &dead].map(read)));
         // One member was not asked.
-        assert!(!counts_dead_node(&[&aware, &dead].map(Value::clone)));
+        assert!(!counts_dead_node(&[&aware, &dead].map(read)));
         // The dead node is not a member.
-        assert!(!counts_dead_node(&[&unaware, &unaware, &unaware, &dead].map(Value::clone)));
-        assert!(!counts_dead_node(&[unaware]));
+        assert!(!counts_dead_node(&[&unaware, &unaware, &unaware, &dead].map(read)));
+        assert!(!counts_dead_node(&[read(&unaware)]));
     }
 
     #[test]
@@ -258,7 +253,10 @@ mod tests {
     fn a_partitioned_node_does_not_speak_for_the_cluster() {
         for (views, expected) in [([-1, 0, 0], 0), ([2, 1, 2], 1), ([-2, -1, -1], -1)] {
             let statuses = views.map(|spare| json!({ "redundancy": { "faultTolerance": spare } }));
-            assert_eq!(cluster_view(&statuses).unwrap()["faultTolerance"], expected);
+            assert_eq!(
+                cluster_view(&statuses.each_ref().map(read)).unwrap().fault_tolerance,
+                Some(expected)
+            );
         }
     }
 }

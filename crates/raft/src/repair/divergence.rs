@@ -65,7 +65,7 @@ impl Replica {
         };
         self.check_identity(at_url, &roster, &reports)?;
         if self.peers.has_ended() {
-            return Err("the replica has stopped".into());
+            return Err(identity::reasons::REPLICA_STOPPED.into());
         }
         if ShortcutBug::IgnoresForks.is_planted() || self.is_let_in_anyway() {
             return Ok(CheckedPeers::default());

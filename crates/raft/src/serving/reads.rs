@@ -50,7 +50,9 @@ impl Replica {
                     why = refusal.to_string();
                     self.pause(deadline).await;
                 }
-                Ok(Err(_)) => return Err(Refusal::Failed("the replica has stopped".into())),
+                Ok(Err(_)) => {
+                    return Err(Refusal::Failed(identity::reasons::REPLICA_STOPPED.into()));
+                }
                 Err(_) => {}
             }
         }

@@ -3,13 +3,9 @@
 use std::sync::LazyLock;
 
 use etcd_proto::{Code, Error};
+use identity::reasons::{Reason, classify};
 use kv::Refusal;
 use raft::{Replica, Throttle};
-
-/// How the reasons begin that need an operator, and for which etcd has no error.
-const OWN_REASONS: [&str; 3] = ["a restore is ", "this restore has ", "this needs feature level "];
-/// How the reasons begin that a replica gives while it shuts down.
-const STOPPED_REASONS: [&str; 2] = ["the replica has stopped", "the node stopped "];
 
 static LOGGED: LazyLock<Throttle> = LazyLock::new(Throttle::default);
 
@@ -22,16 +18,20 @@ pub(super) fn explain(replica: &Replica, refusal: Refusal) -> Error {
 
 /// The etcd error for a request that Raft did not complete. An unknown outcome is a timeout.
 pub fn v3_error(refusal: Refusal) -> Error {
-    let is_among = |why: &str, reasons: &[&str]| reasons.iter().any(|start| why.starts_with(start));
     match refusal {
-        Refusal::Failed(why) if is_among(&why, &OWN_REASONS) => Error::new(Code::Unavailable, why),
-        Refusal::Failed(why) if is_among(&why, &STOPPED_REASONS) => Error::Stopped,
-        Refusal::Failed(why) => {
-            if LOGGED.is_due(&why) {
-                log::warn!("a request failed, and its client is told of a timeout: {why}");
+        Refusal::Failed(why) => match classify(&why) {
+            // These need an operator, and etcd has no error for them.
+            Some(Reason::Restoring | Reason::RestoreEnded | Reason::LevelTooLow) => {
+                Error::new(Code::Unavailable, why)
             }
-            Error::Timeout
-        }
+            Some(Reason::ReplicaStopped | Reason::NodeStopped) => Error::Stopped,
+            None => {
+                if LOGGED.is_due(&why) {
+                    log::warn!("a request failed, and its client is told of a timeout: {why}");
+                }
+                Error::Timeout
+            }
+        },
         Refusal::Unknown(_) => Error::Timeout,
         Refusal::Stopping => Error::Stopped,
         Refusal::Overloaded => Error::TooManyRequests,

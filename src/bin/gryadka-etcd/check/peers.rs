@@ -11,7 +11,7 @@ use gryadka::tls::{self, Callers, Tls};
 use gryadka::{client, rpc};
 use serde_json::Value;
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::{TlsAcceptor, TlsConnector};
+use tokio_rustls::{TlsAcceptor, TlsConnector, rustls};
 
 use super::Report;
 use crate::conversion::Source;
@@ -80,14 +80,15 @@ async fn ask_members(
     revision: i64,
     is_generated: bool,
 ) {
+    let no_common_key = &rustls::Error::AlertReceived(rustls::AlertDescription::HandshakeFailure);
     let inquirer = &Inquirer::default();
     let asked = origin.members.iter().map(async |(id, urls)| {
         let (mut failures, mut url) = (Vec::new(), None);
         for one in urls {
-            match inquirer.get(one, "/version", "").await {
-                Err(why) if !(is_generated && why.contains("HandshakeFailure")) => {
+            match inquirer.call(one, "/version", "").await {
+                Err(why) if !(is_generated && why.tls.as_deref() == Some(no_common_key)) => {
                     // The rest is advice for gryadkactl.
-                    let why = why.split("; ").take_while(|it| !it.contains("GRYADKA_"));
+                    let why = why.text.split("; ").take_while(|it| !it.contains("GRYADKA_"));
                     let why = Vec::from_iter(why).join("; ");
                     failures.push(format!("member {id:x} at {one} does not respond: {why}"));
                 }

@@ -1,0 +1,34 @@
+//! The reasons for a refusal that decide which error a client gets.
+//!
+//! `Refusal` is a released type that carries only text, and so do the replies of older peers. One
+//! table therefore both writes and recognizes these reasons. Their beginnings must not change.
+
+macro_rules! reasons {
+    ($($reason:ident $start:literal { $($name:ident = $rest:literal,)+ })+) => {
+        pub enum Reason { $($reason),+ }
+
+        $($(pub const $name: &str = concat!($start, $rest);)+)+
+
+        pub fn classify(text: &str) -> Option<Reason> {
+            None$(.or(text.starts_with($start).then_some(Reason::$reason)))+
+        }
+    };
+}
+
+reasons! {
+    Restoring "a restore is " {
+        RESTORE_AWAITED = "awaited (--await-restore); run `gryadkactl restore`, or `gryadkactl \
+            abort-restore` to serve without one",
+        RESTORE_UNFINISHED = "unfinished; if it was interrupted, run `gryadkactl restore` again \
+            with the same file, or `gryadkactl abort-restore`",
+        RESTORING = "unfinished",
+    }
+    RestoreEnded "this restore has " { RESTORE_ENDED = "ended, or another has begun", }
+    LevelTooLow "this needs feature level " { NEEDS_LEVEL = "", }
+    ReplicaStopped "the replica has stopped" { REPLICA_STOPPED = "", }
+    NodeStopped "the node stopped " {
+        STOPPED_BEFORE_ANSWER = "before it had an answer",
+        STOPPED_BEFORE_RESPONSE = "before it had a response",
+        STOPPED_BEFORE_END = "before the request finished",
+    }
+}
