@@ -10,7 +10,7 @@
 //! those of calls to other nodes in `src/rpc/link.rs`.
 
 use actix_web::{HttpResponse, web};
-use node_status::{NodeStatus, ReplicaStatus, read};
+use node_status::{NodeStatus, ProposerStatus, ReplicaStatus, read};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, GaugeVec, Opts, TextEncoder};
@@ -65,7 +65,7 @@ fn add_etcds_names(families: &mut Vec<MetricFamily>) {
 /// What `GET /debug` tells, and what follows from it.
 fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     let mut all = json!(status);
-    if !status.proposer.acceptors.is_empty() && status.proposer.shards.is_empty() {
+    if status.proposer != ProposerStatus::default() && status.proposer.shards.is_empty() {
         all["shards"] = json!([status.proposer]);
     }
     let protocol = status.protocol.as_str().unwrap_or_default();
