@@ -11,6 +11,8 @@ use crate::store::{ConfigurationFileError, OpenError, RedisError, SnapshotError,
 
 /// The exit code for a disk that has failed (`EX_IOERR` of sysexits).
 pub(super) const DISK_STATUS: i32 = 74;
+/// The highest error number that Linux can return.
+const MAX_ERRNO: i32 = 4095;
 
 /// Why a node does not start. Its text names what to change.
 #[derive(Debug, thiserror::Error)]
@@ -112,8 +114,11 @@ impl StartError {
     /// releases, which scripts rely on.
     #[doc(hidden)]
     pub fn disk_status(&self) -> Option<i32> {
-        // The released `OpenError` and `StoreError` have no room for more than the text.
-        self.damage().filter(|why| why.contains("(os error ")).map(|_| DISK_STATUS)
+        // The released `OpenError` and `StoreError` carry only text, so the function that wrote a
+        // system error into it also recognizes it.
+        let damage = self.damage()?;
+        let mut known = (1..=MAX_ERRNO).map(io::Error::from_raw_os_error);
+        known.any(|error| damage.contains(&error.to_string())).then_some(DISK_STATUS)
     }
 
     /// The message for a member that repairs itself, and so needs no remedy.
