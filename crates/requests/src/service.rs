@@ -156,24 +156,6 @@ impl Service {
         Service { route: Route::Mailboxes([submit].into()), ..self.clone() }
     }
 
-    /// Serves CASPaxos's keys. `handoffs` has one for each shard, in their order.
-    #[doc(hidden)]
-    pub fn with_proposers(
-        self,
-        keys: Arc<impl Keyspace + Proposers + 'static>,
-        handoffs: Vec<Handoff<Submit>>,
-    ) -> Self {
-        let route = Route::Proposers(handoffs.into());
-        Service { route, keyspace: Some(keys.clone()), proposers: Some(keys), ..self }
-    }
-
-    /// Serves Raft's keys.
-    #[doc(hidden)]
-    pub fn with_raft(self, keys: Arc<dyn Keyspace>, v3: V3) -> Self {
-        let route = Route::Replica(v3.raft().clone());
-        Service { route, keyspace: Some(keys), etcd: v3.options().clone(), v3: Some(v3), ..self }
-    }
-
     /// Serves stale reads from this node's replica, and lets clients see the members
     /// and change them. Without it reads are linearizable and the members fixed.
     pub fn with_replica(self, view: Arc<dyn LocalView>, change: Recipient<ChangeMembers>) -> Self {
@@ -183,38 +165,6 @@ impl Service {
     /// The etcd v3 keyspace; `None` unless the protocol is Raft.
     pub fn v3(&self) -> Option<V3> {
         self.v3.clone()
-    }
-
-    #[doc(hidden)]
-    pub fn registers(&self) -> Registers {
-        let admitter = self.admitter.clone();
-        Registers {
-            admitter,
-            proposers: self.proposers.clone(),
-            awaits_restore: self.awaits_restore,
-        }
-    }
-
-    #[doc(hidden)]
-    pub fn context(&self) -> &Context {
-        &self.admitter.context
-    }
-
-    #[doc(hidden)]
-    pub fn level_due(&self) -> Option<FeatureLevel> {
-        self.replica.as_ref()?.view.level_due()
-    }
-
-    #[doc(hidden)]
-    pub fn replica_level(&self) -> FeatureLevel {
-        self.replica.as_ref().map(|replica| replica.view.feature_level()).unwrap_or_default()
-    }
-
-    #[doc(hidden)]
-    pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
-        let v3 = self.v3.as_ref().ok_or(Refusal::Failed("this node has no replica".into()))?;
-        let _admitted = self.admitter.admit(0).await?;
-        v3.raft().ask(Self::TIMEOUT, |reply| Task::Raise(raise, reply)).await?
     }
 
     /// Runs a command.
@@ -238,39 +188,6 @@ impl Service {
         let submission = submission.into();
         let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
         self.send(key, submission, admission).await
-    }
-
-    async fn send(
-        &self,
-        key: Key,
-        submission: Submission,
-        admission: Admission,
-    ) -> Result<Answer, Refusal> {
-        let Admission { timeout, permit, .. } = admission;
-        let is_read = submission.is_read();
-        let message = |key, submission, permit| {
-            let (answer, result) = oneshot::channel();
-            (Submit { key, submission, timeout, answer, permit }, result)
-        };
-        let result = match &self.route {
-            Route::Replica(raft) => Ok(raft.submit(key, submission, timeout, permit).await),
-            Route::Proposers(handoffs) => {
-                let (submit, result) = message(key, submission, permit);
-                let handoff = &handoffs[shard_of(&submit.key, handoffs.len())];
-                handoff.send(submit);
-                handoff.wait(result).await
-            }
-            Route::Mailboxes(actors) => {
-                let (submit, result) = message(key, submission, permit);
-                actors[shard_of(&submit.key, actors.len())].do_send(submit);
-                result.await
-            }
-        };
-        match result {
-            Ok(result) => result?.unless_refused(),
-            Err(_) if is_read => Err(Refusal::Failed(STOPPED.into())),
-            Err(_) => Err(Refusal::Unknown(STOPPED.into())),
-        }
     }
 
     /// Reads a key.
@@ -315,25 +232,6 @@ impl Service {
         self.export_with(move |view| view.export(&mut take)).await
     }
 
-    /// Runs an export on a thread that may block, once the replica is up to date.
-    #[doc(hidden)]
-    pub async fn export_with(
-        &self,
-        export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
-    ) -> Option<Result<u64, Refusal>> {
-        let view = self.replica.as_ref()?.view.clone();
-        let permit = match self.admitter.scan_permit(0).await {
-            Ok(permit) => permit,
-            Err(refusal) => return Some(Err(refusal)),
-        };
-        // Once any key was read, all is applied that was acknowledged before.
-        let any = Key::try_from("any").expect("a name");
-        if let Err(refusal) = self.submit(any, Command::Get).await {
-            return Some(Err(refusal));
-        }
-        Some(self.context().blocking(permit, move || export(&*view)).await.flatten())
-    }
-
     /// Whether there may be a live record under a prefix: false is sure.
     pub async fn has_any(&self, prefix: String, consistency: Consistency) -> Result<bool, Refusal> {
         let permit = self.admitter.admit(0).await?.permit;
@@ -357,21 +255,6 @@ impl Service {
     /// Whether clients that look for this node among the members find it.
     pub fn is_shown(&self) -> bool {
         self.replica.as_ref().is_none_or(|replica| replica.view.show_this_node())
-    }
-
-    /// Lets members be added through this node only while `check` passes.
-    #[doc(hidden)]
-    pub fn check_before_adding_members(
-        &mut self,
-        check: impl Fn() -> Result<(), String> + Send + Sync + 'static,
-    ) {
-        self.before_adding = Some(Arc::new(check));
-    }
-
-    /// Whether this node could work with another member; the error says what it needs.
-    #[doc(hidden)]
-    pub fn may_add_member(&self) -> Result<(), String> {
-        self.before_adding.as_ref().map_or(Ok(()), |check| check())
     }
 
     /// Changes the members; `None` where they are fixed.
@@ -400,11 +283,6 @@ impl Service {
         self.replica.as_ref().map(|replica| replica.view.describe())
     }
 
-    #[doc(hidden)]
-    pub fn replica_status(&self) -> Option<node_status::ReplicaStatus> {
-        self.state().as_ref().map(node_status::read)
-    }
-
     /// A hash over all keys; `None` where there is nothing to see. It counts
     /// as a listing.
     pub async fn hash(&self) -> Option<Result<serde_json::Value, Refusal>> {
@@ -415,29 +293,104 @@ impl Service {
         })
     }
 
-    async fn list_with(
-        &self,
-        prefix: String,
-        scope: Scope,
-        permit: Permit,
-    ) -> Result<Listed, Refusal> {
-        let (answer, result) = oneshot::channel();
-        self.list.do_send(List {
-            prefix,
-            scope,
-            timeout: self.context().timeout(),
-            answer,
-            permit,
-        });
-        result.await.unwrap_or_else(|_| Err(Refusal::Failed(STOPPED.into())))
-    }
-
     /// What is under way, and how much may be.
     pub fn describe(&self) -> serde_json::Value {
         serde_json::json!(self.under_way())
     }
 
-    #[doc(hidden)]
+    /// Refuses everything from now on and ends all watches; what is under way goes on.
+    pub fn close(&self) {
+        self.admitter.close();
+        self.quorum.stop();
+        self.subscriptions.close_all();
+    }
+
+    /// Waits until nothing is under way, but no longer than `timeout`.
+    pub async fn drained(&self, timeout: Duration) {
+        self.admitter.drained(timeout).await;
+    }
+}
+
+#[doc(hidden)]
+impl Service {
+    /// Serves CASPaxos's keys. `handoffs` has one for each shard, in their order.
+    pub fn with_proposers(
+        self,
+        keys: Arc<impl Keyspace + Proposers + 'static>,
+        handoffs: Vec<Handoff<Submit>>,
+    ) -> Self {
+        let route = Route::Proposers(handoffs.into());
+        Service { route, keyspace: Some(keys.clone()), proposers: Some(keys), ..self }
+    }
+
+    /// Serves Raft's keys.
+    pub fn with_raft(self, keys: Arc<dyn Keyspace>, v3: V3) -> Self {
+        let route = Route::Replica(v3.raft().clone());
+        Service { route, keyspace: Some(keys), etcd: v3.options().clone(), v3: Some(v3), ..self }
+    }
+
+    pub fn registers(&self) -> Registers {
+        let admitter = self.admitter.clone();
+        Registers {
+            admitter,
+            proposers: self.proposers.clone(),
+            awaits_restore: self.awaits_restore,
+        }
+    }
+
+    pub fn context(&self) -> &Context {
+        &self.admitter.context
+    }
+
+    pub fn level_due(&self) -> Option<FeatureLevel> {
+        self.replica.as_ref()?.view.level_due()
+    }
+
+    pub fn replica_level(&self) -> FeatureLevel {
+        self.replica.as_ref().map(|replica| replica.view.feature_level()).unwrap_or_default()
+    }
+
+    pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
+        let v3 = self.v3.as_ref().ok_or(Refusal::Failed("this node has no replica".into()))?;
+        let _admitted = self.admitter.admit(0).await?;
+        v3.raft().ask(Self::TIMEOUT, |reply| Task::Raise(raise, reply)).await?
+    }
+
+    /// Runs an export on a thread that may block, once the replica is up to date.
+    pub async fn export_with(
+        &self,
+        export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
+    ) -> Option<Result<u64, Refusal>> {
+        let view = self.replica.as_ref()?.view.clone();
+        let permit = match self.admitter.scan_permit(0).await {
+            Ok(permit) => permit,
+            Err(refusal) => return Some(Err(refusal)),
+        };
+        // Once any key was read, all is applied that was acknowledged before.
+        let any = Key::try_from("any").expect("a name");
+        if let Err(refusal) = self.submit(any, Command::Get).await {
+            return Some(Err(refusal));
+        }
+        Some(self.context().blocking(permit, move || export(&*view)).await.flatten())
+    }
+
+    /// Lets members be added through this node only while `check` passes.
+    pub fn check_before_adding_members(
+        &mut self,
+        check: impl Fn() -> Result<(), String> + Send + Sync + 'static,
+    ) {
+        self.before_adding = Some(Arc::new(check));
+    }
+
+    /// Whether this node could work with another member; the error says what it needs.
+    pub fn may_add_member(&self) -> Result<(), String> {
+        self.before_adding.as_ref().map_or(Ok(()), |check| check())
+    }
+
+    pub fn replica_status(&self) -> Option<node_status::ReplicaStatus> {
+        self.state().as_ref().map(node_status::read)
+    }
+
     pub fn under_way(&self) -> node_status::UnderWay {
         let (value_bytes, most_value_bytes) = self.admitter.values.in_use();
         node_status::UnderWay {
@@ -457,16 +410,54 @@ impl Service {
         }
     }
 
-    /// Refuses everything from now on and ends all watches; what is under way goes on.
-    pub fn close(&self) {
-        self.admitter.close();
-        self.quorum.stop();
-        self.subscriptions.close_all();
+    async fn send(
+        &self,
+        key: Key,
+        submission: Submission,
+        admission: Admission,
+    ) -> Result<Answer, Refusal> {
+        let Admission { timeout, permit, .. } = admission;
+        let is_read = submission.is_read();
+        let message = |key, submission, permit| {
+            let (answer, result) = oneshot::channel();
+            (Submit { key, submission, timeout, answer, permit }, result)
+        };
+        let result = match &self.route {
+            Route::Replica(raft) => Ok(raft.submit(key, submission, timeout, permit).await),
+            Route::Proposers(handoffs) => {
+                let (submit, result) = message(key, submission, permit);
+                let handoff = &handoffs[shard_of(&submit.key, handoffs.len())];
+                handoff.send(submit);
+                handoff.wait(result).await
+            }
+            Route::Mailboxes(actors) => {
+                let (submit, result) = message(key, submission, permit);
+                actors[shard_of(&submit.key, actors.len())].do_send(submit);
+                result.await
+            }
+        };
+        match result {
+            Ok(result) => result?.unless_refused(),
+            Err(_) if is_read => Err(Refusal::Failed(STOPPED.into())),
+            Err(_) => Err(Refusal::Unknown(STOPPED.into())),
+        }
     }
 
-    /// Waits until nothing is under way, but no longer than `timeout`.
-    pub async fn drained(&self, timeout: Duration) {
-        self.admitter.drained(timeout).await;
+    async fn list_with(
+        &self,
+        prefix: String,
+        scope: Scope,
+        permit: Permit,
+    ) -> Result<Listed, Refusal> {
+        let (answer, result) = oneshot::channel();
+        self.list.do_send(List {
+            prefix,
+            scope,
+            timeout: self.context().timeout(),
+            answer,
+            permit,
+        });
+        result.await.unwrap_or_else(|_| Err(Refusal::Failed(STOPPED.into())))
     }
 
     fn local_for(&self, consistency: Consistency) -> Option<&Arc<dyn LocalView>> {

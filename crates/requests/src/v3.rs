@@ -93,76 +93,9 @@ struct Member {
 }
 
 impl V3 {
-    /// Also returns an inbox for the replica actor, which must run on the current thread.
-    #[doc(hidden)]
-    pub fn new(
-        raft: RaftLoop,
-        cluster: OwnCluster,
-        feed: V3Feed,
-        etcd: Arc<EtcdOptions>,
-        admitter: Arc<Admitter>,
-    ) -> (Self, Inbox<Renew>) {
-        let (renewals, inbox) = handoff::channel();
-        let id = raft.replica().metrics().id;
-        let member = Member {
-            id,
-            raft,
-            cluster,
-            feed,
-            renewals,
-            tokens: Tokens::new(id, etcd.auth_token_ttl),
-            passwords: Passwords::new(admitter.context.clone(), etcd.bcrypt_cost),
-            admitter,
-            etcd,
-        };
-        (V3 { member: Arc::new(member), caller: Caller::Member }, inbox)
-    }
-
     /// The replica that holds the keyspace.
     pub fn replica(&self) -> &Replica {
         self.member.raft.replica()
-    }
-
-    #[doc(hidden)]
-    pub fn raft(&self) -> &RaftLoop {
-        &self.member.raft
-    }
-
-    #[doc(hidden)]
-    pub fn options(&self) -> &Arc<EtcdOptions> {
-        &self.member.etcd
-    }
-
-    fn context(&self) -> &Context {
-        &self.member.admitter.context
-    }
-
-    fn has_bug(&self, bug: Bug) -> bool {
-        mvcc::is_planted(self.member.feed.bug, bug)
-    }
-
-    #[doc(hidden)]
-    pub fn request_limits(&self) -> RequestLimits {
-        let (default, highest) = (RequestLimits::DEFAULT, RequestLimits::HIGHEST);
-        RequestLimits {
-            bytes: self.member.etcd.max_request_bytes.unwrap_or(default.bytes).min(highest.bytes),
-            ops: self.member.etcd.max_txn_ops.unwrap_or(default.ops).min(highest.ops),
-        }
-    }
-
-    #[doc(hidden)]
-    pub fn member_id(&self) -> ReplicaId {
-        self.member.id
-    }
-
-    #[doc(hidden)]
-    pub fn watches(&self) -> &Watches {
-        &self.member.feed.watches
-    }
-
-    #[doc(hidden)]
-    pub fn leases(&self) -> &Leases {
-        &self.member.feed.leases
     }
 
     /// The revisions and counts that this replica has applied.
@@ -186,9 +119,63 @@ impl V3 {
     pub async fn catch_up(&self) -> Result<(), Error> {
         self.prepare_read(false).await.map(drop)
     }
+}
+
+#[doc(hidden)]
+impl V3 {
+    /// Also returns an inbox for the replica actor, which must run on the current thread.
+    pub fn new(
+        raft: RaftLoop,
+        cluster: OwnCluster,
+        feed: V3Feed,
+        etcd: Arc<EtcdOptions>,
+        admitter: Arc<Admitter>,
+    ) -> (Self, Inbox<Renew>) {
+        let (renewals, inbox) = handoff::channel();
+        let id = raft.replica().metrics().id;
+        let member = Member {
+            id,
+            raft,
+            cluster,
+            feed,
+            renewals,
+            tokens: Tokens::new(id, etcd.auth_token_ttl),
+            passwords: Passwords::new(admitter.context.clone(), etcd.bcrypt_cost),
+            admitter,
+            etcd,
+        };
+        (V3 { member: Arc::new(member), caller: Caller::Member }, inbox)
+    }
+
+    pub fn raft(&self) -> &RaftLoop {
+        &self.member.raft
+    }
+
+    pub fn options(&self) -> &Arc<EtcdOptions> {
+        &self.member.etcd
+    }
+
+    pub fn request_limits(&self) -> RequestLimits {
+        let (default, highest) = (RequestLimits::DEFAULT, RequestLimits::HIGHEST);
+        RequestLimits {
+            bytes: self.member.etcd.max_request_bytes.unwrap_or(default.bytes).min(highest.bytes),
+            ops: self.member.etcd.max_txn_ops.unwrap_or(default.ops).min(highest.ops),
+        }
+    }
+
+    pub fn member_id(&self) -> ReplicaId {
+        self.member.id
+    }
+
+    pub fn watches(&self) -> &Watches {
+        &self.member.feed.watches
+    }
+
+    pub fn leases(&self) -> &Leases {
+        &self.member.feed.leases
+    }
 
     /// Catches up if that is likely to succeed, for requests that must also work without a quorum.
-    #[doc(hidden)]
     pub async fn try_catch_up(&self) -> Result<(), Error> {
         if self.replica().hears_leader() && !self.replica().state().is_disk_full() {
             let _ = self.as_member().catch_up().await;
@@ -197,12 +184,19 @@ impl V3 {
     }
 
     /// Reads leases linearizably, on the blocking pool because their lists may be long.
-    #[doc(hidden)]
     pub async fn read_leases<T: Send + 'static>(
         &self,
         read: impl Fn(&Reader) -> T + Send + Sync + 'static,
     ) -> Result<T, Error> {
         self.read_blocking(self.prepare_read(false).await?, move |reader| Ok(read(reader))).await
+    }
+
+    fn context(&self) -> &Context {
+        &self.member.admitter.context
+    }
+
+    fn has_bug(&self, bug: Bug) -> bool {
+        mvcc::is_planted(self.member.feed.bug, bug)
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {

@@ -15,16 +15,15 @@ use crate::admission::Admission;
 use crate::keyspace::{Keyspace, TtlCounts};
 use crate::subscription::{Subscription, WatchCounts};
 
+#[doc(hidden)]
 impl Service {
     /// Whether TTLs, directories and watches are known to be available.
-    #[doc(hidden)]
     pub fn has_keyspace(&self) -> bool {
         self.enabled_keyspace().is_some()
     }
 
     /// Applies a write. Unless it is plain, the caller has checked the feature level. A renewal
     /// may take as long as its client will `wait`, because an unknown outcome extends no lock.
-    #[doc(hidden)]
     pub async fn write(
         &self,
         write: Write,
@@ -48,7 +47,6 @@ impl Service {
     }
 
     /// See [`Keyspace::load`]. The caller has checked the feature level.
-    #[doc(hidden)]
     pub async fn load(&self, run: RestoreMark, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
         let admission = self
             .admitter
@@ -58,13 +56,11 @@ impl Service {
     }
 
     /// The restore mark as this node knows it. The cluster's may be higher.
-    #[doc(hidden)]
     pub fn restore_mark(&self) -> RestoreMark {
         self.keyspace.as_ref().map(|keyspace| keyspace.restore_mark()).unwrap_or_default()
     }
 
     /// Reads the key of this name, or else the stored directory.
-    #[doc(hidden)]
     pub async fn get_node(
         &self,
         key: Key,
@@ -83,7 +79,6 @@ impl Service {
     }
 
     /// Lists a directory and renders it on a thread that may block.
-    #[doc(hidden)]
     pub async fn list_nodes<T: Send + 'static>(
         &self,
         name: String,
@@ -104,7 +99,6 @@ impl Service {
     }
 
     /// Lists part of a directory and renders it on a thread that may block.
-    #[doc(hidden)]
     pub async fn page<T: Send + 'static>(
         &self,
         request: PageRequest,
@@ -117,7 +111,6 @@ impl Service {
     }
 
     /// Like [`Service::list_nodes`], but only what is listed counts towards the size limit.
-    #[doc(hidden)]
     pub async fn join_pages<T: Send + 'static>(
         &self,
         mut request: PageRequest,
@@ -159,13 +152,11 @@ impl Service {
     }
 
     /// Whether it can list in pages. A service that is assembled from public parts cannot.
-    #[doc(hidden)]
     pub fn has_pages(&self) -> bool {
         self.keyspace.is_some()
     }
 
     /// Starts a watch, which takes no permit. The caller has checked the feature level.
-    #[doc(hidden)]
     pub async fn watch(&self, watch: Watch) -> Result<Indexed<Subscription>, Failure> {
         let (sink, subscription) = self.subscriptions.open(watch.stream)?;
         self.admitter.check_open()?;
@@ -173,12 +164,10 @@ impl Service {
         Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
     }
 
-    #[doc(hidden)]
     pub fn watch_counts(&self) -> WatchCounts {
         self.subscriptions.counts()
     }
 
-    #[doc(hidden)]
     pub fn ttl_counts(&self) -> TtlCounts {
         self.keyspace.as_ref().map(|keyspace| keyspace.ttl_counts()).unwrap_or_default()
     }

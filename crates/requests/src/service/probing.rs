@@ -16,16 +16,15 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 /// How much longer than its read a probe waits, so that the read's own error is shown if it has one.
 const PROBE_MARGIN: Duration = Duration::from_millis(250);
 
+#[doc(hidden)]
 impl Service {
     /// Starts the monitor on the caller's event loop, which must be the replica's.
-    #[doc(hidden)]
     pub fn start_monitor(&self) {
         let service = self.clone();
         actix::spawn(async move { service.quorum.run(&service).await });
     }
 
     /// Whether the node passes Redis's health checks.
-    #[doc(hidden)]
     pub async fn serves_registers(&self) -> bool {
         let registers = self.registers();
         // This node may have missed the end of an upgrade or a restore.
@@ -34,13 +33,11 @@ impl Service {
     }
 
     /// Whether the node should name itself to a Sentinel client.
-    #[doc(hidden)]
     pub async fn confirm_registers(&self) -> bool {
         self.quorum.confirm().await && self.serves_registers().await
     }
 
     /// A linearizable read with its own permit, since overload says nothing about the quorum.
-    #[doc(hidden)]
     pub async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
         self.admitter.check_open()?;
         let permit = self.admitter.exempt();

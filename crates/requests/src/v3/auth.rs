@@ -20,9 +20,9 @@ const NO_PASSWORD: &str = "auth: authentication failed, password was given for n
 
 static MEMBER: Principal = Principal { name: String::new(), epoch: 0, is_member: true };
 
+#[doc(hidden)]
 impl V3 {
     /// A handle whose requests have the permissions of a client.
-    #[doc(hidden)]
     pub fn acting_for(&self, login: Login) -> V3 {
         V3 { member: self.member.clone(), caller: Caller::Client(Arc::new(login)) }
     }
@@ -33,24 +33,20 @@ impl V3 {
     }
 
     /// The users and roles that this replica has applied.
-    #[doc(hidden)]
     pub fn auth(&self) -> Arc<Auth> {
         self.replica().state().pin_v3().auth().clone()
     }
 
     /// Whether this member must have users, and authentication is still off.
-    #[doc(hidden)]
     pub fn awaits_users(&self) -> bool {
         self.member.etcd.root_password_file.is_some() && !self.auth().is_enabled()
     }
 
-    #[doc(hidden)]
     pub fn requires_login(&self) -> bool {
         self.member.etcd.root_password_file.is_some() || self.auth().is_enabled()
     }
 
     /// What `--root-password-file` holds now, without the newline that a file usually ends with.
-    #[doc(hidden)]
     pub fn root_password(&self) -> Result<String, String> {
         let path =
             self.member.etcd.root_password_file.as_ref().ok_or("there is no password file")?;
@@ -61,12 +57,10 @@ impl V3 {
     }
 
     /// Signals when users or roles may have changed.
-    #[doc(hidden)]
     pub fn auth_changes(&self) -> watch::Receiver<()> {
         self.member.feed.auth_changes.subscribe()
     }
 
-    #[doc(hidden)]
     pub fn principal(&self) -> &Principal {
         match &self.caller {
             Caller::Member => &MEMBER,
@@ -74,13 +68,11 @@ impl V3 {
         }
     }
 
-    #[doc(hidden)]
     pub fn rights<'a>(&self, auth: &'a Auth) -> Result<Rights<'a>, Error> {
         auth.rights(self.principal())
     }
 
     /// Whether the client still meets the requirement of its call, as far as this member knows.
-    #[doc(hidden)]
     pub fn check_login(&self) -> Result<(), Error> {
         match &self.caller {
             Caller::Client(login) if self.awaits_users() => {
@@ -92,13 +84,11 @@ impl V3 {
     }
 
     /// Whether the client may read a range, as far as this member knows.
-    #[doc(hidden)]
     pub fn check_read(&self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
         self.rights(&self.auth())?.check_read(key, range_end)
     }
 
     /// Verifies the client's credentials, and requires a check to pass.
-    #[doc(hidden)]
     pub async fn confirm(&self, check: impl Fn(&V3) -> Result<(), Error>) -> Result<(), Error> {
         let attempt = async || self.prove().await.and_then(|()| check(self));
         if attempt().await.is_ok() {
@@ -110,7 +100,6 @@ impl V3 {
     }
 
     /// Admits a call, unless its client does not meet the requirement.
-    #[doc(hidden)]
     pub async fn admit_login(&self) -> Result<(), Error> {
         match self.needs_no_login() {
             true => Ok(()),
@@ -119,7 +108,6 @@ impl V3 {
     }
 
     /// Repeats the admission after this member has caught up.
-    #[doc(hidden)]
     pub async fn readmit_login(&self) -> Result<(), Error> {
         if self.needs_no_login() {
             return Ok(());
@@ -151,7 +139,6 @@ impl V3 {
     }
 
     /// Checks a password against the current state, and returns a token.
-    #[doc(hidden)]
     pub async fn log_in(&self, name: String, password: &str) -> Result<String, Error> {
         self.catch_up().await?;
         let auth = self.auth();
@@ -177,7 +164,6 @@ impl V3 {
     }
 
     /// Whether a user has this hash now, or one of this password in plain text.
-    #[doc(hidden)]
     pub async fn has_password(&self, name: &str, plain: &str, hash: &[u8]) -> Result<bool, Error> {
         self.catch_up().await?;
         let auth = self.auth();
@@ -194,7 +180,6 @@ impl V3 {
     }
 
     /// What is stored for a password that a client gave in plain text or, without that, hashed.
-    #[doc(hidden)]
     pub async fn password_hash(&self, plain: String, hash: Vec<u8>) -> Result<Bytes, Error> {
         match (plain.is_empty(), hash.is_empty()) {
             (_, true) => self.member.passwords.hash(plain).await,

@@ -11,27 +11,24 @@ use super::V3;
 /// How long the data may grow beyond this member's quota through other members.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+#[doc(hidden)]
 impl V3 {
     /// The replicated alarms that this replica has applied. A full disk is not among them.
-    #[doc(hidden)]
     pub fn alarms(&self) -> Vec<AlarmMember> {
         self.replica().state().pin_v3().alarms().active.clone()
     }
 
     /// The limit on [`mvcc::Status::size_bytes`], if there is one.
-    #[doc(hidden)]
     pub fn quota_bytes(&self) -> Option<u64> {
         self.member.etcd.quota_bytes
     }
 
     /// The quota. Without one, the disk is the limit, given how much of it is free.
-    #[doc(hidden)]
     pub fn size_limit(&self, free_bytes: Option<u64>) -> Option<u64> {
         self.quota_bytes().or_else(|| Some(free_bytes?.saturating_add(self.sizes().0)))
     }
 
     /// The bytes that the data takes with its garbage, and without. A quota limits the second.
-    #[doc(hidden)]
     pub fn sizes(&self) -> (u64, u64) {
         let (allocated_bytes, used_bytes) = self.replica().state_sizes();
         (allocated_bytes, self.quota_bytes().map_or(used_bytes, |_| self.status().size_bytes))
@@ -47,7 +44,6 @@ impl V3 {
 
     /// Raises the alarm when puts through other members exceed this member's quota. Without a new
     /// put it stays disarmed, so that an operator can free space.
-    #[doc(hidden)]
     pub async fn watch_quota(self) {
         let Some(quota_bytes) = self.quota_bytes() else { return };
         let mut puts = self.status().puts;
@@ -80,7 +76,6 @@ impl V3 {
     }
 
     /// Raises an alarm of this member. Returns whether it is new.
-    #[doc(hidden)]
     pub async fn raise_alarm(&self, kind: AlarmType) -> Result<bool, Error> {
         let (member_id, alarm) = (self.member.id, kind.into());
         if self.alarms().contains(&AlarmMember { member_id, alarm }) {
