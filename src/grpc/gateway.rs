@@ -72,9 +72,7 @@ async fn read(
     guard::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
     let base64_bytes = max_bytes / 3 * 4;
-    let body =
-        body::read_reserved(&context().memory().requests, request.headers(), payload, base64_bytes)
-            .await;
+    let body = body::read_reserved(request.headers(), payload, base64_bytes).await;
     let body = body.map_err(|error| match error {
         ApiError::TooLarge(_) => too_large(max_bytes),
         error => api_error(error),

@@ -46,20 +46,18 @@ const PIECE_BYTES: usize = 32;
 
 /// Reads an operator's body of up to `limit` bytes.
 pub async fn read(payload: Payload, limit: usize) -> Result<Bytes, ApiError> {
-    read_reserved(&context().memory().requests, &HeaderMap::new(), payload, limit)
-        .await
-        .map(|(body, _)| body)
+    read_reserved(&HeaderMap::new(), payload, limit).await.map(|(body, _)| body)
 }
 
-/// Reads a body of up to `limit` bytes. A large one waits until `budget` has room for all of it.
+/// Reads a body of up to `limit` bytes. A large one waits until there is memory for all of it.
 /// Keep the reservation while the request waits and runs.
 pub async fn read_reserved(
-    budget: &Arc<Budget>,
     headers: &HeaderMap,
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    read_steadily(budget, headers, payload, limit, CLIENT_PROGRESS_BYTES).await
+    read_steadily(&context().memory().requests, headers, payload, limit, CLIENT_PROGRESS_BYTES)
+        .await
 }
 
 /// The same for a batch from a node, which may arrive more slowly.
@@ -257,7 +255,7 @@ mod tests {
             let request = TestRequest::default().insert_header((CONTENT_LENGTH, length));
             let (request, mut payload) = request.set_payload(vec![b'x'; length]).to_http_parts();
             let payload = Payload::from_request(&request, &mut payload).await.expect("it has one");
-            read_reserved(budget, request.headers(), payload, 1 << 20).await
+            read_steadily(budget, request.headers(), payload, 1 << 20, CLIENT_PROGRESS_BYTES).await
         };
         let held = budget.try_reserve(140 << 10).unwrap();
         assert_eq!(read(SMALL_BYTES).await.unwrap().0.len(), SMALL_BYTES);

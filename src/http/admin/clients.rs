@@ -69,13 +69,7 @@ pub async fn disconnect(
     request: HttpRequest,
     payload: web::Payload,
 ) -> Result<HttpResponse, ApiError> {
-    let (body, _) = body::read_reserved(
-        &context().memory().requests,
-        request.headers(),
-        payload,
-        MAX_REQUEST_BYTES,
-    )
-    .await?;
+    let (body, _) = body::read_reserved(request.headers(), payload, MAX_REQUEST_BYTES).await?;
     let Selection { user, address } =
         serde_json::from_slice(&body).map_err(|error| ApiError::Malformed(error.to_string()))?;
     if user.is_none() && address.is_none() {

@@ -12,7 +12,6 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use futures::TryFutureExt;
 use requests::clients;
 use requests::clients::audit::Action;
-use requests::context::context;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -87,13 +86,7 @@ pub async fn change(
     payload: web::Payload,
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
-    let (body, _memory) = body::read_reserved(
-        &context().memory().requests,
-        request.headers(),
-        payload,
-        MAX_JSON_BYTES,
-    )
-    .await?;
+    let (body, _memory) = body::read_reserved(request.headers(), payload, MAX_JSON_BYTES).await?;
     let change: Change = match serde_json::from_slice(&body) {
         Ok(change) => change,
         Err(error) => return Ok(malformed(&error)),

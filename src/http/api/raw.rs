@@ -2,7 +2,6 @@
 
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
-use requests::context::context;
 use serde_json::json;
 
 use super::indices::Indices;
@@ -55,13 +54,7 @@ async fn put(
     key: Key,
 ) -> Result<HttpResponse, ApiError> {
     let request_id = request_id(request)?;
-    let (value, _memory) = body::read_reserved(
-        &context().memory().requests,
-        request.headers(),
-        payload,
-        MAX_VALUE_BYTES,
-    )
-    .await?;
+    let (value, _memory) = body::read_reserved(request.headers(), payload, MAX_VALUE_BYTES).await?;
     let (condition, ttl_seconds) = Condition::from_query(request.query_string())?;
     let operation = condition.with_headers(request)?.put()?;
     state.check_not_restoring().await?;

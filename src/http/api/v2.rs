@@ -17,7 +17,6 @@ mod watch;
 use actix_web::http::Method;
 use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
-use requests::context::context;
 use requests::memory::Reservation;
 
 use self::parameters::Parameters;
@@ -211,13 +210,7 @@ async fn read_form(
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
     let is_form = media_type.trim().eq_ignore_ascii_case(FORM);
-    let (body, memory) = body::read_reserved(
-        &context().memory().requests,
-        request.headers(),
-        payload,
-        MAX_FORM_BYTES,
-    )
-    .await?;
+    let (body, memory) = body::read_reserved(request.headers(), payload, MAX_FORM_BYTES).await?;
     let body = match *request.method() {
         Method::PUT | Method::POST if is_form || body.is_empty() => body,
         Method::PUT | Method::POST => {
