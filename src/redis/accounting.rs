@@ -102,11 +102,8 @@ impl Accounting {
 
     pub fn record(&self, subject: &Subject, outcome: Outcome, ended: Instant, took: Duration) {
         if took >= slow_log::THRESHOLD {
-            context().slow_log.add(
-                subject.name,
-                subject.key().as_ref().map(|(_, key)| &key[..]),
-                took,
-            );
+            let key = subject.key();
+            context().slow_log.add(subject.name, key.as_ref().map(|(_, key)| &key[..]), took);
         }
         subject.end(outcome, took);
         let mut state = lock(self.state());

@@ -194,15 +194,12 @@ impl Socket {
     /// Sends the earlier replies, and then reserves memory for the one at `start`.
     async fn wait_for_memory(&mut self, start: usize) -> Result<(), Refusal> {
         let reply = self.output.split_off(start);
-        let waiting = context()
-            .memory()
-            .backlog
-            .try_reserve(reply.len())
-            .ok_or_else(|| context().memory().backlog.reject())?;
+        let node = context();
+        let backlog = &node.memory().backlog;
+        let waiting = backlog.try_reserve(reply.len()).ok_or_else(|| backlog.reject())?;
         self.flush().await.map_err(|error| Refusal::Failed(error.to_string()))?;
         let deadline = Instant::now() + Service::TIMEOUT;
-        self.reply_memory =
-            context().memory().read_responses.reserve(reply.len(), deadline).await?;
+        self.reply_memory = node.memory().read_responses.reserve(reply.len(), deadline).await?;
         self.peak_output_bytes = reply.len();
         self.output.extend_from_slice(&reply);
         drop(waiting);

@@ -334,9 +334,8 @@ impl PeerClient {
         let mut response = sent.map_err(Failure::MaybeServed)?;
         if reads_clock && response.status().is_success() {
             let header = response.headers().get(clocks::HEADER);
-            self.clock
-                .reading
-                .set(header.and_then(|it| Reading::parse(it.as_bytes(), Some(began))));
+            let reading = header.and_then(|it| Reading::parse(it.as_bytes(), Some(began)));
+            self.clock.reading.set(reading);
         }
         let told = response.headers().get(WIRE_HEADER).and_then(|told| told.to_str().ok());
         let told = told.and_then(|told| told.parse().ok()).unwrap_or(OLDEST_WIRE_VERSION);

@@ -149,21 +149,13 @@ impl ReplicaLinks {
     /// A long election timeout stands for distant members, whose heartbeats and votes take longer
     /// too. Only the first call counts.
     pub(crate) fn allow_for_distance(election_timeout: Duration) {
-        context()
-            .settings
-            .least_control_timeout
-            .get_or_init(|| Self::CONTROL_TIMEOUT.max(election_timeout / 3));
+        let least = Self::CONTROL_TIMEOUT.max(election_timeout / 3);
+        context().settings.least_control_timeout.get_or_init(|| least);
     }
 
     fn control_timeout() -> Duration {
-        raised(
-            context()
-                .settings
-                .least_control_timeout
-                .get()
-                .copied()
-                .unwrap_or(Self::CONTROL_TIMEOUT),
-        )
+        let least = context().settings.least_control_timeout.get().copied();
+        raised(least.unwrap_or(Self::CONTROL_TIMEOUT))
     }
 
     /// The links of `replica` on `node` of `cluster`.

@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use futures::FutureExt;
+use identity::reasons::STOPPED_BEFORE_RESPONSE as STOPPED;
 use identity::{Raise, RestoreMark};
 use kv::v2::Indexed;
 use kv::{Answer, Key, Refusal, Submission};
@@ -23,8 +24,6 @@ use crate::context::Context;
 use crate::failed_proposals::FAILED_PROPOSALS;
 use crate::handoff::{self, Handoff, Inbox};
 use crate::permit::Permit;
-
-const STOPPED: &str = identity::reasons::STOPPED_BEFORE_RESPONSE;
 
 /// A handle to the replica actor, for any thread.
 #[derive(Clone)]

@@ -109,12 +109,8 @@ pub struct RedisQueues {
 impl RedisQueues {
     pub fn new(registers: Registers, cache: Arc<ScriptCache>) -> Arc<RedisQueues> {
         let scripts = Scripts::new(cache, registers.admitter.context.environment.thread_clock());
-        Arc::new(RedisQueues {
-            registers,
-            queues: Mutex::default(),
-            guesses: Guesses::new(),
-            scripts,
-        })
+        let guesses = Guesses::new();
+        Arc::new(RedisQueues { registers, queues: Mutex::default(), guesses, scripts })
     }
 
     pub fn scripts(&self) -> Arc<ScriptCache> {
@@ -148,17 +144,9 @@ impl RedisQueues {
             return committer.commit_first(request, deadline).await;
         }
         let (reply, result) = oneshot::channel();
-        self.enqueue(
-            key,
-            request,
-            Waiter {
-                reply,
-                deadline,
-                is_concurrent: false,
-                turn: None,
-                requester: Requester::current(),
-            },
-        )?;
+        let requester = Requester::current();
+        let waiter = Waiter { reply, deadline, is_concurrent: false, turn: None, requester };
+        self.enqueue(key, request, waiter)?;
         let delivery = result.await.unwrap_or_else(|_| Delivery::stopped());
         delivery.ended.result.expect("only replies to concurrent requests are dropped")
     }
@@ -169,8 +157,8 @@ impl RedisQueues {
         request: Request,
         turn: Option<Arc<Turn>>,
     ) -> Result<oneshot::Receiver<Delivery>, Refusal> {
-        let (key, (reply, result)) =
-            (request.key().expect("it has a key").clone(), oneshot::channel());
+        let key = request.key().expect("it has a key").clone();
+        let (reply, result) = oneshot::channel();
         let deadline = Instant::now() + self.context().timeout();
         let waiter =
             Waiter { reply, deadline, is_concurrent: true, turn, requester: Requester::current() };

@@ -201,11 +201,8 @@ impl Registers {
 }
 
 fn to_state(record: Record, ttl: Option<Ttl>) -> State {
-    State {
-        value: record.value,
-        index: record.modified_index,
-        ttl_ms: ttl.map(|it| it.remaining_ms),
-    }
+    let ttl_ms = ttl.map(|it| it.remaining_ms);
+    State { value: record.value, index: record.modified_index, ttl_ms }
 }
 
 /// The size of the value that a write stores, unless that is too large.

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use actix::{Message, Recipient};
 use config::EtcdOptions;
+use identity::reasons::STOPPED_BEFORE_ANSWER as STOPPED;
 use identity::{FeatureLevel, Raise};
 use kv::{
     Answer, Command, Consistency, Key, Listed, MAX_LISTING_BYTES, Record, Refusal, Scope,
@@ -331,11 +332,8 @@ impl Service {
 
     pub fn registers(&self) -> Registers {
         let admitter = self.admitter.clone();
-        Registers {
-            admitter,
-            proposers: self.proposers.clone(),
-            awaits_restore: self.awaits_restore,
-        }
+        let proposers = self.proposers.clone();
+        Registers { admitter, proposers, awaits_restore: self.awaits_restore }
     }
 
     pub fn context(&self) -> &Context {
@@ -450,25 +448,14 @@ impl Service {
         permit: Permit,
     ) -> Result<Listed, Refusal> {
         let (answer, result) = oneshot::channel();
-        self.list.do_send(List {
-            prefix,
-            scope,
-            timeout: self.context().timeout(),
-            answer,
-            permit,
-        });
+        let timeout = self.context().timeout();
+        self.list.do_send(List { prefix, scope, timeout, answer, permit });
         result.await.unwrap_or_else(|_| Err(Refusal::Failed(STOPPED.into())))
     }
 
     fn local_for(&self, consistency: Consistency) -> Option<&Arc<dyn LocalView>> {
-        match consistency {
-            Consistency::Linearizable => None,
-            Consistency::Stale => self
-                .replica
-                .as_ref()
-                .map(|replica| &replica.view)
-                .filter(|view| view.serves_stale_reads()),
-        }
+        let view = &self.replica.as_ref()?.view;
+        (consistency == Consistency::Stale && view.serves_stale_reads()).then_some(view)
     }
 }
 
@@ -481,5 +468,3 @@ pub fn shard_of(key: &Key, shards: usize) -> usize {
     key.hash(&mut hasher);
     (hasher.finish() % shards as u64) as usize
 }
-
-const STOPPED: &str = identity::reasons::STOPPED_BEFORE_ANSWER;

@@ -35,11 +35,8 @@ impl Watchers {
         // Copied, so that they keep no buffer of the connection alive.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let range = create.map_err(|error| reason(&error)).and_then(|it| {
-            match self
-                .grant
-                .get_or_insert_with(|| context().watchers.nothing())
-                .claim(&context().clients, "watchers")
-            {
+            let grant = self.grant.get_or_insert_with(|| context().watchers.nothing());
+            match grant.claim(&context().clients, "watchers") {
                 true => Ok(KeyRange::new(copy(&it.key), copy(&it.range_end))),
                 false => Err(TOO_MANY.into()),
             }

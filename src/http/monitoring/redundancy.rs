@@ -42,10 +42,8 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
         let link = proposer.acceptors.get(&id).cloned().unwrap_or_default();
         let problem = acceptor_problem(status, link, cluster);
         let is_repaired = configuration.patient().is_some_and(|it| it.id.to_string() == id);
-        (
-            id,
-            problem.or(is_repaired.then(|| failed("it is being repaired"))).unwrap_or_else(serving),
-        )
+        let problem = problem.or(is_repaired.then(|| failed("it is being repaired")));
+        (id, problem.unwrap_or_else(serving))
     });
     let quorums = [&configuration.prepare, &configuration.accept]
         .map(|quorum| (quorum.acceptors.iter(), quorum.size));

@@ -48,10 +48,8 @@ impl Service {
 
     /// See [`Keyspace::load`]. The caller has checked the feature level.
     pub async fn load(&self, run: RestoreMark, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
-        let admission = self
-            .admitter
-            .admit(writes.iter().map(|it| it.name.len() + it.size_bytes()).sum())
-            .await?;
+        let bytes = writes.iter().map(|it| it.name.len() + it.size_bytes()).sum();
+        let admission = self.admitter.admit(bytes).await?;
         Ok(self.keyspace()?.load(run, writes, admission).await?.value)
     }
 

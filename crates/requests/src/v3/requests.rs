@@ -64,10 +64,8 @@ impl V3 {
         if !put.prev_kv {
             let revision = self.execute(Command::Put(put)).await?.revision;
             let value = PutResponse { header: Some(self.header(revision)), prev_kv: None };
-            return Ok(Reserved {
-                value,
-                memory: self.context().memory().write_responses.nothing(),
-            });
+            let memory = self.context().memory().write_responses.nothing();
+            return Ok(Reserved { value, memory });
         }
         let mut response = self.write(put, Command::Put, Reader::put_response).await?;
         response.value.header = self.complete(response.value.header);
