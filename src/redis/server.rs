@@ -17,7 +17,7 @@ use super::scan::Scans;
 use crate::config::{RedisOrder, Users};
 use crate::operations::AcceptorAdmin;
 use crate::raft::Throttle;
-use crate::serving::{ClientState, Configurations, Metrics};
+use crate::serving::{ClientState, Metrics};
 
 /// A node's Redis API.
 pub(crate) struct Api {
@@ -56,10 +56,7 @@ impl Api {
             queues,
             warnings: Throttle::default(),
             script_warnings: Throttle::default(),
-            acceptors: match &state.configuration {
-                Configurations::Acceptors { acceptors, .. } => Some(acceptors.clone()),
-                Configurations::Fixed(_) => None,
-            },
+            acceptors: state.acceptors().cloned(),
         })
     }
 

@@ -106,11 +106,15 @@ impl ClientState {
         if mark.admits(None) { Ok(()) } else { Err(mark.rejection().into()) }
     }
 
-    pub(crate) fn upgrader(&self) -> Upgrader<'_> {
-        let acceptors = match &self.configuration {
+    pub(crate) fn acceptors(&self) -> Option<&AcceptorAdmin> {
+        match &self.configuration {
             Configurations::Acceptors { acceptors, .. } => Some(acceptors),
             Configurations::Fixed(_) => None,
-        };
+        }
+    }
+
+    pub(crate) fn upgrader(&self) -> Upgrader<'_> {
+        let acceptors = self.acceptors();
         Upgrader { cluster: &self.cluster, node: &self.node, service: &self.service, acceptors }
     }
 }

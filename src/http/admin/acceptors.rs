@@ -19,10 +19,7 @@ use crate::serving::body;
 const MAX_NODE_BYTES: usize = 4 << 10;
 
 fn acceptors(state: &ClientState) -> Result<&AcceptorAdmin, ApiError> {
-    match &state.configuration {
-        Configurations::Acceptors { acceptors, .. } => Ok(acceptors),
-        Configurations::Fixed(_) => Err(no_acceptors()),
-    }
+    state.acceptors().ok_or_else(no_acceptors)
 }
 
 fn no_acceptors() -> ApiError {

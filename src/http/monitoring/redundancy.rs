@@ -11,7 +11,7 @@ use requests::context::context;
 use tokio::time::timeout;
 
 use crate::caspaxos::AcceptorStatus;
-use crate::http::{ClientState, Configurations};
+use crate::http::ClientState;
 use crate::identity::ClusterId;
 use crate::kv::SILENT;
 use crate::operations::AcceptorAdmin;
@@ -22,11 +22,9 @@ const UNREACHABLE: &str = "unreachable";
 /// Takes at most [`SILENT`] and three round trips. `None` on a replica that is not a voter, which
 /// probes nobody.
 pub async fn measure(state: &ClientState) -> Option<Redundancy> {
-    match &state.configuration {
-        Configurations::Acceptors { acceptors, .. } => {
-            of_acceptors(acceptors, state.cluster_id.get()).await
-        }
-        Configurations::Fixed(_) => of_replicas(&state.service.replica_status()?),
+    match state.acceptors() {
+        Some(acceptors) => of_acceptors(acceptors, state.cluster_id.get()).await,
+        None => of_replicas(&state.service.replica_status()?),
     }
 }
 
