@@ -66,8 +66,8 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
 
 /// A node without a store, such as one whose acceptors are in Redis, can only tell whether they serve.
 async fn check_acceptors(node: &Operator) -> Result<(), String> {
-    let told = [Report::of(&endpoint::describe(node).await.map_err(|error| error.to_string())?)];
-    match summary::problems(&told).first() {
+    let status = endpoint::describe(node).await.map_err(|error| error.to_string())?;
+    match summary::problems(&[Report { status, ..Report::default() }]).first() {
         Some((member, _, problem)) => Err(format!("{member} {problem}")),
         None => Ok(()),
     }

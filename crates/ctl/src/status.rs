@@ -224,7 +224,7 @@ async fn status(node: &Deployment) -> Report {
     let told = async {
         match admin {
             Some(admin) => Some(Operator::new(&admin).get("/debug", TIMEOUT).await),
-            None => endpoint::describe(&Operator::new(&url)).await.ok().map(Ok),
+            None => endpoint::describe(&Operator::new(&url)).await.ok().map(|it| Ok(json!(it))),
         }
     };
     complete(shown, &Operator::new(&url), told).await
@@ -234,7 +234,7 @@ async fn status(node: &Deployment) -> Report {
 async fn status_at(node: &Endpoint) -> Report {
     let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
     let client = Operator::new(node.url());
-    let told = async { Some(endpoint::describe(&client).await) };
+    let told = async { Some(endpoint::describe(&client).await.map(|status| json!(status))) };
     let mut shown = complete(json!({ "node": name, "client": node.url() }), &client, told).await;
     if shown.node.is_empty() {
         shown.node = node.name().into();

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 
 use node_status::{Alarms, Member, NodeStatus, Redundancy, V3Status};
-use serde_json::{Value, json};
 
 use super::TIMEOUT;
 use crate::metrics;
 use client::{Operator, OperatorError};
 
 /// The parts of the admin listener's `/debug` that the client listener shows in other ways.
-pub async fn describe(node: &Operator) -> Result<Value, OperatorError> {
+pub async fn describe(node: &Operator) -> Result<NodeStatus, OperatorError> {
     let (metrics, stats, members) = futures::join!(
         metrics::read(node, TIMEOUT),
         node.get("/v2/stats/self", TIMEOUT),
@@ -26,7 +25,7 @@ pub async fn describe(node: &Operator) -> Result<Value, OperatorError> {
         let leader = members.find(|member| member["id"] == stats["leaderInfo"]["leader"]);
         status.leader_name = leader.map(|leader| leader["name"].as_str().map(str::to_owned));
     }
-    Ok(json!(status))
+    Ok(status)
 }
 
 fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {

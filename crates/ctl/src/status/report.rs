@@ -1,6 +1,6 @@
 //! What the survey has found out about one node.
 
-use node_status::{Alarms, NodeStatus, read};
+use node_status::{Alarms, NodeStatus};
 use serde_json::{Value, json};
 
 #[derive(Clone, Default)]
@@ -25,10 +25,6 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub fn of(told: &Value) -> Report {
-        Report { status: read(told), ..Report::default() }
-    }
-
     pub fn is_caspaxos(&self) -> bool {
         self.protocol.as_deref() == Some("caspaxos")
     }
