@@ -74,9 +74,7 @@ pub async fn batch(
         return HttpResponse::Forbidden().body(NOT_A_NODE);
     }
     let max_bytes = state.replica.as_ref().map_or(MAX_REQUEST_BYTES, |_| MAX_OVERSIZED_BYTES);
-    let read =
-        body::read_batch(&context().memory().peers, request.headers(), payload, max_bytes).await;
-    let (body, held) = match read {
+    let (body, held) = match body::read_batch(request.headers(), payload, max_bytes).await {
         Ok((body, memory)) => (body, memory.into_permit()),
         Err(error) => return error.error_response(),
     };

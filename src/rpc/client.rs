@@ -185,14 +185,11 @@ impl PeerClient {
         if let Some(reading) =
             self.clock.reading.take().filter(|_| responder == Responder::Expected)
         {
+            let known = &context().clocks;
             match calls {
-                BatchCalls::Acceptor { to, .. } => {
-                    context().clocks.note(clocks::acceptor_name(to), reading)
-                }
+                BatchCalls::Acceptor { to, .. } => known.note(clocks::acceptor_name(to), reading),
                 BatchCalls::Replica { from, to, .. } if from == to => {}
-                BatchCalls::Replica { to, .. } => {
-                    context().clocks.note(clocks::replica_name(*to), reading)
-                }
+                BatchCalls::Replica { to, .. } => known.note(clocks::replica_name(*to), reading),
             }
         }
         self.pool.report(responder);

@@ -62,12 +62,11 @@ pub async fn read_reserved(
 
 /// The same for a batch from a node, which may arrive more slowly.
 pub async fn read_batch(
-    budget: &Arc<Budget>,
     headers: &HeaderMap,
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    read_steadily(budget, headers, payload, limit, NODE_PROGRESS_BYTES).await
+    read_steadily(&context().memory().peers, headers, payload, limit, NODE_PROGRESS_BYTES).await
 }
 
 /// Fails when fewer than `progress_bytes` arrive within [`TIMEOUT`].

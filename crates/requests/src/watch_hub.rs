@@ -100,10 +100,8 @@ impl WatchHub {
         let context = lock(&self.0).context.clone();
         let start = || {
             let (shared, status) = (self.0.clone(), Arc::<Status>::default());
-            (
-                Hub { context, shared, status: status.clone(), watchers: BTreeMap::new() }.start(),
-                status,
-            )
+            let hub = Hub { context, shared, status: status.clone(), watchers: BTreeMap::new() };
+            (hub.start(), status)
         };
         lock(&self.0).actors.entry(std::thread::current().id()).or_insert_with(start).0.clone()
     }

@@ -32,8 +32,6 @@ pub async fn acquire(
     call.authorize(Role::Write, &keys.key, &keys.range_end)?;
     call.authorize_lease(lease).await?;
     let v3 = call.v3.clone();
-    queue::acquire(&v3, name, lease, value, async move |txn: &TxnRequest| {
-        call.authorize_txn(txn).await
-    })
-    .await
+    let authorize = async move |txn: &TxnRequest| call.authorize_txn(txn).await;
+    queue::acquire(&v3, name, lease, value, authorize).await
 }

@@ -49,14 +49,9 @@ impl V3 {
         }
         let mut ttls = Vec::with_capacity(ids.len());
         let (reply, results) = oneshot::channel();
-        self.member.renewals.send(Renew {
-            v3: self.clone(),
-            holder: clients::holder(),
-            ids,
-            reply,
-        });
-        let results =
-            self.member.renewals.wait(results).await.unwrap_or_else(|_| vec![Err(Error::Stopped)]);
+        let renewals = &self.member.renewals;
+        renewals.send(Renew { v3: self.clone(), holder: clients::holder(), ids, reply });
+        let results = renewals.wait(results).await.unwrap_or_else(|_| vec![Err(Error::Stopped)]);
         let error = results.into_iter().try_for_each(|ttl| ttl.map(|it| ttls.push(it))).err();
         (ttls, error)
     }
