@@ -95,9 +95,10 @@ impl Repairer {
     ) -> Option<Next> {
         // The operator stops the copies one at a time, and any acceptor may miss a survey.
         let remembered = self.witness.take().filter(|(id, status)| {
+            let old = refuted_by([status], copies);
             copies.get(id).is_none_or(|it| it.is_confirmed)
-                && (!now.is_quorum(copies.keys())
-                    || refuted_by([status], copies).iter().any(|id| copies[id].is_confirmed))
+                && (!now.is_quorum(copies.keys().filter(|id| !old.contains(id)))
+                    || old.iter().any(|id| copies[id].is_confirmed))
         });
         // The proposer may have missed steps, or have started on an old copy itself.
         let newer = newest_fence(copies).configuration.filter(|it| it.epoch > now.epoch);

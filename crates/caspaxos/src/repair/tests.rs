@@ -128,3 +128,20 @@ fn only_another_change_of_the_lists_ends_a_repair() {
     step.accept.acceptors.push("d".into());
     assert_eq!(removed.after(step).unwrap().patient(), None);
 }
+
+#[test]
+fn a_halt_lasts_until_a_quorum_is_current() {
+    let now = three(2, 2);
+    let mut repairer = Repairer::default();
+    let mut halts = |stores: &[(&str, u64, bool)]| {
+        let all =
+            stores.iter().map(|(id, count, runs)| ((*id).into(), store_at(*count, &now, *runs)));
+        matches!(repairer.next(OURS.unwrap(), &now, all.collect()), Next::Halt(_))
+    };
+    let serving = [("a", 2, true), ("b", 2, true), ("c", 9, true)];
+    halts(&serving);
+    assert!(halts(&serving));
+    assert!(halts(&[("a", 2, false), ("c", 9, true)]), "b may only have missed the survey");
+    assert!(halts(&[("a", 2, false), ("b", 2, false)]), "so may c");
+    assert!(!halts(&[("a", 9, false), ("c", 9, true)]));
+}
