@@ -283,12 +283,25 @@ impl Replica {
             ))),
             (Start::Join, _) => self.join().await,
             (Start::Bootstrap | Start::Wait(_), Some(why)) => Err(NoCluster::NotYet(why)),
-            (Start::Bootstrap, None) => self.found_with(&answers),
+            (Start::Bootstrap, None) => self.confirm_founders(self.found_with(&answers)?).await,
             // A member that is missing or differs is the more useful reason.
             (Start::Wait(obstacle), None) => {
                 self.found_with(&answers).and(Err(NoCluster::NotYet(obstacle.to_string())))
             }
         }
+    }
+
+    /// Asks the initial members again. Their replies to one survey do not show that all were empty at
+    /// one moment: two may have bootstrapped between those replies, and one of them lost its disk.
+    async fn confirm_founders(&self, found: Belonging) -> Result<Belonging, NoCluster> {
+        let again = self.identify(&self.settings.members).await;
+        let mut clusters = again.iter().filter_map(|(_, it)| it.as_ref()?.cluster);
+        if self.found_with(&again)?.cluster != found.cluster
+            || clusters.any(|it| it != found.cluster)
+        {
+            return Err(NoCluster::NotYet("the data of a member has just changed".into()));
+        }
+        Ok(found)
     }
 
     fn testimony(&self, answers: &Answers) -> Testimony {
