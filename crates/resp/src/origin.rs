@@ -108,7 +108,7 @@ impl Origins {
         let find = |cache: &mut Cache<Entry>| {
             cache.get(key).filter(|it| it.explains(index, value)).map(|it| it.origin)
         };
-        find(done).or_else(|| find(unknown))
+        find(unknown).or_else(|| find(done))
     }
 
     pub fn on_done(&self, key: &Key, index: u64, value: &[u8], origin: Origin) {
