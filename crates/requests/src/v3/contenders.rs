@@ -52,11 +52,15 @@ impl Contenders {
             clients::note_rejection("lock contenders");
             return Err(Error::TooManyRequests);
         }
+        Ok(self.enter(key, tag, place))
+    }
+
+    fn enter(self: &Arc<Self>, key: Bytes, tag: u64, place: Grant) -> Registration {
         let (sender, applied) = oneshot::channel();
         let mut state = lock(&self.state);
         state.puts.insert(tag, sender);
         state.keys.entry(key.clone()).or_default().count += 1;
-        Ok(Registration { contenders: self.clone(), _place: place, key, tag, applied })
+        Registration { contenders: self.clone(), _place: place, key, tag, applied }
     }
 
     /// Reports the tags and revisions of applied puts, whichever member proposed them.
@@ -82,6 +86,11 @@ pub(super) struct Registration {
 }
 
 impl Registration {
+    /// For another put of the same call, which needs no further place.
+    pub fn again(&self, tag: u64) -> Registration {
+        self.contenders.enter(self.key.clone(), tag, self.contenders.places.nothing())
+    }
+
     /// Records that the call has failed after putting the key at this revision.
     pub fn fail(&self, revision: i64) {
         let mut state = lock(&self.contenders.state);

@@ -20,7 +20,6 @@ use tokio::sync::oneshot;
 
 use super::V3;
 use super::watches::WatchStream;
-use crate::clients;
 
 /// The TTL of the lease that a contender without one is given, as in etcd. Nobody renews it.
 const DEFAULT_TTL_SECONDS: i64 = 60;
@@ -73,10 +72,9 @@ pub async fn acquire(
         0 => v3.lease_grant(LeaseGrantRequest { id: 0, ttl: DEFAULT_TTL_SECONDS }).await?.id,
         lease => lease,
     };
-    let holder = clients::holder();
     let suffix = format!("{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
     let key = Bytes::from([&queue.key, suffix.as_bytes()].concat());
-    let mut contender = v3.contend(key.clone(), holder)?;
+    let mut contender = v3.contend(key.clone())?;
     let v3 = v3.clone();
     let put = PutRequest { key, value, lease, ..PutRequest::default() };
     let ((mut sender, result), (confirm, confirmed)) = (oneshot::channel(), oneshot::channel());
@@ -97,7 +95,7 @@ pub async fn acquire(
                 let put = PutRequest { value: Bytes::new(), ignore_value: true, ..put };
                 let again = if_created_at(key.clone(), create_revision, Request::RequestPut(put));
                 authorize(&again).await?;
-                let second = second.insert(v3.contend(key.clone(), holder)?);
+                let second = second.insert(contender.again());
                 header = v3.header(second.put(Command::Txn(again)).await?.ok_or_else(expired)?);
             }
             Ok::<_, Error>((Entry { key, create_revision, lease }, header))

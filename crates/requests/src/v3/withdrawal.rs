@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use super::contenders::Registration;
 use super::{V3, explain};
-use crate::clients::Holder;
+use crate::clients::{self, Holder};
 
 /// How long a put of unknown outcome may be delayed in the network, generously.
 const MAX_DELAY: Duration = Duration::from_secs(300);
@@ -45,16 +45,23 @@ enum Put {
 
 impl V3 {
     /// Admits a call that is about to put this key.
-    pub(crate) fn contend(&self, key: Bytes, holder: Holder) -> Result<Contender, Error> {
+    pub(crate) fn contend(&self, key: Bytes) -> Result<Contender, Error> {
         // A key that is too long to withdraw must not join.
         Proposal::new(&delete_if(&key, i64::MAX, i64::MAX))?;
         let tag = u64::from_le_bytes(self.context().random());
         let registration = self.member.feed.contenders.register(key, tag)?;
+        let holder = clients::holder();
         Ok(Contender { v3: self.clone(), registration, put: Put::NotApplied, holder })
     }
 }
 
 impl Contender {
+    /// For another put of the same call.
+    pub fn again(&self) -> Contender {
+        let registration = self.registration.again(u64::from_le_bytes(self.v3.context().random()));
+        Contender { v3: self.v3.clone(), registration, put: Put::NotApplied, holder: self.holder }
+    }
+
     /// Puts the key, which keeps its position if it exists. Returns the revision, unless the command
     /// is a transaction whose comparison has failed.
     pub async fn put(&mut self, command: Command) -> Result<Option<i64>, Error> {
