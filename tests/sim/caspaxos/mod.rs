@@ -327,7 +327,7 @@ fn finds_expiry_that_ignores_clock_drift() {
 
 #[test]
 fn finds_expiry_that_mistakes_an_unchosen_value_for_a_later_one() {
-    shows_as(Bug::ExpiresByIndex, "two lock holders");
+    shows(Flaw::Proposer(Bug::ExpiresByIndex), &["two lock holders", "early expiry"]);
 }
 
 #[test]

@@ -179,7 +179,9 @@ impl World {
         result: Result<Outcome, Failure>,
     ) -> Result<(), String> {
         let Some(request) = self.locking.requests.remove(&id) else { return Ok(()) };
-        let pause = self.random.random_range(0..100_000);
+        // Rivals that come back sooner leave more values that are never chosen.
+        let longest = if self.parameters.has_only_locks { 25_000 } else { 100_000 };
+        let pause = self.random.random_range(0..longest);
         self.plan(pause, Happening::LockerWakes(request.locker));
         let Ok(outcome) = result else { return Ok(()) };
         if outcome.verdict == Verdict::Done {
