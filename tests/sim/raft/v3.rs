@@ -63,7 +63,9 @@ pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<Replica
     let members = world.heal_after(Vec::new()).await?;
     operator.inspect(JoinHandle::abort);
     healed.get_or_init(|| members.clone());
-    match timeout(CATCH_UP_DEADLINE, join_all(watchers)).await {
+    // This one begins at the compacted revision, once the versions before it are really gone.
+    let latecomer = spawn_local(watchers::follow(world.clone(), healed.clone()));
+    match timeout(CATCH_UP_DEADLINE, join_all(watchers.into_iter().chain([latecomer]))).await {
         Ok(results) if results.iter().all(Result::is_ok) => {}
         Ok(_) => world.fail("a panic; see above".into()),
         Err(_) => world.fail("a watcher does not catch up".into()),
