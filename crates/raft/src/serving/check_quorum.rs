@@ -161,12 +161,11 @@ impl Replica {
         let distance = self.placement.quorum_round_trip();
         let is_lost = silence > longest + distance;
         let hangs = writing > UNREACHED_ELECTIONS * longest;
-        let answers =
-            || self.quorum.reachability.reaches_quorum(now - longest - distance, membership);
+        let answers = self.quorum.reachability.reaches_quorum(now - longest - distance, membership);
         let replaceable = leads.filter(|_| !self.placement.are_followers_remote(now, membership));
         let makes_way =
-            looks.outages.makes_way(now, replaceable.map(|_| silence), distance, longest);
-        let is_silent = hangs || (is_lost && !answers()) || makes_way;
+            looks.outages.makes_way(now, replaceable.map(|_| silence), distance, answers, longest);
+        let is_silent = hangs || (is_lost && !answers) || makes_way;
         let was_silent = self.quorum.set(is_lost || is_silent, is_silent);
         if is_silent && !was_silent {
             let (why, time) = match hangs {

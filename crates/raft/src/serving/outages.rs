@@ -9,11 +9,15 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::planted::ShortcutBug;
-use crate::transport::reachability::UNREACHED_ELECTIONS;
 
 /// A leader first makes way after this many outages in a row.
 const TOLERATED: u32 = 3;
 const MAX_DOUBLINGS: u32 = 3;
+/// An outage counts again after this many election timeouts in which a quorum responds to probes.
+/// One of its members may have a hung disk, while the heartbeats keep another from voting.
+const REPEAT_ELECTIONS: u32 = 2;
+/// It stays silent for this many: first its links must drain, and then the followers' leases end.
+const SILENT_ELECTIONS: u32 = 8;
 /// Outages are in a row if fewer election timeouts than this lie between them.
 const ROW_ELECTIONS: u32 = 20;
 /// After this many election timeouts without an outage, it forgets that it has made way.
@@ -22,7 +26,8 @@ const MEMORY_ELECTIONS: u32 = 2_000;
 /// The outages of a member's terms as the leader.
 #[derive(Default)]
 pub struct Outages {
-    is_ongoing: bool,
+    /// When the ongoing outage counts again.
+    repeats_at: Option<Instant>,
     in_a_row: u32,
     latest: Option<Instant>,
     times_made_way: u32,
@@ -32,19 +37,28 @@ pub struct Outages {
 impl Outages {
     /// Whether the leader stays silent even if a quorum responds. `silence` is the age of the latest
     /// heartbeat that a quorum has acknowledged, and `None` on a member that does not lead or
-    /// that no other could replace. `distance` is the round trip to a quorum.
+    /// that no other could replace. `distance` is the round trip to a quorum, and `responds` says
+    /// whether one responds to probes.
     pub fn makes_way(
         &mut self,
         now: Instant,
         silence: Option<Duration>,
         distance: Duration,
+        responds: bool,
         timeout: Duration,
     ) -> bool {
         // One heartbeat waits for another, so distance alone explains two round trips of silence.
         let limit = (timeout / 2 + 2 * distance).clamp(timeout, timeout * 3 / 2);
-        let is_outage = silence > Some(limit);
-        if !std::mem::replace(&mut self.is_ongoing, is_outage) && is_outage {
-            self.add(now, timeout);
+        let is_withheld = !responds || self.silent_until > Some(now);
+        let next = now + REPEAT_ELECTIONS * timeout;
+        match self.repeats_at {
+            _ if silence <= Some(limit) => self.repeats_at = None,
+            Some(_) if is_withheld => self.repeats_at = Some(next),
+            Some(due) if now < due => {}
+            Some(_) | None => {
+                self.repeats_at = Some(next);
+                self.add(now, timeout);
+            }
         }
         if silence.is_none() {
             self.in_a_row = 0;
@@ -62,7 +76,7 @@ impl Outages {
         if self.in_a_row >> self.times_made_way >= TOLERATED {
             self.in_a_row = 0;
             self.times_made_way = MAX_DOUBLINGS.min(self.times_made_way + 1);
-            self.silent_until = Some(now + UNREACHED_ELECTIONS * timeout);
+            self.silent_until = Some(now + SILENT_ELECTIONS * timeout);
         }
     }
 }
@@ -83,11 +97,25 @@ mod tests {
             let start = Instant::now();
             let mut outages = Outages::default();
             let makes_way = |number: &u32| {
-                let now = start + 10 * *number * timeout;
-                assert!(!outages.makes_way(now, Some(Duration::ZERO), distance, timeout));
-                outages.makes_way(now + gap, Some(gap), distance, timeout)
+                let now = start + 12 * *number * timeout;
+                assert!(!outages.makes_way(now, Some(Duration::ZERO), distance, true, timeout));
+                outages.makes_way(now + gap, Some(gap), distance, true, timeout)
             };
             assert_eq!(Vec::from_iter((1..30).filter(makes_way)), expected);
+        }
+    }
+
+    #[test]
+    fn one_long_outage_is_enough_while_a_quorum_responds_to_probes() {
+        let timeout = Duration::from_secs(1);
+        for (responds, expected) in [(true, 6..14), (false, 0..0)] {
+            let start = Instant::now();
+            let mut outages = Outages::default();
+            let makes_way = |second: &u32| {
+                let silence = *second * timeout;
+                outages.makes_way(start + silence, Some(silence), Duration::ZERO, responds, timeout)
+            };
+            assert_eq!(Vec::from_iter((0..20).filter(makes_way)), Vec::from_iter(expected));
         }
     }
 }
