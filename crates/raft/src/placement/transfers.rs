@@ -125,11 +125,12 @@ impl Placement {
         distance.unwrap_or_default().min(self.election_timeout)
     }
 
-    /// Whether every other voter has reported that it is far from any majority.
+    /// Whether every majority of followers has one that reports being far from any majority.
     pub fn are_followers_remote(&self, now: Instant, membership: &Membership) -> bool {
         let preferences = lock(&self.preferences);
-        let mut followers = membership.voter_ids().filter(|id| *id != self.id);
-        followers.all(|id| preferences.standing_of(now, id).unreached >= peer_count(membership))
+        let is_near = |id| preferences.standing_of(now, id).unreached < peer_count(membership);
+        let near = membership.voter_ids().filter(|id| *id != self.id && is_near(*id));
+        !is_quorum(&near.collect(), membership)
     }
 
     /// Whether the voter that would lead next has the whole log of this leader.

@@ -163,8 +163,10 @@ impl Replica {
         let hangs = writing > UNREACHED_ELECTIONS * longest;
         let answers = self.quorum.reachability.reaches_quorum(now - longest - distance, membership);
         let replaceable = leads.filter(|_| !self.placement.are_followers_remote(now, membership));
+        // A long outage counts again only if a follower is fit to elect another leader.
+        let responds = answers && !self.quorum.reachability.eligible(now).is_empty();
         let makes_way =
-            looks.outages.makes_way(now, replaceable.map(|_| silence), distance, answers, longest);
+            looks.outages.makes_way(now, replaceable.map(|_| silence), distance, responds, longest);
         let is_silent = hangs || (is_lost && !answers) || makes_way;
         let was_silent = self.quorum.set(is_lost || is_silent, is_silent);
         if is_silent && !was_silent {
