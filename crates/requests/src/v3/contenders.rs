@@ -52,15 +52,15 @@ impl Contenders {
             clients::note_rejection("lock contenders");
             return Err(Error::TooManyRequests);
         }
-        Ok(self.enter(key, tag, place))
+        Ok(self.enter(key, tag, place.into()))
     }
 
-    fn enter(self: &Arc<Self>, key: Bytes, tag: u64, place: Grant) -> Registration {
+    fn enter(self: &Arc<Self>, key: Bytes, tag: u64, place: Arc<Grant>) -> Registration {
         let (sender, applied) = oneshot::channel();
         let mut state = lock(&self.state);
         state.puts.insert(tag, sender);
         state.keys.entry(key.clone()).or_default().count += 1;
-        Registration { contenders: self.clone(), _place: place, key, tag, applied }
+        Registration { contenders: self.clone(), place, key, tag, applied }
     }
 
     /// Reports the tags and revisions of applied puts, whichever member proposed them.
@@ -77,7 +77,7 @@ impl Contenders {
 /// One call's share of [`Contenders`].
 pub(super) struct Registration {
     contenders: Arc<Contenders>,
-    _place: Grant,
+    place: Arc<Grant>,
     pub key: Bytes,
     /// For the call's put.
     pub tag: u64,
@@ -88,7 +88,7 @@ pub(super) struct Registration {
 impl Registration {
     /// For another put of the same call, which needs no further place.
     pub fn again(&self, tag: u64) -> Registration {
-        self.contenders.enter(self.key.clone(), tag, self.contenders.places.nothing())
+        self.contenders.enter(self.key.clone(), tag, self.place.clone())
     }
 
     /// Records that the call has failed after putting the key at this revision.
