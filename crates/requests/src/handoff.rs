@@ -90,7 +90,7 @@ impl<T: Send + 'static> Handoff<T> {
 
 /// Yields all items that have arrived, at least one at a time. It never ends.
 ///
-/// While many requests of other threads are in flight, it waits for a larger batch: see [`Pace`].
+/// While many requests of other threads are in flight, it waits for a larger batch: see `Pace`.
 pub struct Inbox<T> {
     queue: Arc<Queue<T>>,
     pace: Pace,

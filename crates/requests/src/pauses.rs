@@ -59,7 +59,7 @@ pub fn latest(now: Duration) -> Option<Pause> {
     (!resumed_at.is_zero()).then_some(Pause { resumed_at, settled_at: resumed_at + BACKLOG })
 }
 
-/// Resolves when [`BACKLOG`] has passed after a pause.
+/// Resolves when the system has delivered what was sent during a pause.
 pub async fn settled() {
     SETTLED.notified().await;
 }
