@@ -24,11 +24,12 @@ use super::batch::{
 use super::call_error::CallError;
 use super::pool::Pool;
 use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender, STUCK_AFTER};
+use super::responder;
+use super::schemes;
 use super::session::{SESSION_HEADER, Ticket};
 use super::stall::{Transfer, Transfers};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
-use super::{responder, schemes};
 use crate::client::peer_url;
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;

@@ -13,8 +13,6 @@ use std::time::Duration;
 
 use kv::{Cache, Key, Weighed};
 
-use crate::command::parse_integer;
-
 const CACHE_BYTES: usize = 4 << 20;
 
 /// The request that stored a value or removed its TTL. Increments keep a known origin, because a
@@ -58,18 +56,22 @@ struct Entry {
 
 impl Entry {
     fn new(index: u64, value: &[u8], origin: Origin) -> Entry {
-        let count = origin.is_counter.then(|| parse_integer(value)).flatten();
+        let count = origin.is_counter.then(|| count_of(value)).flatten();
         Entry { index, origin, count, unconfirmed: None }
     }
 
     fn explains(&self, index: u64, value: &[u8]) -> bool {
-        let growth = || u64::try_from(parse_integer(value)?.checked_sub(self.count?)?).ok();
+        let growth = || u64::try_from(count_of(value)?.checked_sub(self.count?)?).ok();
         match index.checked_sub(self.index) {
             Some(0) => self.unconfirmed.is_none_or(|it| it == hash(value)),
             Some(writes) => growth() >= Some(writes),
             None => false,
         }
     }
+}
+
+fn count_of(value: &[u8]) -> Option<i64> {
+    str::from_utf8(value).ok()?.parse().ok()
 }
 
 fn hash(value: &[u8]) -> u64 {

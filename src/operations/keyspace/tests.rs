@@ -24,6 +24,8 @@ use crate::operations::{AcceptorAdmin, ProposerKeyspace};
 use crate::rpc::{AcceptorDestination, AcceptorRoute};
 
 const HOUR_MS: u64 = 3_600_000;
+/// The longest TTL that a Redis command can give.
+const LONGEST_MS: u64 = i64::MAX as u64;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A node with two shards and one acceptor, in a cluster at this feature level.
@@ -137,12 +139,12 @@ async fn watchers_and_backups_see_a_write_that_keeps_the_longest_countdown() {
     let ((service, admin), key) = (start(3), key_of_shard(1));
     let write =
         async |index, write| done(service.registers().swap(key.clone(), index, write).await);
-    let created = write(None, Set("a".into(), Millis(u64::MAX))).await;
+    let created = write(None, Set("a".into(), Millis(LONGEST_MS))).await;
     let watch = Watch::new(key.as_str(), false, Since::Now);
     let subscription = service.watch(watch).await.unwrap().value;
     while service.registers().read(key.clone()).await.unwrap().ttl_ms == created.ttl_ms {}
     let kept = write(Some(created.index), Set("b".into(), Keep)).await;
-    assert!(kept.ttl_ms < created.ttl_ms && kept.ttl_ms > Some(u64::MAX - HOUR_MS), "{kept:?}");
+    assert!(kept.ttl_ms < created.ttl_ms && kept.ttl_ms > Some(LONGEST_MS - HOUR_MS), "{kept:?}");
     let event = poll_fn(|context| {
         subscription.poll_chunk(context, |it| {
             let node = &it.event.node;
@@ -152,7 +154,7 @@ async fn watchers_and_backups_see_a_write_that_keeps_the_longest_countdown() {
     assert_eq!(timeout(DEADLINE, event).await.unwrap().unwrap(), r#"b"b" true"#);
     let (nodes, _) = admin.nodes(None).await.unwrap();
     let listed = nodes[0].ttl.map(|ttl| ttl.remaining_ms);
-    assert!(listed <= kept.ttl_ms && listed > Some(u64::MAX - HOUR_MS), "{nodes:?}");
+    assert!(listed <= kept.ttl_ms && listed > Some(LONGEST_MS - HOUR_MS), "{nodes:?}");
 }
 
 #[actix::test]

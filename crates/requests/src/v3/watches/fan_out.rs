@@ -35,7 +35,7 @@ const TURN_TIME: Duration = Duration::from_millis(10);
 pub(super) type Batch = Result<Vec<Response>, Error>;
 
 /// What all hubs of a member use.
-pub(in crate::v3) struct Shared {
+pub(crate) struct Shared {
     pub common: Common,
     pub pages: Pages,
     pub limits: Limits,
