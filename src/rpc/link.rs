@@ -121,6 +121,7 @@ struct State<D: Destination> {
     due: Option<Instant>,
     /// How many calls are held back, on their way to the queue.
     delayed: usize,
+    calls_in_flight: usize,
     window: Window,
     /// A timer is set for when the window opens.
     awaits_window: bool,
@@ -153,6 +154,7 @@ impl<D: Destination> Link<D> {
             queue: VecDeque::new(),
             due: None,
             delayed: 0,
+            calls_in_flight: 0,
             window: if destination.awaits_syncs() {
                 Window::awaiting_syncs()
             } else {
@@ -180,6 +182,12 @@ impl<D: Destination> Link<D> {
         let distance = state.meter.as_ref().map_or(Duration::ZERO, Meter::distance);
         let silence = unexplained(silence, distance);
         LinkLoad { queued: state.queue.len(), batches_under_way, round_trip, silence }
+    }
+
+    /// How many calls wait or are in flight.
+    pub(super) fn open_calls(&self) -> usize {
+        let state = self.0.state.borrow();
+        state.queue.len() + state.calls_in_flight
     }
 
     pub(super) fn destination(&self) -> &D {
@@ -287,11 +295,13 @@ impl<D: Destination> Link<D> {
                 continue;
             }
             self.0.state.borrow_mut().window.begin(Instant::now());
+            self.0.state.borrow_mut().calls_in_flight += call_ids.len();
             let link = self.clone();
             actix::spawn(async move {
                 let began = Instant::now();
                 let result = link.0.destination.exchange(calls, bytes, timeout).await;
                 let mut state = link.0.state.borrow_mut();
+                state.calls_in_flight -= call_ids.len();
                 state.window.end(result.is_ok().then(|| began.elapsed()));
                 state.window.resize(result.is_ok(), began.elapsed(), timeout);
                 if result.is_ok() {

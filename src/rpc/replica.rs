@@ -165,7 +165,7 @@ impl ReplicaLinks {
     }
 
     /// The number of the link for a call. Renewals never wait behind other commands, and use one
-    /// more link whenever a full batch waits on each.
+    /// more link whenever each has a full batch, waiting or in flight.
     fn choose(&self, to: ReplicaId, lane: Lane, call: &Call) -> usize {
         if matches!((lane, call), (Lane::Forward, Call::Identify)) {
             // It only keeps a connection open, that of commands and that of renewals in turn.
@@ -175,12 +175,12 @@ impl ReplicaLinks {
         if !matches!(call, Call::Execute { command, .. } if command.is_renewal()) {
             return 0;
         }
-        let queued = |number: &usize| {
-            self.links.get(&(to, lane, *number)).map_or(0, |it| it.link.load().queued)
+        let open = |number: &usize| {
+            self.links.get(&(to, lane, *number)).map_or(0, |it| it.link.open_calls())
         };
         let numbers = 1..=Self::RENEWAL_LINKS;
-        let free = numbers.clone().find(|number| queued(number) < MAX_BATCH_CALLS);
-        free.or_else(|| numbers.min_by_key(queued)).expect("there are links")
+        let free = numbers.clone().find(|number| open(number) < MAX_BATCH_CALLS);
+        free.or_else(|| numbers.min_by_key(open)).expect("there are links")
     }
 
     fn make(&self, to: ReplicaId, url: String, lane: Lane) -> ReplicaLink {
