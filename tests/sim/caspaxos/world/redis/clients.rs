@@ -57,7 +57,9 @@ struct KeyState {
     /// The commands that have no reply yet.
     unanswered: VecDeque<Operation>,
     must_expire: bool,
-    /// Whether another client has stored a value without a TTL.
+    /// Whether another client has sent a value without a TTL.
+    has_rival: bool,
+    /// Whether that value was stored.
     is_taken_over: Rc<Cell<bool>>,
     deadline: Option<u64>,
     /// The step at which its latest command ended.
@@ -108,7 +110,7 @@ impl Clients {
         state.unanswered.pop_front();
         state.ended_at = ended_at;
         if sent.operation == Operation::Expire && state.model.is_settled() {
-            state.must_expire = result.is_ok();
+            state.must_expire = result.is_ok() && !state.has_rival;
         }
         let reply = match result {
             Ok(reply) if *reply != WITHDRAWN => reply,
@@ -218,6 +220,7 @@ impl World {
         let queues = self.redis_node(node).queues.clone();
         let mut writes = Vec::new();
         for (key, state) in self.redis.clients.keys.iter_mut().filter(|it| awaits_ttl(it.1)) {
+            state.has_rival = true;
             state.model.on_unknown(Operation::Set { expires: false });
             let request = parse(&mut session(), ["SET", key, "1"]).expect("it has a key");
             let queues = queues.clone();
