@@ -44,7 +44,11 @@ fn redis_keys_and_locks_have_their_own_names() {
     shows(&page, "#usage", "redis 2 keys");
     visit(&page, "clients");
     shows(&page, "#clients tbody", "- 127.");
-    shows(&page, "#clients tbody", ".db3/");
+    // The table has the prefixes of the last seconds only.
+    wait_until("the busiest prefix is shown", || {
+        set(3, b"cache:0", &["c", "EX", "864000"]);
+        text(&page, "#clients tbody").contains(".db3/")
+    });
     page.screenshot("clients");
     set(0, b"", &["nameless"]);
     visit(&page, "keys?space=redis");
