@@ -64,8 +64,11 @@ impl Context {
     }
 
     /// When a round asks those that it has left out, unless it is over.
+    ///
+    /// A slow acceptor in the first quorum raises the measured round trip. Without an upper bound, it
+    /// would always seem to be on time, and a faster acceptor would never be asked in its place.
     pub(super) fn asks_rest_after(&self) -> Duration {
-        (self.round_trip * 4).max(PROMPT)
+        (self.round_trip.min(DISTANT) * 4).max(PROMPT)
     }
 }
 

@@ -274,6 +274,11 @@ fn a_healthy_majority_serves() {
 }
 
 #[test]
+fn a_slow_acceptor_in_the_first_quorum_does_not_starve_a_proposer() {
+    assert_eq!(run(426, None).1, Ok(()));
+}
+
+#[test]
 #[ignore = "it replays the seed in SIM_SEED"]
 fn replay() {
     super::replay(|seed| run(seed, None).1);
