@@ -4,6 +4,9 @@ use std::fmt::Display;
 
 use raft::Throttle;
 
+/// Operators select these lines by this name in `RUST_LOG`.
+const LOG_TARGET: &str = "gryadka::rpc::warning";
+
 /// A recurring warning. The same text is logged every 10 s at most, and another one after 1 s.
 #[derive(Default)]
 pub struct RepeatedWarning {
@@ -23,7 +26,7 @@ impl RepeatedWarning {
     pub fn say(&mut self, what: &dyn Display) -> bool {
         let is_due = self.throttle.is_due(what);
         if is_due {
-            log::warn!("{what}");
+            log::warn!(target: LOG_TARGET, "{what}");
         }
         is_due
     }
@@ -31,7 +34,7 @@ impl RepeatedWarning {
     /// `who` answered.
     pub fn end(&mut self, who: &str) {
         if std::mem::take(&mut self.is_away) {
-            log::info!("{who} answers again");
+            log::info!(target: LOG_TARGET, "{who} answers again");
         }
     }
 }

@@ -11,6 +11,8 @@ use serde::Serialize;
 
 use super::registry::Account;
 
+/// Operators select these lines by this name in `RUST_LOG`.
+const LOG_TARGET: &str = "gryadka::clients::audit";
 /// A line lists this many keys at most, each with this many bytes at most.
 const MAX_KEYS: usize = 1024;
 const MAX_KEY_BYTES: usize = 4096;
@@ -28,7 +30,7 @@ pub fn start(output: Output) {
 
 /// Without a file of its own, the lines go to the ordinary log at the debug level.
 pub fn is_on() -> bool {
-    OUTPUT.get().is_some() || log::log_enabled!(log::Level::Debug)
+    OUTPUT.get().is_some() || log::log_enabled!(target: LOG_TARGET, log::Level::Debug)
 }
 
 fn now() -> humantime::Rfc3339Timestamp {
@@ -130,7 +132,7 @@ impl Entry {
                 line.push('\n');
                 output(line.as_bytes());
             }
-            None => log::debug!("{line}"),
+            None => log::debug!(target: LOG_TARGET, "{line}"),
         }
     }
 }
