@@ -120,7 +120,9 @@ fn change_acceptors(cluster: &Cluster, words: &[&str]) {
 
 /// Repeats a change of the Raft members until it is done.
 fn change_members(cluster: &Cluster, method: &str, path: &str, body: &str, done: &[u16]) {
-    let url = format!("{}{path}", cluster.url(cluster.leader().unwrap()));
+    // Before its removal, the fourth member may lead, and `leader` does not know that member.
+    let node = if method == "DELETE" { 0 } else { cluster.leader().unwrap() };
+    let url = format!("{}{path}", cluster.url(node));
     let body = (!body.is_empty()).then_some(("application/json", body.as_bytes()));
     wait_until(path, || request(method, &url, body).is_ok_and(|it| done.contains(&it.status)));
 }
