@@ -27,5 +27,5 @@ pub fn writer(log_id: u64, segment: u32, content: Unindexed) -> Writer {
 
 /// Reads the deletes file of a segment, if it is intact.
 pub fn read(directory: &dyn Directory, log_id: u64, segment: u32) -> Option<Indexed> {
-    segment_index::parse(&*directory.open(&name(segment)).ok()?, MAGIC, log_id, segment)
+    segment_index::parse(directory.open(&name(segment)).ok()?, MAGIC, log_id, segment)
 }

@@ -5,12 +5,22 @@
 //! the same two commits share a token, and the next commit notices whether anybody still holds it.
 //! So beginning and ending a view do not change the index.
 
-use std::cmp::Ordering;
+mod builder;
+mod packed_key;
+mod places;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
+use packed::Interner;
+
+pub use self::builder::Builder;
+pub use self::places::SearchPosition;
+use self::places::{Bounds, Entry, Places, highest, merge};
 use crate::key::IndexKey;
 use crate::record::{Change, RECORD_BYTES};
 
@@ -28,8 +38,15 @@ pub struct Place {
 }
 
 impl Place {
+    /// The former place of a key that did not exist. No record is empty.
+    const ABSENT: Place = Place { segment: 0, offset: 0, bytes: 0, since: 0 };
+
     pub fn new(segment: u32, offset: u32, bytes: u32) -> Place {
         Place { segment, offset, bytes, since: 0 }
+    }
+
+    fn is_present(&self) -> bool {
+        *self != Place::ABSENT
     }
 }
 
@@ -42,21 +59,19 @@ impl PartialEq for Place {
 /// The space and key of a record, and where it is.
 pub type Put = (u32, IndexKey, Place);
 
-type Places = BTreeMap<IndexKey, Place>;
-
-/// The places that keys had; `None` for those that were not there.
-type FormerPlaces = BTreeMap<IndexKey, Option<Place>>;
-
 /// The number of a view; later ones have higher numbers.
 pub type ViewId = u64;
 
-/// How many keys are passed in the hope of reaching the next one without a search.
-const NEAR_KEYS: usize = 4;
+const ALL_KEYS: Bounds<'static> = (Bound::Unbounded, Bound::Unbounded);
+/// How many references to names are released under one lock.
+const RELEASED_NAMES: usize = 1024;
 
 /// The places of all records that count.
 #[derive(Default)]
 pub struct Index {
     spaces: BTreeMap<u32, Places>,
+    /// The names in the packed keys of all spaces and views.
+    names: Interner,
     /// The bytes of the records that count, by segment.
     live_bytes: BTreeMap<u32, u64>,
     /// The length of all keys.
@@ -75,29 +90,47 @@ pub struct Garbage {
     views: Vec<Before>,
 }
 
-/// The sizes of removed records, which the index has yet to [subtract](Index::subtract).
+/// A part of the garbage, which the index has yet to [subtract](Index::subtract).
 #[derive(Default)]
 pub struct Removed {
     bytes: BTreeMap<u32, u64>,
     key_bytes: u64,
+    names: Vec<u32>,
 }
 
 impl Garbage {
-    /// Frees it. `None` if it had no records.
-    pub fn free(self) -> Option<Removed> {
+    /// Frees it, and passes on what the index must subtract, in small parts.
+    pub fn free(self, mut subtract: impl FnMut(Removed)) {
         let mut removed = Removed::default();
-        for (key, place) in self.places.iter().flat_map(|places| places.iter()) {
+        for (key_bytes, place) in self.places.iter().flat_map(|places| places.sizes()) {
             *removed.bytes.entry(place.segment).or_default() += u64::from(place.bytes);
-            removed.key_bytes += key.len() as u64;
+            removed.key_bytes += key_bytes as u64;
         }
-        (!removed.bytes.is_empty()).then_some(removed)
+        let mut release = |places: Places| {
+            for id in places.name_ids() {
+                removed.names.push(id);
+                if removed.names.len() == RELEASED_NAMES {
+                    subtract(std::mem::take(&mut removed));
+                }
+            }
+        };
+        // A dropped space keeps its names until the last view that sees it is freed.
+        self.places.into_iter().filter_map(Arc::into_inner).for_each(&mut release);
+        for Before { places, dropped, .. } in self.views {
+            places.into_values().for_each(&mut release);
+            dropped.into_values().filter_map(Arc::into_inner).for_each(&mut release);
+        }
+        if !removed.bytes.is_empty() || !removed.names.is_empty() {
+            subtract(removed);
+        }
     }
 }
 
 /// What a view sees that is not so any more.
 struct Before {
     token: Arc<ViewId>,
-    places: BTreeMap<u32, FormerPlaces>,
+    /// The places that keys had, or [`Place::ABSENT`].
+    places: BTreeMap<u32, Places>,
     /// Spaces that were dropped, as they were then.
     dropped: BTreeMap<u32, Arc<Places>>,
 }
@@ -107,14 +140,12 @@ impl Before {
         Arc::strong_count(&self.token) == 1
     }
 
-    fn note(&mut self, space: u32, key: &[u8], before: Option<Place>) {
+    fn note(&mut self, space: u32, key: &[u8], before: Option<Place>, names: &mut Interner) {
         if self.dropped.contains_key(&space) {
             return;
         }
         let places = self.places.entry(space).or_default();
-        if !places.contains_key(key) {
-            places.insert(key.into(), before);
-        }
+        places.update(key, names, |noted| noted.or(before).unwrap_or(Place::ABSENT));
     }
 }
 
@@ -155,6 +186,7 @@ impl Index {
     /// Completes a commit that had garbage.
     pub fn subtract(&mut self, removed: Removed) {
         self.key_bytes -= removed.key_bytes;
+        removed.names.into_iter().for_each(|id| self.names.release(id));
         for (segment, bytes) in removed.bytes {
             *self.live_bytes.entry(segment).or_default() -= bytes;
         }
@@ -166,29 +198,32 @@ impl Index {
             Some(place) => {
                 *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
                 self.key_bytes += key.len() as u64;
-                match places.entry(key.into()) {
-                    Entry::Occupied(mut it) => {
-                        Some(it.insert(Place { since: it.get().since, ..place }))
-                    }
-                    Entry::Vacant(it) => {
-                        it.insert(Place { since: place.segment, ..place });
-                        None
-                    }
-                }
+                places.update(key, &mut self.names, |old| Place {
+                    since: old.map_or(place.segment, |old| old.since),
+                    ..place
+                })
             }
-            None => places.remove(key),
+            None => places.remove(key, &mut self.names),
         };
-        self.views.values_mut().for_each(|view| view.note(space, key, before));
+        self.views.values_mut().for_each(|view| view.note(space, key, before, &mut self.names));
         before.iter().for_each(|before| self.forget(key, *before));
         before
     }
 
     fn remove_before(&mut self, space: u32, key: &[u8]) -> Option<Arc<Places>> {
-        let places = self.spaces.get_mut(&space)?;
-        let rest = places.split_off(key);
-        let removed = std::mem::replace(places, rest);
-        for view in self.views.values_mut() {
-            removed.iter().for_each(|(key, place)| view.note(space, key, Some(*place)));
+        const PAGE_KEYS: usize = if cfg!(test) { 3 } else { 256 };
+        let removed = self.spaces.get_mut(&space)?.remove_before(key, &self.names);
+        // Noting a key may change the names, so the keys are copied first, a page at a time.
+        let mut next = (!self.views.is_empty()).then(Vec::new);
+        while let Some(from) = next {
+            let mut rest = (removed.range((Bound::Included(&from), Bound::Unbounded), &self.names))
+                .map(|(key, place)| (key.into_owned(), place));
+            let page = Vec::from_iter(rest.by_ref().take(PAGE_KEYS));
+            next = { rest }.next().map(|(key, _)| key);
+            for view in self.views.values_mut() {
+                page.iter()
+                    .for_each(|(key, place)| view.note(space, key, Some(*place), &mut self.names));
+            }
         }
         Some(Arc::new(removed))
     }
@@ -212,13 +247,12 @@ impl Index {
     /// Notes that the record of a key was written again, as it was.
     pub fn relocate(&mut self, change: &Change<'_>, place: Place) {
         let Change::Put { space, key, .. } = *change else { return };
-        let key = IndexKey::from(key);
-        let stored = self.spaces.get_mut(&space).and_then(|places| places.get_mut(&key));
-        let stored = stored.expect("only records that count are written again");
-        let before = std::mem::replace(stored, Place { since: stored.since, ..place });
+        let moved = |old: Option<Place>| Place { since: old.map_or(0, |old| old.since), ..place };
+        let before = self.spaces.entry(space).or_default().update(key, &mut self.names, moved);
+        let before = before.expect("only records that count are written again");
         *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
         self.key_bytes += key.len() as u64;
-        self.forget(&key, before);
+        self.forget(key, before);
     }
 
     /// The bytes of the records that count in one segment.
@@ -233,7 +267,7 @@ impl Index {
 
     /// The size of the records that would delete every key.
     pub fn deletion_bytes(&self) -> u64 {
-        let keys: usize = self.spaces.values().map(BTreeMap::len).sum();
+        let keys: usize = self.spaces.values().map(Places::len).sum();
         self.key_bytes + (keys * RECORD_BYTES) as u64
     }
 
@@ -245,19 +279,31 @@ impl Index {
 
     /// How many keys a space has.
     pub fn key_count(&self, space: u32) -> usize {
-        self.spaces.get(&space).map_or(0, BTreeMap::len)
+        self.spaces.get(&space).map_or(0, Places::len)
     }
 
     /// The keys of all spaces in their order, and where their records are.
-    pub fn all(&self) -> impl Iterator<Item = (u32, &[u8], Place)> {
-        self.all_from(0, &[])
+    pub fn all(&self) -> impl Iterator<Item = (u32, Cow<'_, [u8]>, Place)> {
+        self.spaces.iter().flat_map(|(space, places)| {
+            places.range(ALL_KEYS, &self.names).map(|(key, place)| (*space, key, place))
+        })
     }
 
-    /// The same from a key of a space on.
-    pub fn all_from(&self, first: u32, key: &[u8]) -> impl Iterator<Item = (u32, &[u8], Place)> {
-        self.spaces.range(first..).flat_map(move |(space, places)| {
-            let from = IndexKey::from(if *space == first { key } else { &[] });
-            places.range(from..).map(move |(key, place)| (*space, &**key, *place))
+    /// Examines about `budget` keys from a position in a space on, and adds those whose records are
+    /// in a segment to `found`. Returns where to continue.
+    pub fn search(
+        &self,
+        segment: u32,
+        (space, position): (u32, SearchPosition),
+        budget: usize,
+        found: &mut Vec<Put>,
+    ) -> Option<(u32, SearchPosition)> {
+        let visit = |key: &[u8], place| found.push((space, key.into(), place));
+        let places = self.spaces.get(&space);
+        let rest = places.and_then(|it| it.search(segment, position, budget, &self.names, visit));
+        rest.map(|position| (space, position)).or_else(|| {
+            let (next, _) = self.spaces.range((Bound::Excluded(space), Bound::Unbounded)).next()?;
+            Some((*next, SearchPosition::START))
         })
     }
 
@@ -290,10 +336,8 @@ impl Index {
     /// Where the record of a key is, now or for a view.
     pub fn get(&self, view: Option<ViewId>, space: u32, key: &[u8]) -> Option<Place> {
         let (now, before) = self.seen_by(view, space);
-        if let Some(before) = before.and_then(|before| before.get(key)) {
-            return *before;
-        }
-        now?.get(&IndexKey::from(key)).copied()
+        let noted = before.and_then(|before| before.get(key, &self.names));
+        noted.or_else(|| now?.get(key, &self.names)).filter(Place::is_present)
     }
 
     /// The same for several keys. One that closely follows the previous key needs no search.
@@ -304,18 +348,10 @@ impl Index {
         keys: &[&[u8]],
     ) -> impl Iterator<Item = Option<Place>> {
         let (now, before) = self.seen_by(Some(view), space);
-        let mut following = std::collections::btree_map::Range::<IndexKey, Place>::default();
+        let mut find = now.map(|places| places.finder(&self.names));
         keys.iter().map(move |key| {
-            if let Some(before) = before.and_then(|before| before.get(*key)) {
-                return *before;
-            }
-            let is_it = |(other, _): &(&IndexKey, &Place)| other[..] == **key;
-            let near = following.by_ref().take(NEAR_KEYS).find(is_it);
-            let found = near.or_else(|| {
-                following = now?.range(IndexKey::from(*key)..);
-                following.next().filter(is_it)
-            });
-            found.map(|(_, place)| *place)
+            let noted = before.and_then(|before| before.get(key, &self.names));
+            noted.or_else(|| find.as_mut()?(key)).filter(Place::is_present)
         })
     }
 
@@ -329,164 +365,33 @@ impl Index {
         &'a self,
         view: Option<ViewId>,
         space: u32,
-        bounds: (Bound<&'a [u8]>, Bound<&'a [u8]>),
-    ) -> impl Iterator<Item = (&'a [u8], Place)> {
+        bounds: Bounds<'a>,
+    ) -> impl Iterator<Item = Entry<'a>> {
         let (now, before) = self.seen_by(view, space);
-        let now = now.into_iter().flat_map(move |places| places.range::<[u8], _>(bounds));
-        let before = before.into_iter().flat_map(move |places| places.range::<[u8], _>(bounds));
-        let mut now = now.map(|(key, place)| (&**key, Some(*place))).peekable();
-        let mut before = before.map(|(key, place)| (&**key, *place)).peekable();
-        let merged = std::iter::from_fn(move || {
-            let order = match (now.peek(), before.peek()) {
-                (Some((now, _)), Some((before, _))) => now.cmp(before),
-                (Some(_), None) => Ordering::Less,
-                (None, _) => Ordering::Greater,
-            };
-            if order == Ordering::Equal {
-                now.next();
-            }
-            if order == Ordering::Less { now.next() } else { before.next() }
-        });
-        merged.filter_map(|(key, place)| Some((key, place?)))
+        let entries = |places: Option<&'a Places>| {
+            let mut range = places.map(|places| places.range(bounds, &self.names));
+            std::iter::from_fn(move || range.as_mut()?.next())
+        };
+        merge(entries(now), entries(before)).filter(|(_, place)| place.is_present())
     }
 
     /// The place of the highest key, now or for a view.
-    pub fn last(&self, view: Option<ViewId>, space: u32) -> Option<(&[u8], Place)> {
+    pub fn last(&self, view: Option<ViewId>, space: u32) -> Option<Entry<'_>> {
         let (now, before) = self.seen_by(view, space);
-        let is_changed = |key: &[u8]| before.is_some_and(|before| before.contains_key(key));
-        let unchanged = now.iter().flat_map(|places| places.iter().rev());
-        let unchanged = unchanged.map(|(key, place)| (&**key, *place));
-        let mut changed = before.iter().flat_map(|places| places.iter().rev());
-        let unchanged = { unchanged }.find(|(key, _)| !is_changed(key));
-        let changed = changed.find_map(|(key, place)| Some((&**key, (*place)?)));
-        unchanged.into_iter().chain(changed).max_by_key(|(key, _)| *key)
+        let is_unchanged = |key: &[u8]| before.and_then(|it| it.get(key, &self.names)).is_none();
+        highest(
+            now.and_then(|it| it.last(&self.names, |(key, _)| is_unchanged(key))),
+            before.and_then(|it| it.last(&self.names, |(_, place)| place.is_present())),
+        )
     }
 
     /// The places in a space, and those that a view sees instead.
-    fn seen_by(
-        &self,
-        view: Option<ViewId>,
-        space: u32,
-    ) -> (Option<&Places>, Option<&FormerPlaces>) {
+    fn seen_by(&self, view: Option<ViewId>, space: u32) -> (Option<&Places>, Option<&Places>) {
         let before = view.and_then(|view| self.views.get(&view));
         let dropped = before.and_then(|before| before.dropped.get(&space)).map(|places| &**places);
         (
             dropped.or_else(|| self.spaces.get(&space)),
             before.and_then(|before| before.places.get(&space)),
         )
-    }
-}
-
-/// Builds the index while a log is opened. A start with many keys does little else. So changes
-/// are sorted and merged, many at once; to search for each would take three times as long.
-#[derive(Default)]
-pub struct Builder {
-    /// Its live bytes are counted at the end.
-    index: Index,
-    /// What is not in the index yet, by space and in the order of the log; `None` removes.
-    pending: BTreeMap<u32, Vec<(IndexKey, Option<Place>)>>,
-}
-
-impl Builder {
-    /// How many changes of a space are sorted at once: with short keys they take some 20 MB.
-    const MAX_PENDING: usize = 1 << 18;
-
-    /// Takes the next change of the log.
-    pub fn push(&mut self, change: &Change<'_>, place: Place) {
-        let (space, key, place) = match *change {
-            Change::Put { space, key, .. } => (space, key, Some(place)),
-            Change::Remove { space, key } => (space, key, None),
-            Change::RemoveBefore { space, .. } | Change::Drop { space } => {
-                self.merge(space);
-                self.index.apply(change, place, &mut Garbage::default());
-                return;
-            }
-        };
-        let pending = self.pending.entry(space).or_default();
-        pending.push((key.into(), place));
-        if pending.len() == Self::MAX_PENDING {
-            self.merge(space);
-        }
-    }
-
-    /// Takes in all that is pending. Called behind each segment, it bounds what long keys take.
-    pub fn merge_all(&mut self) {
-        while let Some(space) = self.pending.keys().next() {
-            self.merge(*space);
-        }
-    }
-
-    fn merge(&mut self, space: u32) {
-        let Some(mut changes) = self.pending.remove(&space) else { return };
-        // Of each key the newest comes first, and stays.
-        changes.reverse();
-        changes.sort_by(|one, other| one.0.cmp(&other.0));
-        changes.dedup_by(|one, other| one.0 == other.0);
-        let places = self.index.spaces.entry(space).or_default();
-        for (key, _) in changes.iter().filter(|(_, place)| place.is_none()) {
-            places.remove(key);
-        }
-        let are_many = changes.len() > places.len() / 8;
-        let puts = changes.into_iter().filter_map(|(key, place)| Some((key, place?)));
-        match are_many {
-            true => places.append(&mut puts.collect()),
-            false => places.extend(puts),
-        }
-    }
-
-    /// The index after all changes.
-    pub fn finish(mut self) -> Index {
-        self.merge_all();
-        for (key, place) in self.index.spaces.values().flatten() {
-            self.index.key_bytes += key.len() as u64;
-            *self.index.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
-        }
-        self.index
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use rand::rngs::SmallRng;
-    use rand::{Rng, SeedableRng};
-
-    use super::*;
-
-    /// Keys that begin alike, some another one, some with zeros.
-    fn draw_key(random: &mut SmallRng) -> Vec<u8> {
-        let begin: &[u8] = [&b""[..], b"/a/common/beginning", b"\0\0\0"][random.random_range(0..3)];
-        let rest = (0..random.random_range(0..12)).map(|_| random.random_range(0..2));
-        begin.iter().copied().chain(rest).collect()
-    }
-
-    #[test]
-    fn changes_that_are_merged_come_to_the_same_as_one_by_one() {
-        let mut random = SmallRng::seed_from_u64(1);
-        for _ in 0..200 {
-            let (mut merged, mut applied) = (Builder::default(), Index::default());
-            for segment in 0..4 {
-                let keys: Vec<_> = (0..400).map(|_| draw_key(&mut random)).collect();
-                for (offset, key) in (0..).zip(&keys[..random.random_range(0..400)]) {
-                    let space = random.random_range(0..3);
-                    let change = match random.random_range(0..200) {
-                        0 => Change::RemoveBefore { space, key },
-                        1 => Change::Drop { space },
-                        2..60 => Change::Remove { space, key },
-                        _ => Change::Put { space, key, value: &[] },
-                    };
-                    let place = Place::new(segment, offset, 10 + offset);
-                    let mut garbage = Garbage::default();
-                    applied.apply(&change, place, &mut garbage);
-                    applied.subtract(garbage.free().unwrap_or_default());
-                    merged.push(&change, place);
-                }
-            }
-            let merged = merged.finish();
-            assert!(merged.all().eq(applied.all()));
-            assert_eq!(merged.deletion_bytes(), applied.deletion_bytes());
-            for segment in 0..4 {
-                assert_eq!(merged.live_bytes_in(segment), applied.live_bytes_in(segment));
-            }
-        }
     }
 }

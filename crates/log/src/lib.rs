@@ -70,6 +70,7 @@ mod reading;
 mod record;
 mod recovery;
 mod reference;
+mod removals;
 mod scrub;
 mod segment;
 mod segment_index;

@@ -353,7 +353,7 @@ impl Log {
     pub fn keys(&self, space: u32) -> Vec<Vec<u8>> {
         let readable = self.shared.readable();
         let all = readable.index.range(None, space, (Bound::Unbounded, Bound::Unbounded));
-        all.map(|(key, _)| key.to_vec()).collect()
+        all.map(|(key, _)| key.into_owned()).collect()
     }
 
     /// How many keys a space has.

@@ -85,7 +85,7 @@ impl Shared {
                 break;
             }
             puts.push((place, pairs.len()));
-            pairs.push((key.to_vec(), Vec::new()));
+            pairs.push((key.into_owned(), Vec::new()));
         }
         self.values(readable, puts, &mut Vec::new(), |number, value| {
             pairs[number].1 = value.into_owned();
@@ -97,7 +97,7 @@ impl Shared {
     pub fn last(&self, view: Option<ViewId>, space: u32) -> Result<Option<Pair>, Error> {
         self.check()?;
         let readable = self.readable();
-        let last = readable.index.last(view, space).map(|(key, place)| (key.to_vec(), place));
+        let last = readable.index.last(view, space).map(|(key, place)| (key.into_owned(), place));
         last.map(|(key, place)| Ok((key, self.value(readable, place)?))).transpose()
     }
 

@@ -231,7 +231,9 @@ impl Recovered {
                     if before.is_some_and(|before| before != indexed.scan.before) {
                         return Err(damaged(0, "the segment is out of sequence".into()));
                     }
-                    (indexed.scan, indexed.replay(|change, place| index.push(change, place)))
+                    let sizes = indexed.replay(|change, place| index.push(change, place));
+                    let path = directory.path(&segment_index::name(number));
+                    (indexed.scan, sizes.map_err(|error| Error::io(path, "reading it", &error))?)
                 }
                 None => {
                     let bug = directory.bug();
@@ -240,7 +242,7 @@ impl Recovered {
                 }
             };
             index.merge_all();
-            segment_index::limit_memory(&mut self.unindexed, segment_bytes);
+            segment_index::limit_memory(&mut self.unindexed);
             if !scan.is_empty() {
                 if let Some(end) = end {
                     let why = format!("frames are missing before {}", segment::name(number));
@@ -282,6 +284,8 @@ impl Recovered {
             Some(file) if file.has_puts() => "the file contains puts",
             Some(file) if before == Some(file.scan.before) => {
                 let sizes = file.replay(|change, place| index.push(change, place));
+                let path = directory.path(&deletes::name(number));
+                let sizes = sizes.map_err(|error| Error::io(path, "reading it", &error))?;
                 index.merge_all();
                 self.deletes.insert(number, sizes.index_bytes);
                 self.link = file.scan.last;

@@ -23,15 +23,23 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::files::{Directory, File};
-use crate::frame::MAX_SEQUENCE;
+use crate::frame::{MAX_SEQUENCE, PHYSICAL_SECTOR};
 use crate::index::{Place, Put};
 use crate::record::Change;
-use crate::segment::{FrameLink, Scan};
+use crate::removals::{Removal, Removals};
+use crate::segment::{Flaw, FrameLink, Scan};
 
 const MAGIC: &[u8; 4] = b"GLI1";
 const HEADER_BYTES: usize = 48;
+/// What precedes a record: its offset and its length.
+const PLACE_BYTES: usize = 8;
+/// The value of a removal that names the segments of the puts which it cancels.
+const NOTE_BYTES: usize = 8;
+/// How much of a file is read at once. It is more than the longest record.
+const READ_BYTES: usize = 128 << 10;
 
 /// The name of the index file of a segment.
 pub fn name(segment: u32) -> String {
@@ -52,7 +60,9 @@ pub struct Unindexed {
     pub puts: Option<Vec<Put>>,
     put_bytes: usize,
     max_put_bytes: usize,
-    removals: Vec<u8>,
+    removals: Removals,
+    /// What they take in an index file.
+    delete_bytes: u64,
 }
 
 impl Unindexed {
@@ -63,14 +73,17 @@ impl Unindexed {
             puts: Some(Vec::new()),
             put_bytes: 0,
             max_put_bytes: segment_bytes as usize / 32,
-            removals: Vec::new(),
+            removals: Removals::default(),
+            delete_bytes: 0,
         }
     }
 
     /// Notes the next change in the segment, and where the puts are that it cancels, if that is known.
     pub fn push(&mut self, change: &Change<'_>, place: Place, cancelled: Option<Range<u32>>) {
         let Change::Put { space, key, .. } = *change else {
-            return write_record(&mut self.removals, change, place, cancelled);
+            let note_bytes = if cancelled.is_some() { NOTE_BYTES } else { 0 };
+            self.delete_bytes += (PLACE_BYTES + change.size_bytes() + note_bytes) as u64;
+            return self.removals.push(Removal { place, cancelled });
         };
         let Some(puts) = &mut self.puts else { return };
         puts.push((space, key.into(), place));
@@ -82,10 +95,10 @@ impl Unindexed {
 
     /// Keeps only the removals that may cancel a put in a segment that `remains`.
     pub fn retain_removals(&mut self, remains: impl Fn(Range<u32>) -> bool) {
-        let mut kept = Vec::new();
-        for (change, place, cancelled) in records(&self.removals, 0) {
+        let mut kept = Removals::default();
+        for Removal { place, cancelled } in self.removals.iter() {
             if cancelled.is_none_or(&remains) {
-                write_record(&mut kept, &change, place, None);
+                kept.push(Removal { place, cancelled: None });
             }
         }
         self.removals = kept;
@@ -93,8 +106,7 @@ impl Unindexed {
 
     /// The sizes of the segment so far.
     pub fn sizes(&self) -> Sizes {
-        let (used_bytes, delete_bytes) = (self.scan.end.into(), self.removals.len() as u64);
-        Sizes { used_bytes, delete_bytes, index_bytes: 0 }
+        Sizes { used_bytes: self.scan.end.into(), delete_bytes: self.delete_bytes, index_bytes: 0 }
     }
 }
 
@@ -109,17 +121,10 @@ pub struct Sizes {
     pub index_bytes: u64,
 }
 
-/// Forgets the oldest segments while the removals of all take more than two segments, which
-/// those of one never do. They get no index files before the next start.
-pub fn limit_memory(unindexed: &mut BTreeMap<u32, Unindexed>, segment_bytes: u32) {
+/// Forgets the puts of all but the newest segments.
+pub fn limit_memory(unindexed: &mut BTreeMap<u32, Unindexed>) {
     const MAX_PUT_LISTS: usize = 16;
     unindexed.values_mut().rev().skip(MAX_PUT_LISTS).for_each(|segment| segment.puts = None);
-    let mut bytes: usize = unindexed.values().map(|segment| segment.removals.len()).sum();
-    while bytes > 2 * segment_bytes as usize
-        && let Some((_, oldest)) = unindexed.pop_first()
-    {
-        bytes -= oldest.removals.len();
-    }
 }
 
 fn write_record(
@@ -136,26 +141,53 @@ fn write_record(
     }
 }
 
-/// Reads what [`write_record`] wrote. Values are empty.
-fn records(
-    mut bytes: &[u8],
-    segment: u32,
-) -> impl Iterator<Item = (Change<'_>, Place, Option<Range<u32>>)> {
-    std::iter::from_fn(move || {
-        let (place, rest) = bytes.split_at_checked(8)?;
-        let (change, length) = Change::read(rest)?;
-        let note = &rest[change.size_bytes()..length];
-        let cancelled = (note.len() == 8).then(|| u32_at(note, 0)..u32_at(note, 4));
-        bytes = &rest[length..];
-        let place = Place::new(segment, u32_at(place, 0), u32_at(place, 4));
-        Some((change, place, cancelled.filter(|it| it.start <= it.end)))
-    })
+type Listed<'a> = (Change<'a>, Place, Option<Range<u32>>);
+
+/// Takes what [`write_record`] wrote, if all of it is there. Values are empty.
+fn take_record<'a>(bytes: &mut &'a [u8], segment: u32) -> Option<Listed<'a>> {
+    let (place, rest) = bytes.split_at_checked(PLACE_BYTES)?;
+    let (change, length) = Change::read(rest)?;
+    let note = &rest[change.size_bytes()..length];
+    let cancelled = (note.len() == NOTE_BYTES).then(|| u32_at(note, 0)..u32_at(note, 4));
+    *bytes = &rest[length..];
+    let place = Place::new(segment, u32_at(place, 0), u32_at(place, 4));
+    Some((change, place, cancelled.filter(|it| it.start <= it.end)))
+}
+
+/// Visits the records of a file, and returns its size. Only the end shows whether it is intact.
+fn read_records(
+    file: &dyn File,
+    header: &[u8; HEADER_BYTES],
+    mut visit: impl FnMut(Listed<'_>),
+) -> io::Result<u64> {
+    let size_bytes = file.size_bytes()?;
+    let mut sum = crc32c::crc32c(&header[4..]);
+    let mut offset = HEADER_BYTES as u64;
+    let mut buffer = Vec::new();
+    while offset < size_bytes && buffer.len() < READ_BYTES {
+        let kept = buffer.len();
+        buffer.resize((kept as u64 + size_bytes - offset).min(READ_BYTES as u64) as usize, 0);
+        file.read_at(&mut buffer[kept..], offset)?;
+        sum = crc32c::crc32c_append(sum, &buffer[kept..]);
+        offset += (buffer.len() - kept) as u64;
+        let mut rest = &buffer[..];
+        while let Some(record) = take_record(&mut rest, u32_at(header, 16)) {
+            visit(record);
+        }
+        buffer.drain(..buffer.len() - rest.len());
+    }
+    match buffer.is_empty() && sum == u32_at(header, 0) {
+        true => Ok(size_bytes),
+        false => Err(io::Error::new(io::ErrorKind::InvalidData, "the checksum does not match")),
+    }
 }
 
 /// Writes an index file piece by piece. The header is last: until then the file does not count.
 pub struct Writer {
     /// Without its sum.
     header: Vec<u8>,
+    /// Those that have not been added to the records yet.
+    removals: Removals,
     /// The first `written` bytes of them are in the file.
     records: Vec<u8>,
     written: usize,
@@ -165,7 +197,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins with the removals.
+    /// The [removals](Writer::read_removals) come first.
     pub fn new(log_id: u64, segment: u32, content: Unindexed) -> Writer {
         Writer::with_magic(MAGIC, log_id, segment, content)
     }
@@ -185,7 +217,31 @@ impl Writer {
         ];
         let header = fields.concat();
         let sum = crc32c::crc32c(&header);
-        Writer { header, records: removals, written: 0, offset: HEADER_BYTES as u64, sum }
+        Writer {
+            header,
+            removals,
+            records: Vec::new(),
+            written: 0,
+            offset: HEADER_BYTES as u64,
+            sum,
+        }
+    }
+
+    pub fn lacks_removals(&self) -> bool {
+        !self.removals.is_empty()
+    }
+
+    /// Adds the next removals, for which it reads about `max_bytes` of their segment.
+    pub fn read_removals(&mut self, segment: &dyn File, max_bytes: usize) -> Result<(), Flaw> {
+        self.records.drain(..std::mem::take(&mut self.written));
+        let mut read_bytes = 0;
+        while read_bytes < max_bytes && self.lacks_removals() {
+            let run_bytes = self.removals.read_next(segment, |change, removal| {
+                write_record(&mut self.records, change, removal.place, removal.cancelled);
+            })?;
+            read_bytes += run_bytes.max(PHYSICAL_SECTOR);
+        }
+        Ok(())
     }
 
     /// Adds the next put, which is without its value.
@@ -211,78 +267,79 @@ impl Writer {
 
     /// Completes the file, and returns its size.
     pub fn finish(mut self, file: &dyn File) -> io::Result<u64> {
+        assert!(!self.lacks_removals(), "the file must list all removals");
         self.write(file, self.unwritten_bytes())?;
         file.write_at(&[&self.sum.to_le_bytes()[..], &self.header].concat(), 0)?;
         file.sync().map(|()| self.offset)
     }
 }
 
-/// What an index file says.
+/// An index file that was found intact. It may be as large as its segment, so it stays on disk.
 pub struct Indexed {
-    bytes: Vec<u8>,
-    segment: u32,
+    file: Arc<dyn File>,
+    header: [u8; HEADER_BYTES],
+    /// Where the last of its records ends in the segment.
+    records_end: u32,
+    has_puts: bool,
     /// What the segment holds.
     pub scan: Scan,
 }
 
 /// Reads the index file of a segment, if there is one that is whole.
 pub fn read(directory: &dyn Directory, log_id: u64, segment: u32) -> Option<Indexed> {
-    parse(&*directory.open(&name(segment)).ok()?, MAGIC, log_id, segment)
+    parse(directory.open(&name(segment)).ok()?, MAGIC, log_id, segment)
 }
 
 /// Reads a file in this format, if it is intact.
-pub fn parse(file: &dyn File, magic: &[u8; 4], log_id: u64, segment: u32) -> Option<Indexed> {
-    let mut bytes = vec![0; file.size_bytes().ok()? as usize];
-    file.read_at(&mut bytes, 0).ok()?;
-    let is_whole = bytes.len() >= HEADER_BYTES
-        && bytes[..4] == crc32c::crc32c(&bytes[4..]).to_le_bytes()
-        && link_at(&bytes, 36).sequence <= MAX_SEQUENCE
-        && bytes[4..20] == [&magic[..], &log_id.to_le_bytes(), &segment.to_le_bytes()].concat();
-    is_whole.then(|| {
-        let (before, last, end) = (link_at(&bytes, 24), link_at(&bytes, 36), u32_at(&bytes, 20));
-        Indexed { bytes, segment, scan: Scan { before, last, last_begin: 0, end, torn_bytes: 0 } }
-    })
+pub fn parse(file: Arc<dyn File>, magic: &[u8; 4], log_id: u64, segment: u32) -> Option<Indexed> {
+    let mut header = [0; HEADER_BYTES];
+    file.size_bytes().ok().filter(|bytes| *bytes >= HEADER_BYTES as u64)?;
+    file.read_at(&mut header, 0).ok()?;
+    let mut records_end = 0;
+    let mut has_puts = false;
+    let read = read_records(&*file, &header, |(change, place, _)| {
+        records_end = place.offset.saturating_add(place.bytes).max(records_end);
+        has_puts |= matches!(change, Change::Put { .. });
+    });
+    let (before, last, end) = (link_at(&header, 24), link_at(&header, 36), u32_at(&header, 20));
+    let is_whole = read.is_ok()
+        && last.sequence <= MAX_SEQUENCE
+        && header[4..20] == [&magic[..], &log_id.to_le_bytes(), &segment.to_le_bytes()].concat();
+    let scan = Scan { before, last, last_begin: 0, end, torn_bytes: 0 };
+    is_whole.then_some(Indexed { file, header, records_end, has_puts, scan })
 }
 
 impl Indexed {
     /// Whether everything it lists lies within a segment of this size.
     pub fn fits(&self, segment_bytes: u32) -> bool {
-        let ends = self.records().map(|(_, place)| place.offset.saturating_add(place.bytes));
-        ends.chain([self.scan.end]).all(|end| end <= segment_bytes)
+        self.records_end.max(self.scan.end) <= segment_bytes
     }
 
     /// Whether it lists values, which a deletes file must not.
     pub fn has_puts(&self) -> bool {
-        self.records().any(|(change, _)| matches!(change, Change::Put { .. }))
+        self.has_puts
     }
 
-    /// Visits the records in their order, and returns the sizes of the segment.
-    pub fn replay(&self, mut visit: impl FnMut(&Change<'_>, Place)) -> Sizes {
+    /// Visits the records in their order, and returns the sizes of the segment. After an error,
+    /// what was visited must not be used.
+    pub fn replay(&self, mut visit: impl FnMut(&Change<'_>, Place)) -> io::Result<Sizes> {
         let mut delete_bytes = 0;
-        for (change, place) in self.records() {
+        let index_bytes = read_records(&*self.file, &self.header, |(change, place, _)| {
             if !matches!(change, Change::Put { .. }) {
-                delete_bytes += 8 + change.size_bytes() as u64;
+                delete_bytes += (PLACE_BYTES + change.size_bytes()) as u64;
             }
             visit(&change, place);
-        }
-        Sizes {
-            used_bytes: self.scan.end.into(),
-            delete_bytes,
-            index_bytes: self.bytes.len() as u64,
-        }
+        })?;
+        Ok(Sizes { used_bytes: self.scan.end.into(), delete_bytes, index_bytes })
     }
 
-    /// What cleaning needs to know of the segment.
-    pub fn content(&self, segment_bytes: u32) -> Unindexed {
+    /// What cleaning needs to know of the segment, unless the file cannot be used.
+    pub fn content(&self, segment_bytes: u32) -> Option<Unindexed> {
         let mut content = Unindexed { scan: self.scan, ..Unindexed::new(segment_bytes) };
-        for (change, place, cancelled) in records(&self.bytes[HEADER_BYTES..], self.segment) {
+        let read = read_records(&*self.file, &self.header, |(change, place, cancelled)| {
             content.push(&change, place, cancelled);
-        }
-        content
-    }
-
-    fn records(&self) -> impl Iterator<Item = (Change<'_>, Place)> {
-        records(&self.bytes[HEADER_BYTES..], self.segment).map(|(change, place, _)| (change, place))
+        });
+        (read.is_ok() && self.fits(segment_bytes)).then_some(content)
     }
 }
 

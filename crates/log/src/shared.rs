@@ -305,9 +305,7 @@ impl Shared {
         readable.unwritten.extend(new_frames.map(|frame| frame.bytes.clone()));
         enter(&mut readable.index, &mut garbage);
         drop(readable);
-        if let Some(removed) = garbage.free() {
-            self.readable_mut(state).index.subtract(removed);
-        }
+        garbage.free(|removed| self.readable_mut(state).index.subtract(removed));
     }
 
     /// Publishes appended changes, and notes them for the index file. `enter` is as [`Index::apply`].

@@ -47,7 +47,7 @@ pub fn dump(
     let Some(found) = recovery::recover(directory, Reading::Full)? else { return Ok(false) };
     for (space, key, place) in found.index.all() {
         let source = &Source::written(found.segments[&place.segment].file.clone());
-        visit(space, key, &SegmentReader { directory, source, on_miss: &|| () }.value(place)?);
+        visit(space, &key, &SegmentReader { directory, source, on_miss: &|| () }.value(place)?);
     }
     Ok(true)
 }

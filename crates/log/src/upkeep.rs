@@ -152,7 +152,7 @@ impl Upkeep {
         if room == Ok(Done::Step) && !self.is_urgent {
             return room;
         }
-        limit_memory(&mut self.shared.lock().unindexed, self.shared.segment_bytes);
+        limit_memory(&mut self.shared.lock().unindexed);
         let done = self.run_first(match self.is_urgent {
             true => &[Self::index_lasting_segment, Self::clean, Self::make_index_file],
             false => &[Self::make_index_file, Self::fill_spare, Self::clean],

@@ -60,7 +60,7 @@ impl View {
     ) -> Vec<Vec<u8>> {
         let readable = self.shared.readable();
         let found = readable.index.range(Some(*self.id), space, bounds);
-        found.take(limit).map(|(key, _)| key.to_vec()).collect()
+        found.take(limit).map(|(key, _)| key.into_owned()).collect()
     }
 
     /// Gives `visit` the keys from `from` on, in order, with the lengths of their values. Reads
@@ -75,9 +75,9 @@ impl View {
             let bounds = (Bound::Included(&from[..]), Bound::Unbounded);
             let mut found = readable.index.range(Some(*self.id), space, bounds);
             for (key, place) in found.by_ref().take(LOCKED_KEYS) {
-                visit(key, place.bytes as usize - RECORD_BYTES - key.len());
+                visit(&key, place.bytes as usize - RECORD_BYTES - key.len());
             }
-            next = found.next().map(|(key, _)| key.to_vec());
+            next = found.next().map(|(key, _)| key.into_owned());
         }
     }
 

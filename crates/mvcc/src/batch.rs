@@ -124,8 +124,8 @@ impl<'a, R: Rows> Batch<'a, R> {
 
     fn set_lease(&mut self, id: i64, lease: Option<Lease>) {
         match lease {
-            Some(lease) => self.machine.index.write().leases.insert(id, lease),
-            None => self.machine.index.write().leases.remove(&id),
+            Some(lease) => self.machine.index.write().leases.insert(lease),
+            None => self.machine.index.write().leases.remove(id),
         };
         self.row_bytes += ROW_BYTES + size_of::<Lease>();
         self.changes.leases.push((id, lease));

@@ -4,7 +4,7 @@
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Code, Error, RangeRequest, RangeResponse, ResponseHeader};
 
-use crate::index::{Key, live_before};
+use crate::index::Key;
 use crate::key_range::Span;
 use crate::query::{ITEM_BYTES, Query, SCAN_BYTES, check_revision};
 use crate::reader::Reader;
@@ -96,13 +96,13 @@ fn find_part(
     while next.is_none() {
         let known = found.len();
         let scanned = scan.visit_while(|key, versions| {
-            let Some(mut version) = live_before(versions, before) else { return true };
+            let Some(mut version) = versions.live_before(before) else { return true };
             if range.keys_only {
                 version.attributes.value_bytes = 0;
             }
             bytes += ITEM_BYTES + key.len() + version.attributes.value_bytes;
             match found.len() as i64 == wanted || (bytes > PART_BYTES && !found.is_empty()) {
-                true => next = Some(key.clone()),
+                true => next = Some(Key::from_slice(key)),
                 false => found.push((Key::from_slice(key), version)),
             }
             next.is_none()

@@ -3,10 +3,11 @@
 use etcd_proto::{Error, KeyValue};
 
 use crate::command::Lease;
-use crate::index::{Key, live_before};
+use crate::index::Key;
 use crate::key_range::Span;
 use crate::reader::Reader;
 use crate::rows::{Meta, Position, Version, load_leases};
+use crate::versions::Versions;
 
 const PART_BYTES: usize = 128 << 10;
 
@@ -25,7 +26,7 @@ impl Reader {
     pub fn export(&self) -> Result<Export<'_>, Error> {
         let query = self.query();
         let (revision, leases) = (Meta::load(query.rows)?.revision, load_leases(query.rows)?);
-        let live = move |versions: &[Version]| live_before(versions, Position::after(revision));
+        let live = move |versions: Versions| versions.live_before(Position::after(revision));
         let live = Box::new(query.index.scan(Span::ALL, Position::after(revision)).select(live));
         Ok(Export { revision, leases, reader: self, live })
     }

@@ -3,11 +3,11 @@
 use etcd_proto::{Error, HashKvResponse, ResponseHeader};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::index::live_before;
 use crate::key_range::Span;
 use crate::query::check_revision;
 use crate::reader::Reader;
-use crate::rows::{Meta, Position, Version, pages, values};
+use crate::rows::{Meta, Position, pages, values};
+use crate::versions::Versions;
 
 impl Reader {
     /// Hashes the history up to a revision; 0 means the current one. Replicas with the same
@@ -30,14 +30,20 @@ impl Reader {
 
     fn feed(&self, from: i64, to: i64, update: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
         let query = self.query();
-        let readable = |versions: &[Version]| {
-            let first = live_before(versions, Position::after(from));
-            let older = first.filter(|version| version.position.revision < from);
-            let newer = versions.iter().filter(|it| (from..=to).contains(&it.position.revision));
-            Vec::from_iter(older.into_iter().chain(newer.copied()))
+        let start = Position::start_of(from);
+        let begin = |versions: Versions| {
+            let first = versions.live_before(Position::after(from));
+            let older = first.filter(|version| version.position < start);
+            Some((older, versions.latest.version.position >= start))
         };
-        let scan = query.index.scan(Span::ALL, Position::start_of(from));
-        for page in pages(scan.select(readable), |(_, version)| version.attributes.value_bytes) {
+        let readable = query.index.scan(Span::ALL, start).select(begin).flat_map(
+            |(key, (older, has_newer))| {
+                let newer = has_newer.then(|| query.index.versions_since(key.clone(), start));
+                let newer = newer.into_iter().flatten().take_while(|it| it.position.revision <= to);
+                older.into_iter().chain(newer).map(move |version| (key.clone(), version))
+            },
+        );
+        for page in pages(readable, |(_, version)| version.attributes.value_bytes) {
             for ((key, version), value) in page.iter().zip(values(query.rows, &page)?) {
                 let (row, value) = version.write(key, value);
                 update(&row);

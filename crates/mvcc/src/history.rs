@@ -17,6 +17,7 @@ use crate::query::{ITEM_BYTES, over_budget};
 use crate::reader::Reader;
 use crate::rows::{Change, HistoryRow, Position, Version, history};
 use crate::validation::require;
+use crate::versions::Versions;
 use crate::work;
 
 /// Passing over this many bytes of rows takes about as long as visiting a chunk of the index.
@@ -209,10 +210,10 @@ impl Heads {
         Heads { changes: Vec::new(), end, page_count, trim_count: 2 * page_count, bytes: 0 }
     }
 
-    fn add(&mut self, key: &Key, versions: &[Version], start: Position) {
-        let next = versions.get(versions.partition_point(|version| version.position < start));
+    fn add(&mut self, key: &[u8], versions: Versions, start: Position) {
+        let next = versions.since(start).next();
         let Some(next) = next.filter(|version| version.position < self.end) else { return };
-        self.changes.push((next.position, key.clone()));
+        self.changes.push((next.position, Key::from_slice(key)));
         self.bytes += size_of::<(Position, Key)>() + key.len();
         if self.changes.len() >= self.trim_count {
             let (_, (last, _), _) =
@@ -233,11 +234,10 @@ impl Heads {
         while let Some(Reverse((position, key))) = heads.pop().filter(|it| page.takes(it.0.0)) {
             work::count(1);
             let index = index.read();
-            let versions = index.versions(&key);
-            let mut rest = versions[versions.partition_point(|it| it.position < position)..].iter();
+            let mut rest = index.versions(&key).ok_or(Error::Compacted)?.since(position);
             let version = rest.next().ok_or(Error::Compacted)?;
             heads.extend(rest.next().map(|next| Reverse((next.position, key.clone()))));
-            page.add(key, *version)?;
+            page.add(key, version)?;
         }
         Ok(page.found)
     }

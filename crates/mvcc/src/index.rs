@@ -4,43 +4,42 @@
 //! Deleted keys stay until compaction, but apart from the live ones. So a deletion, or a read of
 //! the current revision, does not pay for the keys that were deleted before it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound::{Included, Unbounded};
+use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use packed::{KeyList, PrefixMap};
 use smallvec::SmallVec;
 
 use crate::command::Lease;
 use crate::counts::{Counts, Transition};
 use crate::key_range::Span;
+use crate::leases::Leases;
 use crate::rows::{Attributes, Position, Version};
 use crate::times::Times;
+use crate::versions::{LATEST_BYTES, Latest, OlderVersions, Versions};
 use crate::work;
 
 /// How many keys are handled under one lock. Unit tests cross chunk boundaries with few keys.
 pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
 
-/// Short keys lie in the tree's nodes, which saves a cache miss per comparison.
+/// A copy of a key. A short one needs no allocation.
 pub type Key = SmallVec<[u8; 24]>;
-/// Oldest first.
-pub type Versions = SmallVec<[Version; 1]>;
 
 #[derive(Default)]
 pub struct Index {
-    /// The keys whose latest version is live.
-    pub live: BTreeMap<Key, Versions>,
+    /// The keys whose latest version is live, each with its [`Latest`].
+    pub live: PrefixMap,
     /// The keys whose latest version is a tombstone.
-    pub deleted: BTreeMap<Key, Versions>,
+    pub deleted: PrefixMap,
+    pub older: OlderVersions,
     /// How many keys are and were live, by range.
     pub counts: Counts,
     /// The position of the latest tombstone.
     last_deletion: Position,
     /// The keys that each deletion of a range removed, in order. Its row does not list them.
-    pub range_deletions: BTreeMap<Position, Arc<[Key]>>,
-    pub leases: BTreeMap<i64, Lease>,
+    pub range_deletions: BTreeMap<Position, Arc<KeyList>>,
+    pub leases: Leases,
     pub times: Times,
-    /// The live keys that have a lease, by lease.
-    attached: BTreeSet<(i64, Key)>,
     pub version_count: u64,
     /// The sum of [`Version::size_bytes`].
     pub size_bytes: u64,
@@ -56,55 +55,52 @@ impl Index {
         position: Position,
         next: impl FnOnce(Attributes) -> Attributes,
     ) -> Version {
-        let revived = |key: &Key| self.deleted.remove(key).unwrap_or_default();
-        let versions = self.live.entry(Key::from_slice(key)).or_insert_with_key(revived);
-        let old = versions.last().copied().unwrap_or_default();
-        let new = Version { position, attributes: next(old.attributes) };
-        versions.push(new);
+        let mut old = Version::default();
+        let mut latest = Latest::default();
+        let mut buffer = [0; LATEST_BYTES];
+        self.live.update(key, |stored| {
+            let previous =
+                stored.map(Latest::decode).or_else(|| self.deleted.remove(key, Latest::decode));
+            old = previous.unwrap_or_default().version;
+            latest = self
+                .older
+                .supersede(previous, Version { position, attributes: next(old.attributes) });
+            latest.encode(&mut buffer)
+        });
+        let new = latest.version;
         self.version_count += 1;
         self.size_bytes += new.size_bytes(key);
         if !new.is_live() {
-            self.deleted.extend(self.live.remove_entry(key));
+            self.live.remove(key, |stored| self.deleted.insert(key, stored));
             self.last_deletion = position;
         }
         if old.is_live() != new.is_live() {
             let nth_live = &|from: &[u8], number| {
-                let found = self.live.range::<[u8], _>((Included(from), Unbounded)).nth(number);
-                found.expect("the counts are those of the live keys").0.clone()
+                let mut cursor = self.live.cursor(from);
+                cursor.skip(number);
+                Key::from_slice(cursor.key().expect("the counts are those of the live keys"))
             };
             self.counts.record(&Transition { key, position, is_creation: new.is_live(), nth_live });
         }
-        if old.attributes.lease != new.attributes.lease {
-            self.attached.remove(&(old.attributes.lease, Key::from_slice(key)));
-            if new.attributes.lease != 0 {
-                self.attached.insert((new.attributes.lease, Key::from_slice(key)));
-            }
-        }
+        self.leases.reattach(key, old.attributes.lease, new.attributes.lease);
         new
     }
 
-    /// The versions of a key; none if it is unknown.
-    pub fn versions(&self, key: &[u8]) -> &[Version] {
-        self.live.get(key).or_else(|| self.deleted.get(key)).map_or(&[], Versions::as_slice)
+    /// The versions of a key, if it is known.
+    pub fn versions(&self, key: &[u8]) -> Option<Versions<'_>> {
+        self.live.get(key).or_else(|| self.deleted.get(key)).map(|stored| self.older.of(stored))
     }
-}
 
-/// The entries of two ranges that have no key in common, in key order.
-fn merge<'a, Value>(
-    one: impl Iterator<Item = (&'a Key, Value)>,
-    other: impl Iterator<Item = (&'a Key, Value)>,
-) -> impl Iterator<Item = (&'a Key, Value)> {
-    let (mut one, mut other) = (one.peekable(), other.peekable());
-    std::iter::from_fn(move || match other.peek() {
-        None => one.next(),
-        Some((bound, _)) => one.next_if(|(key, _)| key < bound).or_else(|| other.next()),
-    })
-}
-
-/// The version that is live just before a position.
-pub fn live_before(versions: &[Version], position: Position) -> Option<Version> {
-    let count = versions.partition_point(|version| version.position < position);
-    versions[..count].last().copied().filter(Version::is_live)
+    /// Forgets the oldest version of a key. That must not be the latest one of a live key.
+    pub fn remove_oldest(&mut self, key: &[u8], latest: Latest, oldest: Version) {
+        work::count(1);
+        self.version_count -= 1;
+        self.size_bytes -= oldest.size_bytes(key);
+        match oldest.position == latest.version.position {
+            true => self.deleted.remove(key, |_| ()).expect("the key is deleted"),
+            false => self.older.remove(latest, oldest.position),
+        }
+    }
 }
 
 #[derive(Clone, Default)]
@@ -120,24 +116,40 @@ impl SharedIndex {
     }
 
     pub fn get(&self, key: &[u8], before: Position) -> Option<Version> {
-        live_before(self.read().versions(key), before)
+        self.read().versions(key)?.live_before(before)
     }
 
     pub fn lease(&self, id: i64) -> Option<Lease> {
-        self.read().leases.get(&id).copied()
+        self.read().leases.get(id)
     }
 
     /// The keys of a lease, in order.
-    pub fn attached(&self, id: i64) -> Vec<Key> {
-        let (mut keys, mut from) = (Vec::new(), Some((id, Key::new())));
-        while let Some(first) = from {
+    pub fn attached(&self, id: i64) -> impl Iterator<Item = Vec<u8>> {
+        let mut next = Some(Vec::new());
+        let next_chunk = move || {
+            let from = next.take()?;
             let index = self.read();
-            let mut rest = index.attached.range(first..).take_while(|(lease, _)| *lease == id);
-            keys.extend(rest.by_ref().take(CHUNK_KEYS).map(|(_, key)| key.clone()));
-            from = rest.next().cloned();
-        }
-        work::count(keys.len());
-        keys
+            let mut rest = index.leases.keys(id, &from);
+            let chunk = Vec::from_iter(rest.by_ref().take(CHUNK_KEYS));
+            next = rest.next();
+            work::count(chunk.len());
+            Some(chunk)
+        };
+        std::iter::from_fn(next_chunk).flatten()
+    }
+
+    /// The versions of a key from a position on, oldest first.
+    pub fn versions_since(&self, key: Key, from: Position) -> impl Iterator<Item = Version> {
+        let mut next = Some(from);
+        let next_chunk = move || {
+            let from = next.take()?;
+            let index = self.read();
+            let mut rest = index.versions(&key)?.since(from);
+            let chunk = Vec::from_iter(rest.by_ref().take(CHUNK_KEYS));
+            next = rest.next().map(|version| version.position);
+            Some(chunk)
+        };
+        std::iter::from_fn(next_chunk).flatten()
     }
 
     /// A pass over the keys of a span. It may omit keys that were deleted before `since`.
@@ -147,22 +159,22 @@ impl SharedIndex {
 
     /// Adds a tombstone to each live key of a span; with a lease, only to the keys attached to
     /// it. Returns those keys in order. `position` must be later than all versions.
-    pub fn delete(&self, span: Span, lease: Option<i64>, position: Position) -> Arc<[Key]> {
-        let mut keys = Vec::new();
+    pub fn delete(&self, span: Span, lease: Option<i64>, position: Position) -> Arc<KeyList> {
+        let mut keys = KeyList::default();
         if let Some(lease) = lease {
-            keys = self.attached(lease);
-            keys.retain(|key| span.contains(key) && self.get(key, position).is_some());
+            let is_due = |key: &Vec<u8>| span.contains(key) && self.get(key, position).is_some();
+            self.attached(lease).filter(is_due).for_each(|key| keys.push(&key));
         } else {
             let mut scan = self.scan(span, Position::LAST);
-            while scan.visit_chunk(|key, _| keys.push(key.clone())).is_some() {}
+            while scan.visit_chunk(|key, _| keys.push(key)).is_some() {}
         }
-        for chunk in keys.chunks(CHUNK_KEYS) {
+        for first in (0..keys.len()).step_by(CHUNK_KEYS) {
             let mut index = self.write();
-            for key in chunk {
-                index.push(key, position, |_| Attributes::default());
+            for at in (first..keys.len()).take(CHUNK_KEYS) {
+                index.push(&keys.key(at), position, |_| Attributes::default());
             }
         }
-        let keys = Arc::<[Key]>::from(keys);
+        let keys = Arc::new(keys);
         if !span.end.is_empty() && !keys.is_empty() {
             self.write().range_deletions.insert(position, keys.clone());
         }
@@ -170,9 +182,9 @@ impl SharedIndex {
     }
 
     /// The keys that the stored deletion of `span` at a position removed, in order.
-    pub fn all_deleted_at(&self, span: Span, position: Position) -> Arc<[Key]> {
+    pub fn all_deleted_at(&self, span: Span, position: Position) -> Arc<KeyList> {
         match span.end {
-            [] => Arc::from([Key::from_slice(span.key)]),
+            [] => Arc::new(KeyList::of(span.key)),
             _ => self.read().range_deletions.get(&position).cloned().unwrap_or_default(),
         }
     }
@@ -185,9 +197,9 @@ impl SharedIndex {
         within: Span,
     ) -> impl Iterator<Item = Key> {
         let keys = self.all_deleted_at(span, position);
-        let first = keys.partition_point(|key| &key[..] < within.key);
-        let count = keys[first..].partition_point(|key| within.contains(key));
-        (first..first + count).map(move |at| keys[at].clone())
+        let first = keys.partition_point(|key| key < within.key);
+        let end = keys.partition_point(|key| key < within.key || within.contains(key));
+        (first..end).map(move |at| Key::from_vec(keys.key(at)))
     }
 }
 
@@ -201,7 +213,7 @@ pub struct Scan<'a> {
 
 impl Scan<'_> {
     /// Visits the next keys under the lock. Returns their number, or `None` after the last chunk.
-    pub fn visit_chunk(&mut self, mut visit: impl FnMut(&Key, &[Version])) -> Option<usize> {
+    pub fn visit_chunk(&mut self, mut visit: impl FnMut(&[u8], Versions)) -> Option<usize> {
         self.visit_while(|key, versions| {
             visit(key, versions);
             true
@@ -209,29 +221,30 @@ impl Scan<'_> {
     }
 
     /// The same, but the chunk also ends with a key for which `visit` returns false.
-    pub fn visit_while(
-        &mut self,
-        mut visit: impl FnMut(&Key, &[Version]) -> bool,
-    ) -> Option<usize> {
+    pub fn visit_while(&mut self, mut visit: impl FnMut(&[u8], Versions) -> bool) -> Option<usize> {
         let (from, index) = (self.next.take()?, self.index.read());
         let deleted = Some(&index.deleted).filter(|_| index.last_deletion >= self.since);
         let mut count = 0;
         if self.span.end.is_empty() {
-            if let Some(versions) = index.live.get(&from).or_else(|| deleted?.get(&from)) {
-                visit(&from, versions);
+            if let Some(stored) = index.live.get(&from).or_else(|| deleted?.get(&from)) {
+                visit(&from, index.older.of(stored));
                 count = 1;
             }
         } else {
-            let bounds = (Included(&from[..]), Unbounded);
-            let deleted = deleted.map(|it| it.range::<[u8], _>(bounds)).unwrap_or_default();
-            let rest = merge(index.live.range::<[u8], _>(bounds), deleted);
+            let mut live = index.live.cursor(&from);
+            let mut deleted = deleted.map(|it| it.cursor(&from)).unwrap_or_default();
             let mut goes_on = true;
-            for (key, versions) in rest.take_while(|(key, _)| self.span.reaches(key)) {
+            loop {
+                let is_deleted =
+                    deleted.key().is_some_and(|key| live.key().is_none_or(|it| key < it));
+                let cursor = if is_deleted { &mut deleted } else { &mut live };
+                let Some(key) = cursor.key().filter(|key| self.span.reaches(key)) else { break };
                 if !goes_on || count == CHUNK_KEYS {
                     self.next = Some(Key::from_slice(key));
                     break;
                 }
-                goes_on = visit(key, versions);
+                goes_on = visit(key, index.older.of(cursor.value()));
+                cursor.skip(1);
                 count += 1;
             }
         }
@@ -249,15 +262,15 @@ impl Scan<'_> {
         self.next.is_none()
     }
 
-    /// The versions that `pick` selects, with their keys.
-    pub fn select<Picked: IntoIterator<Item = Version>>(
+    /// What `pick` selects, with the keys.
+    pub fn select<T>(
         mut self,
-        mut pick: impl FnMut(&[Version]) -> Picked,
-    ) -> impl Iterator<Item = (Key, Version)> {
+        pick: impl Fn(Versions) -> Option<T>,
+    ) -> impl Iterator<Item = (Key, T)> {
         let next_chunk = move || {
             let mut chunk = Vec::new();
             self.visit_chunk(|key, versions| {
-                chunk.extend(pick(versions).into_iter().map(|version| (key.clone(), version)));
+                chunk.extend(pick(versions).map(|picked| (Key::from_slice(key), picked)));
             })?;
             Some(chunk)
         };

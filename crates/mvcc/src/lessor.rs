@@ -9,10 +9,10 @@
 //! outage with the time that it had when the outage began. Elections do not restart TTLs, and the
 //! grace periods of successive leaders do not add up, so they do not keep abandoned leases alive.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::planted::{Bug, is_planted};
+use crate::timers::{Timer, Timers};
 use crate::{CountDown, Lease};
 
 /// A lease is checkpointed after a tenth of its remaining time, but not more often than this.
@@ -24,9 +24,7 @@ const MAX_PER_ROUND: usize = 256;
 /// One replica's countdown of all leases.
 #[derive(Default)]
 pub struct Lessor {
-    timers: BTreeMap<i64, Timer>,
-    /// Lease IDs by due time.
-    queue: BTreeSet<(Duration, i64)>,
+    timers: Timers,
     /// All deadlines are readings of this clock.
     clock: QuorumClock,
     grace: Duration,
@@ -63,14 +61,6 @@ impl QuorumClock {
     }
 }
 
-#[derive(Clone, Copy)]
-struct Timer {
-    lease: Lease,
-    deadline: Duration,
-    /// The deadline, or the next checkpoint if that is earlier.
-    due: Duration,
-}
-
 impl Lessor {
     /// The shortest pause between rounds.
     pub const ROUND_INTERVAL: Duration = Duration::from_millis(50);
@@ -95,31 +85,37 @@ impl Lessor {
 
     /// Records an applied grant, renewal, checkpoint or revocation.
     pub fn set(&mut self, id: i64, lease: Option<Lease>, now: Duration) {
-        let left = lease.map(|lease| (lease, self.remaining(&lease, now)));
-        if let Some(previous) = self.timers.remove(&id) {
-            self.queue.remove(&(previous.due, id));
-        }
-        let Some((lease, remaining)) = left else { return };
+        let Some(lease) = lease else { return self.timers.remove(id) };
+        let timer =
+            Timer { id, stamp: lease.stamp, stored_ms: lease.remaining_ms, ..Timer::default() };
+        self.start(timer, self.remaining(&lease, now), now);
+    }
+
+    fn start(&mut self, timer: Timer, remaining: Duration, now: Duration) {
         let now = self.clock.read(now);
-        let due = now + remaining.min(MIN_CHECKPOINT_INTERVAL.max(remaining / 10));
-        self.timers.insert(id, Timer { lease, deadline: now + remaining, due });
-        self.queue.insert((due, id));
+        let checkpoint = now + remaining.min(MIN_CHECKPOINT_INTERVAL.max(remaining / 10));
+        self.timers.insert(Timer { deadline: now + remaining, checkpoint, ..timer });
     }
 
     /// Counts exactly these leases, as after a snapshot. Unchanged ones keep their progress.
     pub fn reset(&mut self, leases: &[Lease], now: Duration) {
         let mut previous = std::mem::take(&mut self.timers);
-        self.queue.clear();
         for lease in leases {
-            self.timers.extend(previous.remove_entry(&lease.id));
+            if let Some(timer) = previous.get(lease.id) {
+                previous.remove(lease.id);
+                self.timers.insert(timer);
+            }
             self.set(lease.id, Some(*lease), now);
         }
     }
 
     /// Gives every lease its stored time again, after a period in which nobody could renew it.
     pub fn restart(&mut self, now: Duration) {
-        let timers = std::mem::take(&mut self.timers);
-        self.reset(&Vec::from_iter(timers.into_values().map(|timer| timer.lease)), now);
+        let mut done = None;
+        while let Some(timer) = self.timers.after(done) {
+            self.start(timer, Duration::from_millis(timer.stored_ms), now);
+            done = Some(timer.id);
+        }
     }
 
     /// The time that a stored lease has left.
@@ -127,12 +123,12 @@ impl Lessor {
         let now = self.clock.read(now);
         let ignores_stamps = is_planted(self.bug, Bug::RenewalKeepsDeadline);
         let timer =
-            self.timers.get(&lease.id).filter(|it| it.lease.stamp == lease.stamp || ignores_stamps);
+            self.timers.get(lease.id).filter(|it| it.stamp == lease.stamp || ignores_stamps);
         let counted = timer.map_or(Duration::MAX, |timer| timer.deadline.saturating_sub(now));
         counted.min(Duration::from_millis(lease.remaining_ms))
     }
 
-    /// The expiries and checkpoints to propose, oldest first. Each stays due until it is applied.
+    /// The expiries to propose, and then the checkpoints. Each stays due until it is applied.
     /// `leads` is false if this replica is not the leader or its last round failed.
     pub fn round(&mut self, leads: bool, now: Duration) -> Vec<CountDown> {
         self.leads_since = leads.then(|| self.leads_since.unwrap_or(now));
@@ -143,12 +139,13 @@ impl Lessor {
         }
         let now = self.clock.read(now);
         let cutoff = if is_new { now.saturating_sub(self.grace) } else { now };
-        let count_down = |&(_, id): &(Duration, i64)| {
-            let Timer { lease: Lease { stamp, .. }, deadline, .. } = self.timers[&id];
+        let count_down = |Timer { id, stamp, deadline, .. }| {
             let remaining_ms = deadline.saturating_sub(now).as_nanos().div_ceil(1_000_000) as u64;
             CountDown { id, stamp, remaining_ms }
         };
-        self.queue.range(..=(cutoff, i64::MAX)).take(MAX_PER_ROUND).map(count_down).collect()
+        let checkpoints = self.timers.to_checkpoint(cutoff).take(MAX_PER_ROUND);
+        let checkpoints = checkpoints.filter(|timer| timer.deadline > now);
+        self.timers.expired(cutoff).chain(checkpoints).take(MAX_PER_ROUND).map(count_down).collect()
     }
 
     /// How long to wait after an empty round: until a lease is due, but at most `longest`.
@@ -157,7 +154,7 @@ impl Lessor {
     #[doc(hidden)]
     pub fn pause(&self, longest: Duration, now: Duration) -> Duration {
         let delay = if self.leads_since.is_some() { Duration::ZERO } else { self.grace };
-        let next = self.queue.first().map(|(due, _)| *due + delay);
+        let next = self.timers.next_due().map(|due| due + delay);
         let until_due = next.map_or(longest, |due| due.saturating_sub(self.clock.read(now)));
         until_due.max(Self::ROUND_INTERVAL).min(longest)
     }
@@ -277,6 +274,18 @@ mod tests {
         assert_eq!(lessor.pause(SECOND, 6 * SECOND), Lessor::ROUND_INTERVAL);
         lessor.round(false, 6 * SECOND);
         assert_eq!(lessor.pause(SECOND, 6 * SECOND), SECOND);
+    }
+
+    #[test]
+    fn an_expiry_does_not_wait_behind_checkpoints() {
+        let mut lessor = Lessor::default();
+        lessor.reset(&Vec::from_iter((1..=1000).map(|id| lease(id, 1, 500))), Duration::ZERO);
+        lessor.set(2000, Some(lease(2000, 2, 3)), 60 * SECOND);
+        lessor.set(2001, Some(lease(2001, 3, 61)), SECOND);
+        assert_eq!(
+            round(&mut lessor, 63 * SECOND)[..3],
+            [(2001, 3, 0), (2000, 2, 0), (1, 1, 437_000)]
+        );
     }
 
     #[test]

@@ -28,6 +28,7 @@ mod hash;
 mod history;
 mod index;
 mod key_range;
+mod leases;
 mod lessor;
 mod machine;
 mod planted;
@@ -40,9 +41,11 @@ mod seed;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod timers;
 mod times;
 mod txn;
 mod validation;
+mod versions;
 pub mod watch;
 mod work;
 

@@ -13,7 +13,7 @@ use crate::index::SharedIndex;
 use crate::key_range::Span;
 use crate::planted::{Bug, is_planted};
 use crate::reclaim::Pass;
-use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, load_leases};
+use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, leases};
 use crate::times::Times;
 
 /// Revisions and counts. Operations are counted since the replica started.
@@ -30,7 +30,7 @@ pub struct Status {
     pub keys: u64,
     /// Versions of all keys, including tombstones.
     pub versions: u64,
-    /// Roughly what those versions take. A quota limits this.
+    /// Roughly what those versions and the leases take. A quota limits this.
     pub size_bytes: u64,
     /// Leases.
     pub leases: u64,
@@ -145,7 +145,9 @@ impl Machine {
     /// Replaces the state by the one that `rows` hold. Earlier moments keep the previous state.
     pub fn load(&mut self, rows: &dyn Rows) -> Result<(), Error> {
         let (index, meta) = (SharedIndex::default(), Meta::load(rows)?);
-        index.write().leases = load_leases(rows)?.into_iter().map(|it| (it.id, it)).collect();
+        for lease in leases(rows) {
+            index.write().leases.insert(lease?);
+        }
         index.write().floor = meta.compacted;
         index.write().times = Times::load(rows)?;
         let mut reclaims_from = Position::after(meta.revision);
@@ -177,9 +179,9 @@ impl Machine {
             ..Machine::with_bug(self.bug)
         };
         if is_planted(self.bug, Bug::RestartLowersRevision) && meta.revision == meta.compacted {
-            let index = self.index.read();
-            let live = index.live.values().filter_map(|versions| versions.last());
-            self.meta.revision = live.map(|it| it.position.revision).max().unwrap_or(1);
+            let live =
+                self.index.scan(Span::ALL, Position::LAST).select(|it| Some(it.latest.version));
+            self.meta.revision = live.map(|(_, it)| it.position.revision).max().unwrap_or(1);
         }
         Ok(())
     }
@@ -199,8 +201,8 @@ impl Machine {
             reclaimed: self.reclaimed,
             keys: index.live.len() as u64,
             versions: index.version_count,
-            size_bytes: index.size_bytes,
-            leases: index.leases.len() as u64,
+            size_bytes: index.size_bytes + index.leases.size_bytes(),
+            leases: index.leases.count(),
             ..self.counters
         };
         let (controls, _pin) = (self.controls.clone(), self.pins.back().cloned());

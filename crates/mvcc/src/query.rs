@@ -6,7 +6,7 @@ use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Code, Error, Event, KeyValue, RangeRequest, RangeResponse};
 
 use crate::counts::Tally;
-use crate::index::{Key, SharedIndex, live_before};
+use crate::index::{Key, SharedIndex};
 use crate::key_range::Span;
 use crate::rows::{self, Attributes, Position, Rows, Version};
 use crate::validation::require;
@@ -142,7 +142,7 @@ impl Query<'_> {
         while found.len() < wanted && !scan.is_done() {
             let mut bytes = 0;
             scan.visit_while(|key, versions| {
-                let version = live_before(versions, before);
+                let version = versions.live_before(before);
                 count += usize::from(version.is_some());
                 bytes += SCAN_BYTES;
                 if let Some(version) = version.filter(|it| passes_filters(range, it.attributes)) {
@@ -169,7 +169,7 @@ impl Query<'_> {
         for (key, end) in &uncounted {
             let mut scan = self.index.scan(Span::new(key, end), before);
             while let Some(scanned) = scan.visit_chunk(|_, versions| {
-                count += usize::from(live_before(versions, before).is_some());
+                count += usize::from(versions.live_before(before).is_some());
             }) {
                 self.charge(scanned * SCAN_BYTES)?;
             }

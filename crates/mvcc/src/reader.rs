@@ -46,12 +46,12 @@ impl Reader {
 
     /// All leases, as recent as [`Reader::lease`].
     pub fn leases(&self) -> Vec<Lease> {
-        self.moment.index().read().leases.values().copied().collect()
+        self.moment.index().read().leases.to_vec()
     }
 
     /// The keys of a lease in order, as recent as [`Reader::lease`].
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
-        self.moment.index().attached(id).into_iter().map(|key| key.into_vec().into()).collect()
+        self.moment.index().attached(id).map(Bytes::from).collect()
     }
 
     /// The times of its revisions. A later compaction may have removed the oldest ones.

@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_proto::Error;
+use packed::KeyList;
 
-use crate::index::{CHUNK_KEYS, Index, Key, SharedIndex, Versions};
+use crate::index::{CHUNK_KEYS, Index, SharedIndex};
 use crate::key_range::Span;
 use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Position, RowWrite, Rows, history};
-use crate::work;
 
 /// The most rows that one step writes, roughly.
 const STEP_ROWS: usize = 2 * CHUNK_KEYS;
@@ -39,10 +39,9 @@ pub struct Pass {
 /// The keys of one change.
 #[derive(Default)]
 struct Changed {
-    keys: Arc<[Key]>,
-    /// How many of them are done, and how many versions of the next one.
+    keys: Arc<KeyList>,
+    /// How many of them are done.
     done_keys: usize,
-    done_versions: usize,
 }
 
 #[derive(Default)]
@@ -50,8 +49,6 @@ struct Step {
     writes: Vec<RowWrite>,
     examined: usize,
     bytes: usize,
-    /// Of versions that remain without their values.
-    dropped_value_bytes: u64,
     bug: Option<Bug>,
 }
 
@@ -99,11 +96,9 @@ impl Step {
         }
         let mut changes = history(rows, from..Position::after(revision));
         while !self.is_full() {
-            if let Some(key) = changed.keys.get(changed.done_keys) {
-                let done =
-                    self.remove_versions(&mut index.write(), key, changed.done_versions, revision);
-                changed.done_keys += usize::from(done.is_none());
-                changed.done_versions = done.unwrap_or(0);
+            if changed.done_keys < changed.keys.len() {
+                let key = changed.keys.key(changed.done_keys);
+                changed.done_keys += usize::from(self.prune(&mut index.write(), &key, revision));
                 continue;
             }
             let Some(stored) = changes.next().transpose()? else {
@@ -111,12 +106,12 @@ impl Step {
                 return Ok(None);
             };
             let keys = match stored.change()? {
-                Change::Put { key, .. } => Arc::from([Key::from_slice(key)]),
+                Change::Put { key, .. } => Arc::new(KeyList::of(key)),
                 Change::Delete { key, end, .. } => {
                     index.all_deleted_at(Span::new(key, end), stored.position)
                 }
             };
-            *changed = Changed { keys, ..Changed::default() };
+            *changed = Changed { keys, done_keys: 0 };
             from = Position { sub: stored.position.sub + 1, ..stored.position };
             self.examined += 1;
             self.bytes += stored.size_bytes();
@@ -124,62 +119,40 @@ impl Step {
         Ok(Some(from))
     }
 
-    /// Continues with a key. Returns how many of its versions are done, unless all are.
-    fn remove_versions(
-        &mut self,
-        index: &mut Index,
-        key: &[u8],
-        done: usize,
-        revision: i64,
-    ) -> Option<usize> {
+    /// Removes a key's obsolete versions until the step is full. Returns whether none is left.
+    fn prune(&mut self, index: &mut Index, key: &[u8], revision: i64) -> bool {
+        let drops_deletes = is_planted(self.bug, Bug::CompactionDropsDeletes);
         self.examined += 1;
-        let versions = index.live.get_mut(key).or_else(|| index.deleted.get_mut(key))?;
-        let count = self.prune(key, versions, done, revision);
-        index.size_bytes -= std::mem::take(&mut self.dropped_value_bytes);
-        if self.is_full() {
-            // Dropping versions moves all later ones, so it waits until the key is done.
-            return Some(count);
-        }
-        index.version_count -= count as u64;
-        index.size_bytes -= versions[..count].iter().map(|it| it.size_bytes(key)).sum::<u64>();
-        drop_oldest(versions, count);
-        if versions.is_empty() {
-            index.deleted.remove(key);
-        }
-        None
-    }
-
-    /// Removes the rows of a key's obsolete versions until the step is full. Takes and returns the
-    /// number of versions that are done.
-    fn prune(&mut self, key: &[u8], versions: &mut Versions, done: usize, revision: i64) -> usize {
-        let (mut count, drops_deletes) = (done, is_planted(self.bug, Bug::CompactionDropsDeletes));
-        while let [version, later @ ..] = &mut versions[count..]
-            && version.position.revision < revision + i64::from(drops_deletes && !version.is_live())
-            && !self.is_full()
-        {
-            if version.is_live() {
-                let successor = later.first().filter(|it| it.position.revision <= revision);
-                let Some(successor) = successor else { break };
-                // A deletion at the compacted revision stays watchable. Its row does not list
-                // its keys, so their last puts remain, without values.
-                let keeps_key = !successor.is_live()
-                    && successor.position.revision == revision
-                    && !drops_deletes;
-                if keeps_key && version.attributes.value_bytes == 0 {
-                    break;
-                }
+        while let Some(versions) = index.versions(key) {
+            let latest = versions.latest;
+            let (mut oldest, successor) = versions.oldest();
+            let successor = successor.filter(|it| it.position.revision <= revision);
+            let horizon = revision + i64::from(drops_deletes && !oldest.is_live());
+            // A deletion at the compacted revision stays watchable. Its row does not list its
+            // keys, so their last puts remain, without values.
+            let keeps_key = !drops_deletes
+                && successor.is_some_and(|it| !it.is_live() && it.position.revision == revision);
+            let is_needed =
+                successor.is_none() || (keeps_key && oldest.attributes.value_bytes == 0);
+            if oldest.position.revision >= horizon || (oldest.is_live() && is_needed) {
+                break;
+            }
+            if self.is_full() {
+                return false;
+            }
+            if oldest.is_live() {
                 self.bytes += key.len();
-                self.writes.push((version.row(key), None));
+                self.writes.push((oldest.row(key), None));
                 if keeps_key {
-                    self.dropped_value_bytes += version.attributes.value_bytes as u64;
-                    version.attributes.value_bytes = 0;
-                    self.writes.push(version.write(key, Bytes::new()));
+                    index.size_bytes -= std::mem::take(&mut oldest.attributes.value_bytes) as u64;
+                    index.older.replace(latest, oldest);
+                    self.writes.push(oldest.write(key, Bytes::new()));
                     break;
                 }
             }
-            count += 1;
+            index.remove_oldest(key, latest, oldest);
         }
-        count
+        true
     }
 
     /// Returns the position at which to continue.
@@ -205,15 +178,5 @@ impl Step {
             }
         }
         Ok(None)
-    }
-}
-
-fn drop_oldest(versions: &mut Versions, count: usize) {
-    if count > 0 {
-        work::count(versions.len());
-        versions.drain(..count);
-    }
-    if versions.len() <= versions.capacity() / 2 {
-        versions.shrink_to_fit();
     }
 }

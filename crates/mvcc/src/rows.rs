@@ -10,7 +10,8 @@
 //! | `0xfa`, `t`, revision, time | nothing; see `times.rs` |
 //!
 //! The store keeps row keys in memory, so loading the index and filtering history read nothing
-//! from disk. A change that is too long for a row key precedes the value instead.
+//! from disk. A change that is too long for a row key precedes the value instead. The store knows
+//! the shapes of these keys and packs them (`crates/log/src/index/packed_key.rs`).
 
 use std::fmt::Display;
 use std::ops::Range;
@@ -114,8 +115,12 @@ impl Meta {
 }
 
 pub fn load_leases(rows: &dyn Rows) -> Result<Vec<Lease>, Error> {
+    leases(rows).collect()
+}
+
+pub fn leases(rows: &dyn Rows) -> impl Iterator<Item = Result<Lease, Error>> {
     let decode = |row: Vec<u8>| Lease::decode(read(rows, &row)?).map_err(|_| corrupt(&row));
-    keys(rows, vec![LEASE], vec![LEASE + 1]).map(decode).collect()
+    keys(rows, vec![LEASE], vec![LEASE + 1]).map(decode)
 }
 
 pub fn write_lease(id: i64, lease: Option<Lease>) -> RowWrite {

@@ -4,13 +4,13 @@ use bytes::Bytes;
 use etcd_proto::{Error, KeyValue};
 
 use crate::command::Lease;
-use crate::index::live_before;
 use crate::key_range::Span;
 use crate::query::key_value;
 use crate::reader::Reader;
 use crate::rows::{
     Change, HistoryRow, Meta, Position, Version, history, load_leases, pages, values,
 };
+use crate::versions::Versions;
 
 /// How many keys from before the compaction one pass over the index puts in order.
 const SORTED_KEYS: usize = if cfg!(test) { 2 } else { 1 << 19 };
@@ -106,8 +106,8 @@ impl Timeline<'_> {
             }
             let (mut batch, mut limit) = (Vec::new(), None);
             let mut scan = index.scan(Span::ALL, Position::start_of(compacted));
-            let pick = |versions: &[Version]| {
-                let live = live_before(versions, Position::after(compacted))?;
+            let pick = |versions: Versions| {
+                let live = versions.live_before(Position::after(compacted))?;
                 (live.position.revision < compacted)
                     .then_some((live.attributes.mod_revision, live.position))
             };
@@ -154,7 +154,7 @@ impl Timeline<'_> {
                 Change::Delete { key, end, .. } => {
                     let keys = query.index.all_deleted_at(Span::new(key, end), position);
                     Box::new((0..keys.len()).map(move |at| {
-                        let key = Bytes::copy_from_slice(&keys[at]);
+                        let key = Bytes::from(keys.key(at));
                         (position.revision, KeyValue { key, ..KeyValue::default() })
                     }))
                 }

@@ -3,11 +3,10 @@
 //! A few times a second, the leader puts its time before a write. That adds a mark, which covers
 //! all revisions up to the next mark. Each mark is the key of a row, so loading them reads no value.
 
-use std::collections::VecDeque;
-
 use bytes::Bytes;
 use etcd_proto::Error;
 use etcd_proto::times::{TimeMark, TimesRequest, TimesResponse};
+use packed::Table;
 
 use crate::rows::{RowWrite, Rows, TIMES, corrupt, keys};
 
@@ -16,7 +15,7 @@ const MAX_MARKS: usize = if cfg!(test) { 3 } else { 1024 };
 
 /// Oldest first. The last one may be for the revision that the next write will get.
 #[derive(Default)]
-pub struct Times(VecDeque<TimeMark>);
+pub struct Times(Table<1, 2>);
 
 impl Times {
     pub fn load(rows: &dyn Rows) -> Result<Times, Error> {
@@ -28,45 +27,63 @@ impl Times {
             _ => Err(corrupt(&row)),
         };
         let end = vec![TIMES[0], TIMES[1] + 1];
-        keys(rows, TIMES.into(), end).map(decode).collect::<Result<_, _>>().map(Times)
+        let mut times = Times::default();
+        for row in keys(rows, TIMES.into(), end) {
+            times.0.insert(pack(decode(row)?));
+        }
+        Ok(times)
     }
 
     /// Adds a mark for the next revision. It replaces one that no write has followed.
     pub fn push(&mut self, mark: TimeMark, writes: &mut Vec<RowWrite>) {
-        if self.0.back().is_some_and(|last| last.revision == mark.revision) {
-            writes.extend(self.0.pop_back().map(|unused| (row(unused), None)));
-        }
-        self.0.push_back(mark);
+        writes.extend(self.0.insert(pack(mark)).map(|unused| (row(unpack(unused)), None)));
         writes.push((row(mark), Some(Bytes::new())));
     }
 
     /// Removes some of the marks that cover only compacted revisions.
     pub fn trim(&mut self, compacted: i64, writes: &mut Vec<RowWrite>) {
-        let obsolete = self.0.drain(..self.covering(compacted).min(MAX_MARKS));
-        writes.extend(obsolete.map(|mark| (row(mark), None)));
+        let oldest = self.covering(compacted);
+        let obsolete = self.since(0).take_while(|mark| mark.revision < oldest).take(MAX_MARKS);
+        for mark in Vec::from_iter(obsolete) {
+            self.0.remove([mark.revision as u64]);
+            writes.push((row(mark), None));
+        }
     }
 
     /// Responds for the history from `compacted` to `revision`.
     pub fn find(&self, request: TimesRequest, compacted: i64, revision: i64) -> TimesResponse {
-        let end = self.0.partition_point(|mark| mark.revision <= revision);
         let oldest = self.covering(compacted);
         let start = match request.time_ms {
             // Leaders' clocks may differ. No revision is chosen that follows a later time.
             Some(time) => {
-                let marks = self.0.range(oldest..).take_while(|mark| mark.time_ms <= time);
-                oldest + marks.count().saturating_sub(1)
+                let marks = self.since(oldest).take_while(|mark| mark.time_ms <= time);
+                marks.last().map_or(oldest, |mark| mark.revision)
             }
             None => self.covering(request.revision),
         };
-        let start = start.max(oldest).min(end.saturating_sub(1));
-        let marks = Vec::from_iter(self.0.range(start..end).take(MAX_MARKS).copied());
-        TimesResponse { revision, compacted, more: start + marks.len() < end, marks }
+        let start = start.max(oldest).min(self.covering(revision));
+        let mut rest = self.since(start).take_while(|mark| mark.revision <= revision);
+        let marks = Vec::from_iter(rest.by_ref().take(MAX_MARKS));
+        TimesResponse { revision, compacted, more: rest.next().is_some(), marks }
     }
 
-    /// The position of the mark that covers a revision; 0 if none does.
-    fn covering(&self, revision: i64) -> usize {
-        self.0.partition_point(|mark| mark.revision <= revision).saturating_sub(1)
+    /// The marks from a revision on.
+    fn since(&self, revision: i64) -> impl Iterator<Item = TimeMark> {
+        self.0.ascending([revision as u64]).map(unpack)
     }
+
+    /// The revision of the mark that covers a revision; 0 if none does.
+    fn covering(&self, revision: i64) -> i64 {
+        self.0.descending([revision.max(0) as u64]).next().map_or(0, |it| unpack(it).revision)
+    }
+}
+
+fn pack(mark: TimeMark) -> [u64; 2] {
+    [mark.revision as u64, mark.time_ms as u64]
+}
+
+fn unpack([revision, time_ms]: [u64; 2]) -> TimeMark {
+    TimeMark { revision: revision as i64, time_ms: time_ms as i64 }
 }
 
 fn row(TimeMark { revision, time_ms }: TimeMark) -> Vec<u8> {

@@ -7,7 +7,7 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{Compare, Error, TxnRequest};
 use smallvec::SmallVec;
 
-use crate::index::{Key, live_before};
+use crate::index::Key;
 use crate::key_range::Span;
 use crate::query::{Query, SCAN_BYTES, check_revision};
 use crate::rows::{Position, Version};
@@ -60,7 +60,7 @@ impl<'a> Plan<'a> {
         let mut scan = query.index.scan(Span::new(&compare.key, &compare.range_end), before);
         let (mut chunk, mut is_empty) = (SmallVec::<[_; 1]>::new(), true);
         while let Some(scanned) = scan.visit_chunk(|key, versions| {
-            chunk.extend(live_before(versions, before).map(|it| (Key::from_slice(key), it)));
+            chunk.extend(versions.live_before(before).map(|it| (Key::from_slice(key), it)));
         }) {
             query.charge(scanned * SCAN_BYTES)?;
             for (key, version) in chunk.drain(..) {

@@ -6,14 +6,14 @@ use std::vec::IntoIter;
 
 use super::policy::{Census, Pressure, Segment};
 use super::stage::{Cleaning, Stage};
-use super::{Done, RESERVE_BYTES, Search, Upkeep};
+use super::{Done, PIECE_BYTES, RESERVE_BYTES, Search, Upkeep};
 use crate::error::{Damage, Error};
 use crate::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
 use crate::index::{Garbage, Index, Put};
 use crate::planted::Bug;
 use crate::record::Change;
-use crate::segment::{self, Expected};
-use crate::segment_index::{self, Unindexed};
+use crate::segment::{self, Expected, Flaw};
+use crate::segment_index::{self, Unindexed, Writer};
 use crate::shared::NoRoom;
 
 /// The bytes that are moved at once: they are written with what others wait for.
@@ -24,6 +24,10 @@ const URGENT_SYNC_BYTES: usize = 1 << 20;
 
 /// How many records are looked up at once: writers wait for that.
 const MAX_LOOKED_AT: usize = 1_000;
+
+/// Found records are moved once there is one for so many bytes of the segment. That bounds their
+/// memory, and they are then close enough to be read together.
+const SEGMENT_BYTES_PER_FOUND: u32 = 4 << 10;
 
 impl Upkeep {
     /// The facts that decide what to clean.
@@ -121,11 +125,12 @@ impl Upkeep {
         let (segment, oldest_view) = (cleaning.segment, self.shared.readable().index.oldest_view());
         cleaning.stage = match cleaning.stage {
             Stage::Searching(search, found) => self.search(search, found),
-            Stage::Moving(mut puts) if puts.len() > 0 => {
+            Stage::Moving(search, mut puts) if puts.len() > 0 => {
                 self.move_some(&mut puts)?;
-                Stage::Moving(puts)
+                Stage::Moving(search, puts)
             }
-            Stage::Moving(_) => {
+            Stage::Moving(search, _) if !search.is_over() => self.search(search, Vec::new()),
+            Stage::Moving(..) => {
                 // What replaced its other records must be durable too.
                 if self.shared.directory.bug() != Some(Bug::RemovedTooEarly) {
                     self.shared.sync(None)?;
@@ -180,7 +185,7 @@ impl Upkeep {
         let remembered = self.shared.lock().unindexed.get(&segment).cloned();
         remembered.or_else(|| {
             let file = segment_index::read(&*self.shared.directory, self.shared.log_id, segment)?;
-            Some(file.content(self.shared.segment_bytes))
+            file.content(self.shared.segment_bytes)
         })
     }
 
@@ -193,7 +198,7 @@ impl Upkeep {
         let mut content = Unindexed::new(segment_bytes);
         let mut expected = Expected { log_id, segment, before: None, bug: None };
         let visit = |change: &Change<'_>, place| content.push(change, place, None);
-        let (offset, why) = match segment::scan(&*file, segment_bytes, &mut expected, visit) {
+        let flaw = match segment::scan(&*file, segment_bytes, &mut expected, visit) {
             Ok(scan) if u64::from(scan.end) == sizes.used_bytes => {
                 content.scan = scan;
                 return Ok(content);
@@ -201,19 +206,30 @@ impl Upkeep {
             Ok(scan) => (scan.end, "frames are missing".into()),
             Err(flaw) => flaw,
         };
+        Err(self.fail_segment(segment, flaw))
+    }
+
+    /// Adds the next removals of a segment to its index or deletes file.
+    pub(super) fn read_removals(&self, segment: u32, writer: &mut Writer) -> Result<(), Error> {
+        let file = self.shared.lock().segments[&segment].clone();
+        writer.read_removals(&*file, PIECE_BYTES).map_err(|flaw| self.fail_segment(segment, flaw))
+    }
+
+    fn fail_segment(&self, segment: u32, (offset, why): Flaw) -> Error {
         let path = self.shared.directory.path(&segment::name(segment));
         let damage = Damage { path, offset: offset.into(), sequence: None, why };
-        Err(self.shared.fail(Error::Damaged(damage)))
+        self.shared.fail(Error::Damaged(damage))
     }
 
     fn search(&self, mut search: Search, mut found: Vec<Put>) -> Stage {
         found.extend(search.advance(&self.shared));
-        if !search.is_over() {
+        let max_found = (self.shared.segment_bytes / SEGMENT_BYTES_PER_FOUND).max(8) as usize;
+        if !search.is_over() && found.len() < max_found {
             return Stage::Searching(search, found);
         }
         // As they lie on the disk.
         found.sort_unstable_by_key(|(.., place)| place.offset);
-        Stage::Moving(found.into_iter())
+        Stage::Moving(search, found.into_iter())
     }
 
     /// Copies the next records that are still live.

@@ -1,5 +1,5 @@
-//! Index files are made from the index in memory, a piece at a time. To read the segment
-//! again would take a tenth of a second, on all nodes of a cluster at the same moment.
+//! Index files get their puts from the index in memory, a piece at a time. To read the whole
+//! segment again would take a tenth of a second, on all nodes of a cluster at the same moment.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -61,6 +61,8 @@ impl Upkeep {
             self.check_space()?;
             writer.write(&*file, PIECE_BYTES)?;
             file.sync()?;
+        } else if writer.lacks_removals() {
+            self.read_removals(segment, &mut writer).map_err(io::Error::other)?;
         } else if !search.is_over() {
             for (space, key, place) in search.advance(&self.shared) {
                 writer.push(&Change::Put { space, key: &key, value: &[] }, place);

@@ -46,6 +46,10 @@ impl Upkeep {
             writer.write(&*file, PIECE_BYTES).and_then(|()| file.sync()).map_err(failed)?;
             return Ok(Some(DeletesFile { writer, file }));
         }
+        if writer.lacks_removals() {
+            self.read_removals(segment, &mut writer)?;
+            return Ok(Some(DeletesFile { writer, file }));
+        }
         let size_bytes = writer.finish(&*file).map_err(failed)?;
         directory.rename(TEMPORARY, &name).map_err(failed)?;
         if directory.bug() != Some(Bug::DeletesNotSynced) {

@@ -1,8 +1,7 @@
 //! Finds the live records of a sealed segment: among its puts if those are known, or else by
 //! going through the whole index.
 
-use crate::index::Put;
-use crate::key::IndexKey;
+use crate::index::{Put, SearchPosition};
 use crate::shared::Shared;
 
 /// How many keys of the index are passed at once: writers wait for that.
@@ -18,8 +17,8 @@ pub struct Search {
 }
 
 enum Rest {
-    /// The index from this space and key on.
-    Index(u32, IndexKey),
+    /// The index from this space and position on.
+    Index((u32, SearchPosition)),
     /// These puts.
     Puts(std::vec::IntoIter<Put>),
 }
@@ -29,7 +28,7 @@ impl Search {
     pub fn new(segment: u32, puts: Option<Vec<Put>>) -> Search {
         let rest = match puts {
             Some(puts) => Rest::Puts(puts.into_iter()),
-            None => Rest::Index(0, IndexKey::from(&[][..])),
+            None => Rest::Index((0, SearchPosition::START)),
         };
         Search { segment, rest: Some(rest) }
     }
@@ -47,11 +46,9 @@ impl Search {
         let most = MAX_KEYS.min(1 + (log.segment_bytes >> 10)) as usize;
         match self.rest.take().filter(|_| index.live_bytes_in(self.segment) > 0) {
             None => Vec::new(),
-            Some(Rest::Index(space, key)) => {
-                let mut all = index.all_from(space, &key);
-                let found = all.by_ref().take(most).filter(|put| put.2.segment == self.segment);
-                let found = found.map(|(space, key, place)| (space, key.into(), place)).collect();
-                self.rest = all.next().map(|(space, key, _)| Rest::Index(space, key.into()));
+            Some(Rest::Index(from)) => {
+                let mut found = Vec::new();
+                self.rest = index.search(self.segment, from, most, &mut found).map(Rest::Index);
                 found
             }
             Some(Rest::Puts(mut puts)) => {

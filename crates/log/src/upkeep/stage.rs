@@ -21,8 +21,8 @@ pub struct Cleaning {
 pub enum Stage {
     /// Its live records are searched for, and these were found so far.
     Searching(Search, Vec<Put>),
-    /// These puts in it are left to look at.
-    Moving(IntoIter<Put>),
+    /// These puts in it are left to look at, before the search goes on.
+    Moving(Search, IntoIter<Put>),
     /// Nothing in it is live, but views that are older than this one may see it.
     Emptied(ViewId),
     SavingDeletes(DeletesFile),

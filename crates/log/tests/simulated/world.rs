@@ -13,6 +13,15 @@ pub const SEGMENT_BYTES: u32 = 8 << 10;
 /// How many spaces change often. One more holds cold keys.
 const SPACES: u32 = 3;
 
+/// Half of the keys are shaped like history rows, which the index packs. Those share their
+/// positions in pairs, and have two names.
+fn key(number: u8) -> Vec<u8> {
+    match number {
+        0..6 => format!("key{number}").into_bytes(),
+        _ => [&[0xf7, number / 2][..], &[0; 12], &[1, number % 2]].concat(),
+    }
+}
+
 /// The value of each key in each space.
 pub type Content = BTreeMap<(u32, Vec<u8>), Vec<u8>>;
 
@@ -28,7 +37,7 @@ enum Owned {
 impl Owned {
     fn draw(random: &mut SmallRng, offered: &mut Vec<Bytes>) -> Owned {
         let space = random.random_range(0..SPACES);
-        let key = format!("key{}", random.random_range(0..12)).into_bytes();
+        let key = key(random.random_range(0..12));
         match random.random_range(0..20) {
             0 => Owned::RemoveBefore(space, key),
             1 => Owned::Drop(space),
@@ -87,7 +96,7 @@ pub fn content(log: &Log) -> Result<Content, Error> {
         content.extend(pairs.into_iter().map(|(key, value)| ((space, key), value)));
     }
     for space in 0..SPACES {
-        let keys = Vec::from_iter((0..12).map(|number| format!("key{number}").into_bytes()));
+        let keys = Vec::from_iter((0..12).map(key));
         let values = view.get_many(space, &Vec::from_iter(keys.iter().map(|key| &key[..])))?;
         for (key, value) in keys.into_iter().zip(values) {
             assert_eq!(value.as_deref(), content.get(&(space, key)).map(|value| &value[..]));

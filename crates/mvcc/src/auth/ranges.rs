@@ -4,7 +4,7 @@ use etcd_proto::Permission;
 
 /// An exclusive upper bound.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum End {
+pub enum End {
     Before(Vec<u8>),
     Open,
 }
@@ -44,7 +44,7 @@ impl Ranges {
     }
 
     /// The end of the range that contains a key.
-    fn end_after(&self, key: &[u8]) -> Option<&End> {
+    pub fn end_after(&self, key: &[u8]) -> Option<&End> {
         let count = self.0.partition_point(|(start, _)| start.as_slice() <= key);
         self.0[..count].last().map(|(_, end)| end).filter(|end| end.is_after(key))
     }

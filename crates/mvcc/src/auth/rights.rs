@@ -4,7 +4,7 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
 use prost::Message;
 
-use super::ranges::{Ranges, cover};
+use super::ranges::{End, Ranges, cover};
 use super::state::{Account, Auth, IndexedRole, ROOT};
 use crate::validation::{requests, require};
 
@@ -98,9 +98,23 @@ impl<'a> Rights<'a> {
         if delete.prev_kv { self.check_read(&delete.key, &delete.range_end) } else { Ok(()) }
     }
 
+    /// Requires write access to a key, and returns the end of a writable range that contains it.
+    /// `None` if that range has no end.
+    pub(crate) fn writable_until(self, key: &[u8]) -> Result<Option<&'a [u8]>, Error> {
+        match self.roles().filter_map(|role| role.writable.end_after(key)).max() {
+            _ if self.is_root => Ok(None),
+            Some(End::Before(end)) => Ok(Some(end)),
+            Some(End::Open) => Ok(None),
+            None => Err(Error::PermissionDenied),
+        }
+    }
+
+    fn roles(self) -> impl Iterator<Item = &'a IndexedRole> + Clone {
+        let names = self.account.into_iter().flat_map(|account| &account.user.roles);
+        names.filter_map(move |name| self.auth.roles.get(name)).map(|role| &**role)
+    }
+
     fn check(self, set: fn(&IndexedRole) -> &Ranges, key: &[u8], end: &[u8]) -> Result<(), Error> {
-        let names = self.account.iter().flat_map(|account| &account.user.roles);
-        let sets = names.filter_map(|name| self.auth.roles.get(name)).map(|role| set(role));
-        require(self.is_root || cover(sets, key, end), Error::PermissionDenied)
+        require(self.is_root || cover(self.roles().map(set), key, end), Error::PermissionDenied)
     }
 }

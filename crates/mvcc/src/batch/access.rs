@@ -10,6 +10,7 @@ use crate::command::Command;
 use crate::key_range::Span;
 use crate::rows::Rows;
 use crate::validation::require;
+use crate::work;
 
 impl<R: Rows> Batch<'_, R> {
     /// Activates the users and roles that a restore has staged. Call it when the restore stops
@@ -51,8 +52,16 @@ impl<R: Rows> Batch<'_, R> {
         }
         leases.sort_unstable();
         leases.dedup();
-        let mut keys = leases.into_iter().flat_map(|id| self.machine.index.attached(id));
-        keys.try_for_each(|key| rights.check_write(&key, &[]))
+        for id in leases {
+            // One check covers all of the lease's keys within a permitted range.
+            let next_key = |from| self.machine.index.read().leases.keys(id, from).next();
+            let mut unchecked = next_key(&[]);
+            while let Some(key) = unchecked {
+                work::count(1);
+                unchecked = rights.writable_until(&key)?.and_then(next_key);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn check_alarms(&self, command: &Command, may_grow: bool) -> Result<(), Error> {

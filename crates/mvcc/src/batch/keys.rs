@@ -83,7 +83,10 @@ impl<R: Rows> Batch<'_, R> {
         let at = self.next;
         let keys = self.machine.index.delete(span, lease, at);
         for key in keys.iter() {
-            self.emit(|query, with_previous| query.delete_event(key, at.revision, with_previous))?;
+            self.emit(|query, with_previous| query.delete_event(&key, at.revision, with_previous))?;
+            if self.changes.events.is_none() {
+                break;
+            }
         }
         if !keys.is_empty() {
             let Span { key, end } = span;

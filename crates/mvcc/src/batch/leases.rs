@@ -59,12 +59,22 @@ impl<R: Rows> Batch<'_, R> {
     pub(super) fn revoke(&mut self, id: i64) -> Result<(), Error> {
         self.lease(id)?;
         self.set_lease(id, None);
-        let keys = self.machine.index.attached(id);
-        if keys.iter().map(|key| ROW_BYTES + key.len()).sum::<usize>() <= MAX_LISTED_BYTES {
+        let index = self.machine.index.clone();
+        let mut rest = index.attached(id);
+        let mut keys = Vec::new();
+        let mut listed_bytes = 0;
+        while listed_bytes <= MAX_LISTED_BYTES
+            && let Some(key) = rest.next()
+        {
+            listed_bytes += ROW_BYTES + key.len();
+            keys.push(key);
+        }
+        if listed_bytes <= MAX_LISTED_BYTES {
             return keys
                 .iter()
                 .try_for_each(|key| self.delete(Span::new(key, &[]), None).map(drop));
         }
+        keys.extend(rest.last());
         let (first, last) = (&keys[0], &keys[keys.len() - 1]);
         let end = match last.len() < MAX_BOUND_BYTES {
             true => [&last[..], b"\0"].concat(),

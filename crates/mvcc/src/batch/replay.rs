@@ -115,7 +115,9 @@ impl<R: Rows> Batch<'_, R> {
             Command::DeleteRange(delete) => current_rights()?.check_delete(delete)?,
             Command::Put(put) => current_rights()?.check_put(put, &mut leases)?,
             Command::Revoke(_) if rights().is_ok_and(|it| it.is_root()) => {}
-            Command::Revoke(id) if !self.machine.index.attached(*id).is_empty() => leases.push(*id),
+            Command::Revoke(id) if self.machine.index.attached(*id).next().is_some() => {
+                leases.push(*id)
+            }
             _ => {}
         }
         if leases.is_empty() { Ok(()) } else { self.authorize_leases(current_rights()?, leases) }

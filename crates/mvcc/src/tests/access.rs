@@ -84,6 +84,29 @@ impl Store {
 }
 
 #[test]
+fn the_keys_of_a_lease_are_authorized_by_range() {
+    let mut store = Store::with_users();
+    let (root, ann) = (store.login("root"), store.login("ann"));
+    let leased = |key: &str| Command::Put(PutRequest { lease: 1, ..put(key.to_owned(), "") });
+    store.error(&ann, grant(1));
+    for key in (0..50).map(|number| format!("a{number}")).chain(["b".into(), "w".into()]) {
+        assert_eq!(store.error(&ann, leased(&key)), None);
+    }
+    assert_eq!(crate::work::of(|| assert_eq!(store.error(&ann, leased("a")), None)), 3);
+    store.error(&root, leased("c"));
+    assert_eq!(store.error(&ann, leased("a")), Some(Error::PermissionDenied));
+}
+
+#[test]
+fn leases_count_toward_the_quota() {
+    let mut store = Store::default();
+    store.batch(&[grant(1), grant(-2), grant(3), Command::Revoke(1)]);
+    assert_eq!(store.machine.moment().status().size_bytes, 128);
+    store.restart();
+    assert_eq!(store.machine.moment().status().size_bytes, 128);
+}
+
+#[test]
 fn commands_are_checked_when_they_are_applied() {
     let mut store = Store::with_users();
     let (root, ann) = (store.login("root"), store.login("ann"));

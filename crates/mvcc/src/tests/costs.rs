@@ -69,11 +69,11 @@ fn a_revocation_visits_only_the_keys_of_its_lease() {
 }
 
 #[test]
-fn compaction_moves_each_version_once() {
+fn compaction_removes_each_obsolete_version_once() {
     let mut store = Store::default();
     store.batch(&vec![Command::Put(put("k", "v")); N]);
     store.run(Command::Compact(N as i64)).unwrap();
-    assert_eq!(work::of(|| store.reclaim(usize::MAX)), N);
+    assert_eq!(work::of(|| store.reclaim(usize::MAX)), N - 2);
     assert_eq!(store.machine.moment().status().versions, 2);
 }
 

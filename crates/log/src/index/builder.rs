@@ -1,0 +1,85 @@
+//! Builds the index while a log is opened.
+
+use std::collections::BTreeMap;
+
+use super::packed_key::PackedKey;
+use super::{Garbage, Index, Place, Places};
+use crate::key::IndexKey;
+use crate::record::Change;
+
+/// A start with many keys does little else. So changes are sorted and merged, many at once; to
+/// search for each would take three times as long. Packed keys mostly arrive in order anyway.
+#[derive(Default)]
+pub struct Builder {
+    /// Its live bytes are counted at the end.
+    index: Index,
+    /// What is not in the index yet, by space and in the order of the log; `None` removes.
+    pending: BTreeMap<u32, Vec<(IndexKey, Option<Place>)>>,
+}
+
+impl Builder {
+    /// So many changes of a space are sorted at once, or a part of its keys if that is more.
+    const MIN_PENDING: usize = 1 << 15;
+    const KEYS_PER_PENDING: usize = 7;
+
+    /// Takes the next change of the log.
+    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+        let (space, key, place) = match *change {
+            Change::Put { space, key, .. } => (space, key, Some(place)),
+            Change::Remove { space, key } => (space, key, None),
+            Change::RemoveBefore { space, .. } | Change::Drop { space } => {
+                self.merge(space);
+                let mut garbage = Garbage::default();
+                self.index.apply(change, place, &mut garbage);
+                let names = garbage.places.iter().flat_map(|places| places.name_ids());
+                names.for_each(|id| self.index.names.release(id));
+                return;
+            }
+        };
+        let places = self.index.spaces.entry(space).or_default();
+        if PackedKey::new(key).is_some() {
+            match place {
+                Some(place) => places.update(key, &mut self.index.names, |_| place),
+                None => places.remove(key, &mut self.index.names),
+            };
+            return;
+        }
+        let pending = self.pending.entry(space).or_default();
+        pending.push((key.into(), place));
+        if pending.len() >= Self::MIN_PENDING.max(places.len() / Self::KEYS_PER_PENDING) {
+            self.merge(space);
+        }
+    }
+
+    /// Takes in all that is pending. Called behind each segment, it bounds what long keys take.
+    pub fn merge_all(&mut self) {
+        while let Some(space) = self.pending.keys().next() {
+            self.merge(*space);
+        }
+    }
+
+    fn merge(&mut self, space: u32) {
+        let Some(mut changes) = self.pending.remove(&space) else { return };
+        // Of each key the newest comes first, and stays.
+        changes.reverse();
+        changes.sort_by(|one, other| one.0.cmp(&other.0));
+        changes.dedup_by(|one, other| one.0 == other.0);
+        let places = self.index.spaces.entry(space).or_default();
+        for (key, _) in changes.iter().filter(|(_, place)| place.is_none()) {
+            places.remove(key, &mut self.index.names);
+        }
+        let count = changes.len();
+        let puts = changes.into_iter().filter_map(|(key, place)| Some((key, place?)));
+        places.extend_whole(puts, count);
+    }
+
+    /// The index after all changes.
+    pub fn finish(mut self) -> Index {
+        self.merge_all();
+        for (key_bytes, place) in self.index.spaces.values().flat_map(Places::sizes) {
+            self.index.key_bytes += key_bytes as u64;
+            *self.index.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
+        }
+        self.index
+    }
+}

@@ -1,0 +1,131 @@
+//! Keys that begin with a number, as the records of a packed table.
+//!
+//! Most keys of a large store are Raft's log indices and the row keys of `mvcc`. The key of a history
+//! row is a *head* with its position, the user's key as a length-prefixed *name*, and a *tail* with a
+//! few numbers. A record has the head and the tail, and refers to the name, which is stored once for
+//! all versions. Any key comes back exactly, so a wrong guess at its shape only costs memory.
+
+use packed::Interner;
+
+use super::Place;
+
+/// The head, the key's length with the name's number, the tail, and the place.
+pub type Record = [u64; FIELDS];
+/// The first bytes of a key, padded with zeros. Keys with different heads are in their order.
+pub type Head = [u64; HEAD_FIELDS];
+
+pub const FIELDS: usize = 11;
+pub const HEAD_FIELDS: usize = 3;
+const NAME: usize = 3;
+const TAIL: usize = 4;
+pub const SEGMENT: usize = 8;
+const OFFSET: usize = 9;
+const SINCE_AND_BYTES: usize = 10;
+
+const HEAD_BYTES: usize = 14;
+const TAIL_BYTES: usize = (SEGMENT - TAIL) * 8;
+/// The first bytes of the row keys of leases, history and times.
+const LEASE_ROW: u8 = 0xf6;
+const HISTORY_ROW: u8 = 0xf7;
+const TIME_ROW: u8 = 0xfa;
+
+/// A key, split into the parts of its record.
+pub struct PackedKey<'a> {
+    pub head: Head,
+    name: &'a [u8],
+    tail: [u64; TAIL_BYTES / 8],
+    length: u16,
+}
+
+fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    bytes.first_chunk().copied().unwrap_or_else(|| {
+        let mut padded = [0; N];
+        padded[..bytes.len()].copy_from_slice(bytes);
+        padded
+    })
+}
+
+/// A history row's revision has a field of its own, so that its varying bytes are adjacent.
+pub fn head_of(key: &[u8]) -> Head {
+    let head: [u8; HEAD_BYTES] = padded(key);
+    [head[0].into(), u64::from_be_bytes(padded(&head[1..])), u64::from_be_bytes(padded(&head[9..]))]
+}
+
+impl<'a> PackedKey<'a> {
+    /// `None` for a key whose head would not tell it from its neighbors.
+    #[inline]
+    pub fn new(key: &'a [u8]) -> Option<Self> {
+        let is_numbered =
+            matches!(key, [LEASE_ROW | HISTORY_ROW | TIME_ROW, ..] | [0, _, _, _, _, _, _, _]);
+        (is_numbered && key.len() <= HEAD_BYTES + Interner::MAX_BYTES).then(|| Self::split(key))
+    }
+
+    fn split(key: &'a [u8]) -> Self {
+        let rest = key.get(HEAD_BYTES..).unwrap_or_default();
+        let name_bytes = match (key[0], rest) {
+            (HISTORY_ROW, [length @ ..0x80, ..]) => 1 + usize::from(*length),
+            (HISTORY_ROW, [low, high, ..]) => {
+                2 + usize::from(low & 0x7f) + (usize::from(*high) << 7)
+            }
+            _ => 0,
+        };
+        let parts = rest.split_at_checked(name_bytes).filter(|(_, tail)| tail.len() <= TAIL_BYTES);
+        let (name, tail) = parts.unwrap_or((rest, &[]));
+        let tail: [u8; TAIL_BYTES] = padded(tail);
+        let tail = std::array::from_fn(|at| u64::from_le_bytes(padded(&tail[8 * at..])));
+        PackedKey { head: head_of(key), name, tail, length: key.len() as u16 }
+    }
+
+    /// Whether a record with the same head is for this key.
+    pub fn matches(&self, record: &Record, names: &Interner) -> bool {
+        key_length(record) == self.length.into()
+            && record[TAIL..SEGMENT] == self.tail
+            && name_id(record).map_or(self.name.is_empty(), |id| names.get(id) == self.name)
+    }
+
+    /// A new record, which holds a reference to the name.
+    pub fn to_record(&self, place: Place, names: &mut Interner) -> Record {
+        let name = if self.name.is_empty() { 0 } else { 1 + u64::from(names.acquire(self.name)) };
+        let mut record = [0; FIELDS];
+        record[..NAME].copy_from_slice(&self.head);
+        record[NAME] = name << u16::BITS | u64::from(self.length);
+        record[TAIL..SEGMENT].copy_from_slice(&self.tail);
+        with_place(record, place)
+    }
+}
+
+pub fn name_id(record: &Record) -> Option<u32> {
+    (record[NAME] >> u16::BITS).checked_sub(1).map(|id| id as u32)
+}
+
+pub fn key_length(record: &Record) -> usize {
+    (record[NAME] as u16).into()
+}
+
+pub fn key_of(record: &Record, names: &Interner) -> Vec<u8> {
+    let name = name_id(record).map_or(&[][..], |id| names.get(id));
+    let mut key = Vec::with_capacity(HEAD_BYTES + name.len() + TAIL_BYTES);
+    key.push(record[0] as u8);
+    record[1..NAME].iter().for_each(|field| key.extend(field.to_be_bytes()));
+    key.truncate(HEAD_BYTES);
+    key.extend_from_slice(name);
+    record[TAIL..SEGMENT].iter().for_each(|field| key.extend(field.to_le_bytes()));
+    key.truncate(key_length(record));
+    key
+}
+
+pub fn place_of(record: &Record) -> Place {
+    Place {
+        segment: record[SEGMENT] as u32,
+        offset: record[OFFSET] as u32,
+        bytes: record[SINCE_AND_BYTES] as u32,
+        since: (record[SINCE_AND_BYTES] >> u32::BITS) as u32,
+    }
+}
+
+pub fn with_place(mut record: Record, place: Place) -> Record {
+    record[SEGMENT] = place.segment.into();
+    record[OFFSET] = place.offset.into();
+    record[SINCE_AND_BYTES] = u64::from(place.since) << u32::BITS | u64::from(place.bytes);
+    record
+}

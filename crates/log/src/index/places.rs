@@ -1,0 +1,220 @@
+//! The keys of one space, and where their records are.
+//!
+//! A key is [packed](super::packed_key) if it has a suitable shape and no other packed key has its
+//! head. All others are held whole. No key is in both parts, and none moves while it exists.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, btree_map};
+use std::ops::{Bound, RangeBounds};
+
+use packed::{Interner, Table};
+
+use super::Place;
+use super::packed_key::{
+    FIELDS, HEAD_FIELDS, Head, PackedKey, Record, SEGMENT, head_of, key_length, key_of, name_id,
+    place_of, with_place,
+};
+use crate::key::IndexKey;
+
+/// How many keys are passed in the hope of reaching the next one without a search.
+const NEAR_KEYS: usize = 4;
+
+pub type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
+pub type Entry<'a> = (Cow<'a, [u8]>, Place);
+
+/// Its packed keys hold references to their names, which must be released when it is dropped.
+#[derive(Default)]
+pub struct Places {
+    whole: BTreeMap<IndexKey, Place>,
+    packed: Table<HEAD_FIELDS, FIELDS>,
+}
+
+/// Where the search for the keys of a segment continues.
+pub enum SearchPosition {
+    Packed(Head),
+    Whole(IndexKey),
+}
+
+impl SearchPosition {
+    pub const START: SearchPosition = SearchPosition::Packed([0; HEAD_FIELDS]);
+}
+
+impl Places {
+    pub fn len(&self) -> usize {
+        self.whole.len() + self.packed.len()
+    }
+
+    pub fn get(&self, key: &[u8], names: &Interner) -> Option<Place> {
+        let record = PackedKey::new(key)
+            .and_then(|key| self.packed.get(key.head).filter(|it| key.matches(it, names)));
+        record.map(|it| place_of(&it)).or_else(|| self.whole.get(&IndexKey::from(key)).copied())
+    }
+
+    /// Looks up several keys. One that closely follows the previous key needs no search.
+    pub fn finder(&self, names: &Interner) -> impl FnMut(&[u8]) -> Option<Place> {
+        let mut packed = self.packed.finder();
+        let mut following = btree_map::Range::<IndexKey, Place>::default();
+        move |key| {
+            if let Some(key) = PackedKey::new(key)
+                && let Some(record) = packed.get(key.head)
+                && key.matches(&record, names)
+            {
+                return Some(place_of(&record));
+            }
+            let is_it = |(other, _): &(&IndexKey, &Place)| other[..] == *key;
+            let near = following.by_ref().take(NEAR_KEYS).find(is_it);
+            let found = near.or_else(|| {
+                following = self.whole.range(IndexKey::from(key)..);
+                following.next().filter(is_it)
+            });
+            found.map(|(_, place)| *place)
+        }
+    }
+
+    /// Sets the place that `change` derives from the present one, and returns the present one.
+    pub fn update(
+        &mut self,
+        key: &[u8],
+        names: &mut Interner,
+        change: impl Fn(Option<Place>) -> Place,
+    ) -> Option<Place> {
+        if let Some(packed) = PackedKey::new(key).filter(|_| !self.whole.contains_key(key)) {
+            let mut is_head_taken = false;
+            let old = self.packed.update(packed.head, |old| {
+                let Some(old) = old else { return Some(packed.to_record(change(None), names)) };
+                is_head_taken = !packed.matches(old, names);
+                (!is_head_taken).then(|| with_place(*old, change(Some(place_of(old)))))
+            });
+            if !is_head_taken {
+                return old.as_ref().map(place_of);
+            }
+        }
+        match self.whole.entry(key.into()) {
+            btree_map::Entry::Occupied(mut it) => Some(it.insert(change(Some(*it.get())))),
+            btree_map::Entry::Vacant(it) => {
+                it.insert(change(None));
+                None
+            }
+        }
+    }
+
+    /// Adds keys that are in order and cannot be packed.
+    pub fn extend_whole(&mut self, entries: impl Iterator<Item = (IndexKey, Place)>, count: usize) {
+        match count > self.whole.len() / 8 {
+            true => self.whole.append(&mut entries.collect()),
+            false => self.whole.extend(entries),
+        }
+    }
+
+    pub fn remove(&mut self, key: &[u8], names: &mut Interner) -> Option<Place> {
+        let record = PackedKey::new(key)
+            .and_then(|key| self.packed.remove_if(key.head, |it| key.matches(it, names)));
+        let Some(record) = record else { return self.whole.remove(key) };
+        name_id(&record).into_iter().for_each(|id| names.release(id));
+        Some(place_of(&record))
+    }
+
+    /// Removes and returns the keys before this one.
+    pub fn remove_before(&mut self, key: &[u8], names: &Interner) -> Places {
+        let head = head_of(key);
+        let mut packed = self.packed.remove_before(head);
+        if let Some(record) = self.packed.remove_if(head, |it| key_of(it, names)[..] < *key) {
+            packed.insert(record);
+        }
+        let rest = self.whole.split_off(key);
+        Places { whole: std::mem::replace(&mut self.whole, rest), packed }
+    }
+
+    /// The keys in a range, in order.
+    pub fn range<'a>(
+        &'a self,
+        bounds: Bounds<'a>,
+        names: &'a Interner,
+    ) -> impl Iterator<Item = Entry<'a>> {
+        let (start, end) = bounds;
+        let first = match start {
+            Bound::Included(key) | Bound::Excluded(key) => key,
+            Bound::Unbounded => &[],
+        };
+        let contains = |bounds: Bounds<'_>, key: &[u8]| RangeBounds::<[u8]>::contains(&bounds, key);
+        let packed = (self.packed.ascending(head_of(first)).map(|record| unpack(&record, names)))
+            .skip_while(move |(key, _)| !contains((start, Bound::Unbounded), key))
+            .take_while(move |(key, _)| contains((Bound::Unbounded, end), key));
+        merge(self.whole.range::<[u8], _>(bounds).map(borrow), packed)
+    }
+
+    /// The highest key that meets a condition.
+    pub fn last(
+        &self,
+        names: &Interner,
+        condition: impl Fn(&Entry<'_>) -> bool,
+    ) -> Option<Entry<'_>> {
+        let records = self.packed.descending([u64::MAX; HEAD_FIELDS]);
+        let packed = records.map(|record| unpack(&record, names)).find(&condition);
+        highest(packed, self.whole.iter().map(borrow).rfind(&condition))
+    }
+
+    /// The length and the place of each key, in any order.
+    pub fn sizes(&self) -> impl Iterator<Item = (usize, Place)> {
+        let packed = self.packed.iter().map(|record| (key_length(&record), place_of(&record)));
+        packed.chain(self.whole.iter().map(|(key, place)| (key.len(), *place)))
+    }
+
+    /// The references to names that it holds.
+    pub fn name_ids(&self) -> impl Iterator<Item = u32> {
+        self.packed.iter().filter_map(|record| name_id(&record))
+    }
+
+    /// Examines up to `budget` keys, and visits those in a segment. Returns where to continue.
+    pub fn search(
+        &self,
+        segment: u32,
+        from: SearchPosition,
+        budget: usize,
+        names: &Interner,
+        mut visit: impl FnMut(&[u8], Place),
+    ) -> Option<SearchPosition> {
+        let first = match from {
+            SearchPosition::Whole(key) => key,
+            SearchPosition::Packed(head) => {
+                let visit = |record: &Record| visit(&key_of(record, names), place_of(record));
+                // A packed key takes longer, because it must be assembled.
+                let budget = budget.div_ceil(4);
+                match self.packed.select(head, SEGMENT, segment.into(), budget, visit) {
+                    Some(next) => return Some(SearchPosition::Packed(next)),
+                    None => IndexKey::from(&[][..]),
+                }
+            }
+        };
+        let mut rest = self.whole.range(first..);
+        let found = rest.by_ref().take(budget).filter(|(_, place)| place.segment == segment);
+        found.for_each(|(key, place)| visit(key, *place));
+        rest.next().map(|(key, _)| SearchPosition::Whole(key.clone()))
+    }
+}
+
+fn unpack<'a>(record: &Record, names: &Interner) -> Entry<'a> {
+    (key_of(record, names).into(), place_of(record))
+}
+
+fn borrow<'a>((key, place): (&'a IndexKey, &Place)) -> Entry<'a> {
+    (Cow::Borrowed(key), *place)
+}
+
+pub fn highest<'a>(one: Option<Entry<'a>>, other: Option<Entry<'a>>) -> Option<Entry<'a>> {
+    one.into_iter().chain(other).max_by(|one, other| one.0.cmp(&other.0))
+}
+
+/// Merges two ordered ranges. A key that both have is taken from `overriding`.
+pub fn merge<'a>(
+    base: impl Iterator<Item = Entry<'a>>,
+    overriding: impl Iterator<Item = Entry<'a>>,
+) -> impl Iterator<Item = Entry<'a>> {
+    let mut base = base.peekable();
+    let mut overriding = overriding.peekable();
+    std::iter::from_fn(move || {
+        let Some((bound, _)) = overriding.peek() else { return base.next() };
+        let earlier = base.next_if(|(key, _)| key <= bound).filter(|(key, _)| key != bound);
+        earlier.or_else(|| overriding.next())
+    })
+}

@@ -1,0 +1,81 @@
+//! The removals in a segment, which its index file and its deletes file must list.
+//!
+//! A compaction fills whole segments with them. So memory holds only their positions, and their
+//! keys are read from the segment while such a file is written.
+
+use std::ops::Range;
+
+use packed::Table;
+
+use crate::files::File;
+use crate::index::Place;
+use crate::record::{self, Change};
+use crate::segment::Flaw;
+
+/// The most that is read at once, unless it is one record.
+const RUN_BYTES: u32 = 128 << 10;
+/// A larger gap between two removals is not read.
+const GAP_BYTES: u32 = 8 << 10;
+/// Stands for an unknown range of segments.
+const UNKNOWN: Range<u32> = u32::MAX..u32::MAX;
+
+/// A record that removes one key or many.
+pub struct Removal {
+    pub place: Place,
+    /// The segments that may hold the puts which it cancels, if they are known.
+    pub cancelled: Option<Range<u32>>,
+}
+
+/// In the order of the log.
+#[derive(Clone, Default)]
+pub struct Removals(Table<1, 5>);
+
+impl Removals {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn push(&mut self, Removal { place, cancelled }: Removal) {
+        let Range { start, end } = cancelled.unwrap_or(UNKNOWN);
+        self.0.insert([place.offset, place.bytes, place.segment, start, end].map(u64::from));
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = Removal> {
+        self.0.iter().map(|record| {
+            let [offset, bytes, segment, start, end] = record.map(|field| field as u32);
+            let cancelled = Some(start..end).filter(|segments| *segments != UNKNOWN);
+            Removal { place: Place::new(segment, offset, bytes), cancelled }
+        })
+    }
+
+    /// Takes the first removals, as far as they are close together, and reads them from their
+    /// sealed segment. Returns the number of bytes that it read.
+    pub fn read_next(
+        &mut self,
+        segment: &dyn File,
+        mut visit: impl FnMut(&Change<'_>, Removal),
+    ) -> Result<usize, Flaw> {
+        let Some(start) = self.iter().next().map(|first| first.place.offset) else { return Ok(0) };
+        let mut end = start;
+        let run = Vec::from_iter(self.iter().take_while(|Removal { place, .. }| {
+            let is_near = place.offset <= end + GAP_BYTES && end - start < RUN_BYTES;
+            if is_near {
+                end = end.max(place.offset + place.bytes);
+            }
+            is_near
+        }));
+        let mut bytes = vec![0; (end - start) as usize];
+        let read = segment.read_at(&mut bytes, start.into());
+        read.map_err(|error| (start, format!("read failed: {error}")))?;
+        for removal in run {
+            let Place { segment, offset, bytes: length, .. } = removal.place;
+            let record = &bytes[(offset - start) as usize..][..length as usize];
+            let intact =
+                Change::read(record).filter(|_| record::is_intact(record, segment, offset));
+            let (change, _) = intact.ok_or_else(|| (offset, "record checksum mismatch".into()))?;
+            visit(&change, removal);
+        }
+        self.0.remove_before([end.into()]);
+        Ok(bytes.len())
+    }
+}

@@ -1,0 +1,145 @@
+//! The versions of a key, packed.
+//!
+//! The latest version is stored beside the key. The older ones of all keys share one table, ordered
+//! by a number for the key and by position. Neighbors there differ in only a few bytes.
+
+use packed::Table;
+
+use crate::rows::{Attributes, Position, Version};
+
+/// The longest encoding of a [`Latest`]: eight integers of variable length.
+pub const LATEST_BYTES: usize = 8 * 10;
+
+/// Identifies the older versions of one key on this replica. Zero stands for none.
+type HistoryId = u64;
+
+/// A history ID, a position and the attributes. Revisions are relative where that makes them alike.
+type Record = [u64; 8];
+
+/// What the index holds beside a key.
+#[derive(Clone, Copy, Default)]
+pub struct Latest {
+    pub version: Version,
+    history: HistoryId,
+}
+
+impl Latest {
+    pub fn encode(self, buffer: &mut [u8; LATEST_BYTES]) -> &[u8] {
+        postcard::to_slice(&pack(self.history, self.version), buffer)
+            .expect("the buffer is large enough")
+    }
+
+    #[inline]
+    pub fn decode(bytes: &[u8]) -> Latest {
+        let record: Record = postcard::from_bytes(bytes).expect("the index has encoded it");
+        Latest { version: unpack(record), history: record[0] }
+    }
+}
+
+fn key_of(history: HistoryId, position: Position) -> [u64; 3] {
+    [history, position.revision as u64, position.sub.into()]
+}
+
+fn pack(history: HistoryId, Version { position, attributes }: Version) -> Record {
+    let [history, revision, sub] = key_of(history, position);
+    let Attributes { create_revision, mod_revision, version, lease, value_bytes } = attributes;
+    let usual_mod_revision = if version == 0 { 0 } else { revision };
+    let modified = mod_revision as u64 ^ usual_mod_revision;
+    [
+        history,
+        revision,
+        sub,
+        create_revision as u64,
+        modified,
+        version as u64,
+        lease as u64,
+        value_bytes as u64,
+    ]
+}
+
+fn unpack([_, revision, sub, created, modified, version, lease, value_bytes]: Record) -> Version {
+    let usual_mod_revision = if version == 0 { 0 } else { revision };
+    Version {
+        position: Position { revision: revision as i64, sub: sub as u32 },
+        attributes: Attributes {
+            create_revision: created as i64,
+            mod_revision: (modified ^ usual_mod_revision) as i64,
+            version: version as i64,
+            lease: lease as i64,
+            value_bytes: value_bytes as usize,
+        },
+    }
+}
+
+/// All versions that have a successor.
+#[derive(Default)]
+pub struct OlderVersions {
+    table: Table<3, 8>,
+    last_id: HistoryId,
+}
+
+impl OlderVersions {
+    /// Keeps a key's latest version, if it has one, and returns what takes its place.
+    pub fn supersede(&mut self, latest: Option<Latest>, version: Version) -> Latest {
+        let Some(mut latest) = latest else { return Latest { version, history: 0 } };
+        if latest.history == 0 {
+            self.last_id += 1;
+            latest.history = self.last_id;
+        }
+        self.replace(latest, latest.version);
+        Latest { version, ..latest }
+    }
+
+    /// Stores an older version of a key.
+    pub fn replace(&mut self, of: Latest, version: Version) {
+        self.table.insert(pack(of.history, version));
+    }
+
+    pub fn remove(&mut self, of: Latest, position: Position) {
+        self.table.remove(key_of(of.history, position));
+    }
+
+    /// The versions of the key that has this [encoded](Latest::encode) value.
+    #[inline]
+    pub fn of(&self, encoded: &[u8]) -> Versions<'_> {
+        Versions { latest: Latest::decode(encoded), older: self }
+    }
+}
+
+/// The versions of one key. There is at least one.
+#[derive(Clone, Copy)]
+pub struct Versions<'a> {
+    pub latest: Latest,
+    older: &'a OlderVersions,
+}
+
+impl Versions<'_> {
+    /// The version that is live just before a position.
+    #[inline]
+    pub fn live_before(self, position: Position) -> Option<Version> {
+        let latest = Some(self.latest.version).filter(|it| it.position < position);
+        latest.or_else(|| self.older_before(position)).filter(Version::is_live)
+    }
+
+    fn older_before(self, position: Position) -> Option<Version> {
+        let history = Some(self.latest.history).filter(|id| *id != 0)?;
+        let earlier = self.older.table.descending(key_of(history, position));
+        earlier.take_while(|it| it[0] == history).map(unpack).find(|it| it.position < position)
+    }
+
+    /// The oldest version, and its successor.
+    pub fn oldest(self) -> (Version, Option<Version>) {
+        let mut all = self.since(Position::default());
+        (all.next().unwrap_or(self.latest.version), all.next())
+    }
+
+    /// The versions from a position on, oldest first.
+    pub fn since(self, position: Position) -> impl Iterator<Item = Version> {
+        let Latest { version, history } = self.latest;
+        let has_older = history != 0 && position < version.position;
+        let mut records = has_older.then(|| self.older.table.ascending(key_of(history, position)));
+        let older =
+            std::iter::from_fn(move || records.as_mut()?.next().filter(|it| it[0] == history));
+        older.map(unpack).chain((position <= version.position).then_some(version))
+    }
+}

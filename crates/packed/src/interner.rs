@@ -1,0 +1,150 @@
+//! Byte strings that are stored once, however many records refer to them.
+
+use std::collections::BTreeSet;
+use std::hash::BuildHasher;
+use std::ops::Range;
+
+use foldhash::quality::RandomState;
+use hashbrown::HashTable;
+
+use crate::arrays::resize_range;
+
+const PAGE_SLOTS: usize = if cfg!(test) { 4 } else { 64 };
+/// A hash table is copied when it grows, so each has only a part of the strings.
+const SHARDS: usize = if cfg!(test) { 2 } else { 256 };
+
+/// Gives each string a small number, and counts the references to it.
+pub struct Interner {
+    pages: Pages,
+    /// The pages with a free slot.
+    vacant: BTreeSet<usize>,
+    shards: Vec<HashTable<u32>>,
+    hasher: RandomState,
+}
+
+/// A string's number selects its page and slot. A page without strings is freed.
+#[derive(Default)]
+struct Pages(Vec<Option<Box<Page>>>);
+
+struct Page {
+    bytes: Vec<u8>,
+    ends: [u16; PAGE_SLOTS],
+    /// Zero for a free slot.
+    references: [u32; PAGE_SLOTS],
+}
+
+impl Page {
+    const EMPTY: Page =
+        Page { bytes: Vec::new(), ends: [0; PAGE_SLOTS], references: [0; PAGE_SLOTS] };
+
+    #[inline]
+    fn range(&self, slot: usize) -> Range<usize> {
+        slot.checked_sub(1).map_or(0, |it| self.ends[it].into())..self.ends[slot].into()
+    }
+
+    fn set(&mut self, slot: usize, string: &[u8]) {
+        let range = self.range(slot);
+        let growth = string.len().wrapping_sub(range.len()) as u16;
+        self.ends[slot..].iter_mut().for_each(|end| *end = end.wrapping_add(growth));
+        resize_range(&mut self.bytes, range, string.len()).copy_from_slice(string);
+    }
+}
+
+impl Pages {
+    #[inline]
+    fn get(&self, id: u32) -> &[u8] {
+        let page = self.0[id as usize / PAGE_SLOTS].as_ref().expect("the string is referenced");
+        &page.bytes[page.range(id as usize % PAGE_SLOTS)]
+    }
+
+    fn locate(&mut self, id: u32) -> (&mut Page, usize) {
+        let page = self.0[id as usize / PAGE_SLOTS].as_mut().expect("the string is referenced");
+        (page, id as usize % PAGE_SLOTS)
+    }
+}
+
+impl Default for Interner {
+    fn default() -> Self {
+        Interner {
+            pages: Pages::default(),
+            vacant: BTreeSet::new(),
+            shards: vec![HashTable::new(); SHARDS],
+            hasher: RandomState::default(),
+        }
+    }
+}
+
+/// A hash table uses the lowest and the highest bits.
+fn shard_of(hash: u64) -> usize {
+    (hash >> 32) as usize % SHARDS
+}
+
+impl Interner {
+    /// The length of the longest string.
+    pub const MAX_BYTES: usize = u16::MAX as usize / PAGE_SLOTS;
+
+    /// The number of distinct strings.
+    pub fn count(&self) -> usize {
+        self.shards.iter().map(HashTable::len).sum()
+    }
+
+    /// The string with a number, to which the caller must hold a reference.
+    #[inline]
+    pub fn get(&self, id: u32) -> &[u8] {
+        self.pages.get(id)
+    }
+
+    /// Adds a reference to a string, and returns its number.
+    pub fn acquire(&mut self, string: &[u8]) -> u32 {
+        let hash = self.hasher.hash_one(string);
+        if let Some(&id) = self.shards[shard_of(hash)].find(hash, |id| self.get(*id) == string) {
+            let (page, slot) = self.pages.locate(id);
+            page.references[slot] += 1;
+            return id;
+        }
+        let id = self.store(string);
+        let hash_of = |id: &u32| self.hasher.hash_one(self.pages.get(*id));
+        self.shards[shard_of(hash)].insert_unique(hash, id, hash_of);
+        id
+    }
+
+    fn store(&mut self, string: &[u8]) -> u32 {
+        assert!(string.len() <= Self::MAX_BYTES, "the string is too long");
+        let number = self.vacant.first().copied().unwrap_or(self.pages.0.len());
+        if number == self.pages.0.len() {
+            self.pages.0.push(None);
+            self.vacant.insert(number);
+        }
+        let page = self.pages.0[number].get_or_insert_with(|| Box::new(Page::EMPTY));
+        let slot = page.references.iter().position(|it| *it == 0).expect("the page is vacant");
+        page.set(slot, string);
+        page.references[slot] = 1;
+        if !page.references[slot..].contains(&0) {
+            self.vacant.remove(&number);
+            if slot == PAGE_SLOTS - 1 {
+                // A clone has no spare capacity.
+                page.bytes = page.bytes.clone();
+            }
+        }
+        u32::try_from(number * PAGE_SLOTS + slot).expect("there are fewer than 2^32 strings")
+    }
+
+    /// Drops a reference, and with the last one the string.
+    pub fn release(&mut self, id: u32) {
+        let (page, slot) = self.pages.locate(id);
+        page.references[slot] -= 1;
+        if page.references[slot] > 0 {
+            return;
+        }
+        let hash = self.hasher.hash_one(&page.bytes[page.range(slot)]);
+        page.set(slot, &[]);
+        let number = id as usize / PAGE_SLOTS;
+        self.pages.0[number].take_if(|page| page.references == [0; PAGE_SLOTS]);
+        self.vacant.insert(number);
+        let shard = &mut self.shards[shard_of(hash)];
+        shard.find_entry(hash, |other| *other == id).expect("every string is listed").remove();
+        if shard.len() < shard.capacity() / 8 {
+            shard.shrink_to_fit(|id| self.hasher.hash_one(self.pages.get(*id)));
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! A list of byte strings that only grows.
+
+use std::cmp::Ordering;
+
+use smallvec::SmallVec;
+
+use crate::arrays::search;
+use crate::prefix_leaf::Leaf;
+
+const LEAF_KEYS: usize = if cfg!(test) { 4 } else { 64 };
+
+/// Keys in the order of their insertion. Sorted keys take the least memory.
+#[derive(Default)]
+pub struct KeyList {
+    /// All but the last are full.
+    leaves: SmallVec<[Leaf; 1]>,
+}
+
+impl KeyList {
+    /// A list of one key.
+    pub fn of(key: &[u8]) -> Self {
+        let mut list = KeyList::default();
+        list.push(key);
+        list
+    }
+
+    /// The number of keys.
+    pub fn len(&self) -> usize {
+        self.leaves.split_last().map_or(0, |(last, full)| full.len() * LEAF_KEYS + last.len())
+    }
+
+    /// Whether it has no keys.
+    pub fn is_empty(&self) -> bool {
+        self.leaves.is_empty()
+    }
+
+    /// Appends a key.
+    pub fn push(&mut self, key: &[u8]) {
+        let count = self.len();
+        if count.is_multiple_of(LEAF_KEYS) {
+            self.leaves.push(Leaf::default());
+        }
+        self.leaves[count / LEAF_KEYS].insert(count % LEAF_KEYS, key, &[]);
+    }
+
+    /// The key at a position, which must exist.
+    pub fn key(&self, at: usize) -> Vec<u8> {
+        self.leaves[at / LEAF_KEYS].key(at % LEAF_KEYS)
+    }
+
+    /// All keys.
+    pub fn iter(&self) -> impl Iterator<Item = Vec<u8>> {
+        (0..self.len()).map(|at| self.key(at))
+    }
+
+    /// The number of keys that meet a condition, all of which must precede the others.
+    pub fn partition_point(&self, condition: impl Fn(&[u8]) -> bool) -> usize {
+        let side = |at| if condition(&self.key(at)) { Ordering::Less } else { Ordering::Greater };
+        search(self.len(), side).unwrap_or_else(|at| at)
+    }
+}

@@ -1,0 +1,30 @@
+//! Collections for indexes with millions of entries. They are internal to gryadka.
+//!
+//! Neighbors in an ordered index are mostly alike. These collections group them into leaves, and
+//! store what a leaf's entries share only once. The compression is lossless, and no operation
+//! rewrites more than a few leaves, so none pauses or needs a second copy of the data.
+//!
+//! | collection | entries |
+//! |---|---|
+//! | `Table` | records of numbers, ordered by their first fields |
+//! | `PrefixMap` | byte strings with short values, in order |
+//! | `KeyList` | byte strings in the order of their insertion |
+//! | `Interner` | byte strings that many records refer to by number |
+
+mod arrays;
+mod interner;
+mod key_list;
+mod prefix_leaf;
+mod prefix_map;
+mod table;
+mod table_leaf;
+#[cfg(test)]
+mod tests;
+
+#[doc(hidden)]
+pub use {
+    interner::Interner,
+    key_list::KeyList,
+    prefix_map::{Cursor, PrefixMap},
+    table::{Finder, Table},
+};

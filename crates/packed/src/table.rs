@@ -1,0 +1,227 @@
+//! An ordered table of records of numbers.
+
+use std::collections::BTreeMap;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use crate::table_leaf::Leaf;
+
+/// A leaf with more records is split, and one with fewer joins its predecessor.
+const MAX_RECORDS: usize = if cfg!(test) { 8 } else { 256 };
+const MIN_RECORDS: usize = MAX_RECORDS / 4;
+
+/// Records of `N` fields, of which the first `K` are the key. A record takes about as many bytes
+/// as vary among its neighbors.
+#[derive(Clone, Default)]
+pub struct Table<const K: usize, const N: usize> {
+    /// By a lower bound of their keys, which is zero for the first. None is empty.
+    leaves: BTreeMap<[u64; K], Box<Leaf<N>>>,
+    count: usize,
+}
+
+fn key_of<const K: usize>(record: &[u64]) -> [u64; K] {
+    *record.first_chunk().expect("the key is part of the record")
+}
+
+impl<const K: usize, const N: usize> Table<K, N> {
+    /// The number of records.
+    pub fn len(&self) -> usize {
+        self.count
+    }
+
+    /// Whether it has no records.
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// The record with a key.
+    pub fn get(&self, key: [u64; K]) -> Option<[u64; N]> {
+        self.finder().get(key)
+    }
+
+    /// Looks up several keys, which is fastest if they are close to each other.
+    pub fn finder(&self) -> Finder<'_, K, N> {
+        Finder { table: self, previous: None }
+    }
+
+    /// Adds a record, and returns the one that it replaces.
+    pub fn insert(&mut self, record: [u64; N]) -> Option<[u64; N]> {
+        self.update(key_of(&record), |_| Some(record))
+    }
+
+    /// Stores the record, if any, that `change` derives from the one with this key. Returns the
+    /// old record.
+    pub fn update(
+        &mut self,
+        key: [u64; K],
+        change: impl FnOnce(Option<&[u64; N]>) -> Option<[u64; N]>,
+    ) -> Option<[u64; N]> {
+        let Some((_, leaf)) = self.leaves.range_mut(..=key).next_back() else {
+            self.store([0; K], &[change(None)?]);
+            self.count = 1;
+            return None;
+        };
+        let found = leaf.search(&key);
+        let old = found.ok().map(|at| leaf.get(at));
+        let Some(record) = change(old.as_ref()) else { return old };
+        assert_eq!(key_of(&record), key, "an update keeps the key");
+        self.count += usize::from(old.is_none());
+        match found {
+            Err(at) if leaf.len() == MAX_RECORDS => self.insert_into_full(at, record),
+            Ok(at) | Err(at) => leaf.put(at, &record, old.is_some()),
+        }
+        old
+    }
+
+    fn insert_into_full(&mut self, at: usize, record: [u64; N]) {
+        let key: [u64; K] = key_of(&record);
+        let is_last = at == MAX_RECORDS && self.leaves.range(key..).next().is_none();
+        let (&bound, leaf) = self.leaves.range_mut(..=key).next_back().expect("it was found");
+        if is_last {
+            // Ascending keys leave full leaves behind. A clone has no spare capacity.
+            *leaf = leaf.clone();
+            return self.store(key, &[record]);
+        }
+        let mut records = leaf.records();
+        records.insert(at, record);
+        self.store(bound, &records);
+    }
+
+    /// Replaces the leaf at a bound by as many as these records need.
+    fn store(&mut self, bound: [u64; K], records: &[[u64; N]]) {
+        if records.len() > MAX_RECORDS {
+            let (lower, upper) = records.split_at(records.len() / 2);
+            self.store(bound, lower);
+            self.store(key_of(&upper[0]), upper);
+        } else if !records.is_empty() {
+            self.leaves.insert(bound, Box::new(Leaf::new(records)));
+        }
+    }
+
+    /// Removes and returns the record with a key.
+    pub fn remove(&mut self, key: [u64; K]) -> Option<[u64; N]> {
+        self.remove_if(key, |_| true)
+    }
+
+    /// The same, if the record meets a condition.
+    pub fn remove_if(
+        &mut self,
+        key: [u64; K],
+        condition: impl FnOnce(&[u64; N]) -> bool,
+    ) -> Option<[u64; N]> {
+        let mut earlier = self.leaves.range_mut(..=key);
+        let (&bound, leaf) = earlier.next_back()?;
+        let at = leaf.search(&key).ok()?;
+        let record = Some(leaf.get(at)).filter(condition)?;
+        leaf.remove(at);
+        self.count -= 1;
+        if leaf.len() == 0 {
+            self.leaves.remove(&bound);
+            self.lower_first_bound();
+        } else if leaf.len() < MIN_RECORDS
+            && let Some((&previous_bound, previous)) = earlier.next_back()
+        {
+            let records = [previous.records(), leaf.records()].concat();
+            self.leaves.remove(&bound);
+            self.store(previous_bound, &records);
+        }
+        Some(record)
+    }
+
+    /// Removes and returns the records before a key. It moves whole leaves.
+    pub fn remove_before(&mut self, key: [u64; K]) -> Self {
+        let rest = self.leaves.split_off(&key);
+        let mut removed = Table { leaves: std::mem::replace(&mut self.leaves, rest), count: 0 };
+        if let Some((bound, leaf)) = removed.leaves.pop_last() {
+            let records = leaf.records();
+            let (lower, upper) = records.split_at(leaf.search(&key).unwrap_or_else(|at| at));
+            removed.store(bound, lower);
+            self.store([0; K], upper);
+        }
+        self.lower_first_bound();
+        removed.count = removed.leaves.values().map(|leaf| leaf.len()).sum();
+        self.count -= removed.count;
+        removed
+    }
+
+    fn lower_first_bound(&mut self) {
+        if let Some(first) = self.leaves.first_entry().filter(|it| *it.key() != [0; K]) {
+            let leaf = first.remove();
+            self.leaves.insert([0; K], leaf);
+        }
+    }
+
+    /// The leaves with the records from a key on, and where those begin in each.
+    fn leaves_from(&self, key: [u64; K]) -> impl Iterator<Item = (&Leaf<N>, usize)> {
+        let first = self.leaves.range(..=key).next_back();
+        let first = first.map(|(_, leaf)| (&**leaf, leaf.search(&key).unwrap_or_else(|at| at)));
+        let later = std::iter::once_with(move || self.leaves.range((Excluded(key), Unbounded)));
+        first.into_iter().chain(later.flatten().map(|(_, leaf)| (&**leaf, 0)))
+    }
+
+    /// All records, in order.
+    pub fn iter(&self) -> impl Iterator<Item = [u64; N]> {
+        self.ascending([0; K])
+    }
+
+    /// The records from a key on, in order.
+    pub fn ascending(&self, key: [u64; K]) -> impl Iterator<Item = [u64; N]> {
+        self.leaves_from(key).flat_map(|(leaf, start)| (start..leaf.len()).map(|at| leaf.get(at)))
+    }
+
+    /// The records up to and including a key, highest first.
+    pub fn descending(&self, key: [u64; K]) -> impl Iterator<Item = [u64; N]> {
+        self.leaves.range(..=key).rev().flat_map(move |(_, leaf)| {
+            let end = leaf.search(&key).map_or_else(|at| at, |at| at + 1);
+            (0..end).rev().map(|at| leaf.get(at))
+        })
+    }
+
+    /// Visits the records from a key on that have a value in a field. It examines about `budget`
+    /// records or skipped leaves, and returns the key at which to continue.
+    pub fn select(
+        &self,
+        from: [u64; K],
+        field: usize,
+        value: u64,
+        mut budget: usize,
+        mut visit: impl FnMut(&[u64; N]),
+    ) -> Option<[u64; K]> {
+        for (leaf, start) in self.leaves_from(from) {
+            let end = if leaf.may_have(field, value) { leaf.len() } else { start + 1 };
+            for record in (start..end.min(leaf.len())).map(|at| leaf.get(at)) {
+                let Some(rest) = budget.checked_sub(1) else { return Some(key_of(&record)) };
+                budget = rest;
+                if record[field] == value {
+                    visit(&record);
+                }
+            }
+        }
+        None
+    }
+
+    #[cfg(test)]
+    pub(crate) fn leaf_count(&self) -> usize {
+        self.leaves.len()
+    }
+}
+
+/// Finds records of a table, beginning each search where the previous one ended.
+pub struct Finder<'a, const K: usize, const N: usize> {
+    table: &'a Table<K, N>,
+    previous: Option<(&'a Leaf<N>, usize)>,
+}
+
+impl<const K: usize, const N: usize> Finder<'_, K, N> {
+    /// The record with a key.
+    pub fn get(&mut self, key: [u64; K]) -> Option<[u64; N]> {
+        let near = self.previous.and_then(|(leaf, at)| {
+            let is_next = at + 1 < leaf.len() && leaf.compare(at + 1, &key).is_eq();
+            Some((leaf, if is_next { at + 1 } else { leaf.search(&key).ok()? }))
+        });
+        self.previous = near.or_else(|| {
+            let (_, leaf) = self.table.leaves.range(..=key).next_back()?;
+            Some((&**leaf, leaf.search(&key).ok()?))
+        });
+        self.previous.map(|(leaf, at)| leaf.get(at))
+    }
+}
