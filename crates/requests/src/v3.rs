@@ -15,6 +15,7 @@ mod quota;
 mod range_parts;
 mod reads;
 mod renewals;
+mod reported_sizes;
 mod requests;
 mod tokens;
 mod watches;

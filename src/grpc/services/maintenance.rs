@@ -28,7 +28,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     let describe =
         |it: AlarmMember| format!("memberID:{} alarm:{}", it.member_id, it.alarm().as_str_name());
     let alarms = active_alarms(&call).into_iter().map(describe);
-    let (allocated_bytes, used_bytes) = call.v3().sizes();
+    let (allocated_bytes, used_bytes) = call.v3().reported_sizes();
     let applied = replica.state().summary().applied.index().unwrap_or_default();
     Ok(ExtendedStatusResponse {
         header: Some(call.header()),

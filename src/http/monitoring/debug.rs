@@ -158,7 +158,7 @@ fn describe_disk(state: &ClientState) -> Option<DiskStatus> {
 
 fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
     let status = v3.status();
-    let (allocated_bytes, size_bytes) = v3.sizes();
+    let (allocated_bytes, size_bytes) = v3.reported_sizes();
     let is_active = |kind| v3.alarms().iter().any(|it| it.alarm() == kind);
     let other = json!({
         "allocatedBytes": allocated_bytes,
