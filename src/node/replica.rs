@@ -194,6 +194,7 @@ fn open_store(
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
     let store = Store::open(opened, Nonce(rand::random()), None);
     let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
+    store.state().set_memory_budget(context().memory().total_bytes);
     let is_member = store.cluster().is_some();
     Ok((store, is_member))
 }

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::path::Path;
 
-use durable_log::{Change, Durability, Error, Log};
+use durable_log::{Change, Error, Loader, Log};
 
 use super::disk::{Disk, SEGMENT_BYTES, behind, broken, lock_directory};
 use super::error::StoreError;
@@ -23,16 +23,18 @@ impl Disk {
         let copy_bytes = self.size_bytes().next_multiple_of(SEGMENT_BYTES.into());
         check_space(path, copy_bytes + self.cleaning_bytes())?;
         let (target, _) = Log::open(lock_directory(path)?, SEGMENT_BYTES, rand::random())?;
-        Ok(self.copy_to_log(&target)?)
+        Ok(self.copy_to_log(target)?)
     }
 
-    /// Writes the present contents into an empty store, durably.
+    /// Writes the present contents into an empty store, durably. That must be opened again before
+    /// any other use.
     #[doc(hidden)]
     pub fn copy_to(&self, target: &Disk) -> Result<(), StoreError> {
-        self.copy_to_log(target.log()).map_err(broken)
+        self.copy_to_log(target.log().clone()).map_err(broken)
     }
 
-    fn copy_to_log(&self, target: &Log) -> Result<(), Error> {
+    fn copy_to_log(&self, target: Log) -> Result<(), Error> {
+        let target = Loader::new(target);
         let view = self.log().view();
         let states = view.keys(STATES, (Bound::Unbounded, Bound::Unbounded), usize::MAX);
         let states = states.into_iter().filter_map(|key| key.try_into().ok());
@@ -45,18 +47,17 @@ impl Disk {
                 let Some((last, _)) = page.last() else { break };
                 from = behind(last);
                 let puts = page.iter().map(|(key, value)| Change::Put { space, key, value });
-                target.commit(&Vec::from_iter(puts), Durability::Later)?;
+                target.append(&Vec::from_iter(puts))?;
             }
         }
-        target.commit(&[], Durability::Now)?;
-        target.mark()
+        target.finish()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{SimulatedDirectory, Writes};
+    use crate::{Durability, SimulatedDirectory, Writes};
 
     #[test]
     fn a_copy_of_many_segments_has_every_space_after_a_power_cut() {
@@ -70,7 +71,9 @@ mod tests {
             source.commit(writes, Durability::Later).unwrap();
         }
         let directory = SimulatedDirectory::default();
-        source.copy_to(&open(&directory)).unwrap();
+        let target = open(&directory);
+        source.copy_to(&target).unwrap();
+        assert_eq!(target.key_count(Space::Registers), 0, "the copy has an index in memory");
         let copy = open(&directory.cut_power(&mut |_| 1));
         for space in spaces {
             let pairs = |disk: &Disk| disk.view().scan(space, b"", None, usize::MAX).unwrap();

@@ -251,7 +251,7 @@ impl Disk {
 ///
 /// All of its methods fail when the disk failed before, and panic when asked
 /// for a state that did not exist.
-pub struct DiskView(View);
+pub struct DiskView(pub(super) View);
 
 impl DiskView {
     fn check_state(&self, space: Space) {

@@ -22,6 +22,7 @@ mod snapshot_source;
 mod staged;
 mod stamping;
 mod stopped;
+mod unpacking;
 mod writes;
 
 pub use disk::{Disk, DiskView, Durability, Pair, Pairs, Usage, Work, behind};

@@ -4,7 +4,7 @@ use std::io;
 
 use bytes::BytesMut;
 
-use super::disk::{Disk, Durability};
+use super::disk::{Disk, Durability, SEGMENT_BYTES};
 use super::error::StoreError;
 use super::snapshot_content::{Chain, HEAD_BYTES, check_magic, content_bytes, read_block};
 use super::snapshot_file::{MAGIC, SnapshotError, SnapshotFile};
@@ -23,6 +23,7 @@ pub struct SnapshotSink {
     received_bytes: u64,
     /// What the rows take in the log.
     stored_bytes: u64,
+    blocks: u64,
     /// An incomplete frame.
     rest: BytesMut,
     chain: Chain,
@@ -39,11 +40,19 @@ impl SnapshotSink {
             total_bytes,
             received_bytes: 0,
             stored_bytes: 0,
+            blocks: 0,
             rest: BytesMut::new(),
             chain: Chain::default(),
             has_magic: false,
             has_ended: false,
         })
+    }
+
+    /// As [`SnapshotSink::new`], for a [packed](Staged::is_packed) state.
+    pub fn packed(disk: &Disk, total_bytes: u64) -> Result<Self, SnapshotError> {
+        let mut sink = SnapshotSink::new(disk, total_bytes)?;
+        sink.staged.is_packed = true;
+        Ok(sink)
     }
 
     /// How many bytes it has taken.
@@ -59,7 +68,8 @@ impl SnapshotSink {
         }
         // Small rows take more in the log than in a snapshot.
         let growth = (self.stored_bytes as f64 / (self.received_bytes + 1) as f64).max(1.0);
-        check_space(&self.staged.disk, (left_bytes as f64 * growth) as u64)?;
+        let needed_bytes = (left_bytes as f64 * growth) as u64;
+        check_space(&self.staged.disk, needed_bytes.saturating_add(self.unpacking_bytes()))?;
         self.rest.extend_from_slice(piece);
         while let Some(writes) = self.take_frame().map_err(refused)? {
             self.commit(writes, Durability::Later)?;
@@ -76,6 +86,13 @@ impl SnapshotSink {
             true => Ok(SnapshotFile::of_staged(self.staged)),
             false => Err(refused("it ends too early".into())),
         }
+    }
+
+    /// The space that unpacking adds. The blocks return theirs only in whole segments.
+    fn unpacking_bytes(&self) -> u64 {
+        let growth_bytes = self.stored_bytes.saturating_sub(self.received_bytes);
+        let overlap_bytes = self.total_bytes.min(2 * u64::from(SEGMENT_BYTES));
+        if self.staged.is_packed { growth_bytes + overlap_bytes } else { 0 }
     }
 
     /// The rows of the next frame, if all of it is there.
@@ -100,9 +117,15 @@ impl SnapshotSink {
         } else if content.is_empty() {
             self.has_ended = true;
         } else {
-            for (key, value) in read_block(&content)? {
+            let space = Space::State(self.staged.number);
+            let rows = read_block(&content)?;
+            for (key, value) in &rows {
                 self.stored_bytes += ROW_BYTES + (key.len() + value.len()) as u64;
-                writes.put(Space::State(self.staged.number), key, value);
+            }
+            self.blocks += 1;
+            match self.staged.is_packed {
+                true => writes.put(space, self.blocks.to_be_bytes(), content),
+                false => rows.into_iter().for_each(|(key, value)| writes.put(space, key, value)),
             }
         }
         Ok(Some(writes))

@@ -89,6 +89,11 @@ impl SnapshotSource {
         self.total_bytes
     }
 
+    /// How many keys of the disk have changed since its view began. Each takes memory.
+    pub fn changed_keys(&self) -> usize {
+        self.view.0.changed_keys()
+    }
+
     /// Up to `max_bytes` bytes from `offset` on; fewer only at the end. It is fastest in order.
     pub fn read_at(&mut self, offset: u64, max_bytes: usize) -> Result<Bytes, StoreError> {
         if offset >= self.total_bytes {

@@ -1,4 +1,7 @@
 //! A state that is being filled beside the current one.
+//!
+//! Each row takes memory in the index. A *packed* state takes almost none, because each of its rows
+//! is a whole block of a snapshot. It is unpacked once the current state has been dropped.
 
 use std::fmt;
 use std::sync::Mutex;
@@ -15,22 +18,35 @@ pub struct Staged {
     pub(super) disk: Disk,
     pub(super) number: u32,
     pub(super) header: OnceLock<Bytes>,
+    pub(super) is_packed: bool,
     is_kept: AtomicBool,
 }
 
 impl Staged {
-    pub(super) fn create(disk: &Disk) -> Result<Staged, StoreError> {
+    /// Creates an empty state with an unused number.
+    pub fn create(disk: &Disk) -> Result<Staged, StoreError> {
         /// Two must not choose the same number.
         static CHOOSING: Mutex<()> = Mutex::new(());
         let _turn = CHOOSING.lock();
         let number = disk.states().last().map_or(0, |last| last + 1);
         disk.create_state(number)?;
-        Ok(Staged { disk: disk.clone(), number, header: OnceLock::new(), is_kept: false.into() })
+        Ok(Staged {
+            disk: disk.clone(),
+            number,
+            header: OnceLock::new(),
+            is_packed: false,
+            is_kept: false.into(),
+        })
     }
 
     /// The number of the state.
     pub fn number(&self) -> u32 {
         self.number
+    }
+
+    /// Whether its rows are blocks for [`Disk::unpack`].
+    pub fn is_packed(&self) -> bool {
+        self.is_packed
     }
 
     /// The header of its snapshot.

@@ -266,6 +266,11 @@ impl Index {
         self.current_view.clone()
     }
 
+    /// How many keys it has noted for a view, because they have changed since.
+    pub fn changed_keys(&self, view: ViewId) -> usize {
+        self.views.get(&view).map_or(0, |view| view.places.values().map(|it| it.len()).sum())
+    }
+
     /// Whether it keeps something for views that have ended.
     pub fn has_ended_views(&self) -> bool {
         self.views.values().any(Before::has_ended)

@@ -87,6 +87,8 @@ mod worker;
 pub use cold::without_waiting;
 pub use error::{Damage, Error};
 pub use files::{Directory, File, RealDirectory, create_private, inherit_owner};
+#[doc(hidden)]
+pub use log::loader::Loader;
 pub use log::{Log, Usage};
 pub use planted::Bug;
 pub use record::Change;

@@ -1,5 +1,7 @@
 //! The handles of a log: what others use.
 
+pub mod loader;
+
 use std::collections::VecDeque;
 use std::ops::Bound;
 use std::os::unix::fs::MetadataExt;

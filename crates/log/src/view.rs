@@ -23,6 +23,12 @@ impl View {
         View { id: shared.readable().index.begin_view(), shared: shared.clone() }
     }
 
+    /// How many keys have changed since it began. Each takes memory until it ends.
+    #[doc(hidden)]
+    pub fn changed_keys(&self) -> usize {
+        self.shared.readable().index.changed_keys(*self.id)
+    }
+
     /// Whether a key is there.
     pub fn contains(&self, space: u32, key: &[u8]) -> bool {
         self.shared.readable().index.get(Some(*self.id), space, key).is_some()

@@ -1,5 +1,7 @@
 //! The writer's state, and the moments that it publishes to readers.
 
+mod unloading;
+
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;

@@ -150,7 +150,7 @@ impl Replica {
                     &leader_contact,
                 ),
                 placement: Placement::new(&settings, priority, &consensus, &network, &log),
-                incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
+                incoming: Incoming::new(state.clone(), snapshots.blocking),
                 settings,
                 options,
                 started: Instant::now(),

@@ -60,6 +60,13 @@ impl Timers {
         }
     }
 
+    /// Stops the timers of all other nodes.
+    #[doc(hidden)]
+    pub fn retain(&mut self, is_kept: impl Fn(&(Kind, Key)) -> bool) {
+        self.by_node.retain(|node, _| is_kept(node));
+        self.queue.retain(|_, node| is_kept(node));
+    }
+
     /// Gives every lease its stored time again, after a period in which nobody could renew it.
     #[doc(hidden)]
     pub fn restart(&mut self, now: Duration) {

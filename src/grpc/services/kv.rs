@@ -7,6 +7,7 @@ use etcd_proto::{
 };
 use requests::clients::amend_audit;
 use requests::memory::Reserved;
+use requests::v3::v3_error;
 
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
@@ -73,5 +74,5 @@ pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> 
 
 /// It needs no quorum, because the caller has had the revisions that it asks about from this member.
 pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse, Error> {
-    Ok(call.v3().replica().state().v3().times(request))
+    Ok(call.v3().replica().state().try_v3().map_err(v3_error)?.times(request))
 }

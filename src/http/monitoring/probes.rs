@@ -47,7 +47,11 @@ impl Check {
             // It passes even before the member has caught up, since a restart would not help.
             (Check::SerializableRead, Some(v3)) => {
                 let key = Key::try_from("health").expect("a constant");
-                v3.replica().state().get(&key).map(drop).map_err(|error| error.to_string())
+                let applied = v3.replica().state();
+                match applied.get(&key) {
+                    Err(error) if !applied.is_being_replaced() => Err(error.to_string()),
+                    _ => Ok(()),
+                }
             }
             (Check::LinearizableRead, _) => {
                 health::check_quorum(state, Service::TIMEOUT).await.map_err(|it| it.to_string())

@@ -5,6 +5,7 @@ pub mod applied;
 pub mod command;
 pub mod forwarded_writes;
 pub mod hashing;
+pub mod headroom;
 pub mod reading;
 pub mod receipts;
 pub mod request_tables;

@@ -27,13 +27,13 @@ impl State {
 
     /// Reads the key of this name, or else the directory.
     pub fn get_node(&self, key: &Key) -> Result<Indexed<Node>, Failure> {
-        let (record, ttl, applied) = self.record(key).map_err(unreadable)?;
+        let (record, ttl, applied) = self.record(key)?;
         if record.is_live() {
             let index = applied.changes.max(record.modified_index);
             let node = Node::from_record(key.clone(), record).with_ttl(ttl);
             return Ok(Indexed::new(node, index, applied.position()));
         }
-        let mut reader = Reader::new(self);
+        let mut reader = Reader::new(self)?;
         match tree::get(&mut reader, key).map_err(unreadable)? {
             Some(node) => Ok(reader.indexed(node.modified_index, node)),
             None => Err(reader.not_found(key)),
@@ -43,7 +43,7 @@ impl State {
     /// Lists a directory; the empty name is the root. Unless `recursive`, it omits the contents
     /// of stored subdirectories.
     pub fn list_nodes(&self, name: &str, recursive: bool) -> Result<Indexed<Listing>, Failure> {
-        let mut reader = Reader::new(self);
+        let mut reader = Reader::new(self)?;
         let prefix = if name.is_empty() { String::new() } else { format!("{name}/") };
         let nodes = reader.list(&prefix, recursive)?;
         let mut directory = None;
@@ -69,7 +69,7 @@ impl State {
         &self,
         take: &mut dyn FnMut(Vec<Node>) -> bool,
     ) -> Result<(u64, mvcc::Reader), Refusal> {
-        let (view, summary, v3) = self.full_view();
+        let (view, summary, v3) = self.full_view()?;
         let reader = Reader::at(self, view, summary);
         let (view, state) = (&reader.view, reader.summary.state_number);
         let applied = reader.summary.applied.index().unwrap_or(0);
@@ -112,9 +112,9 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn new(state: &'a State) -> Self {
-        let (view, summary) = state.isolated_view();
-        Reader::at(state, view, summary)
+    fn new(state: &'a State) -> Result<Self, Refusal> {
+        let (view, summary) = state.isolated_view()?;
+        Ok(Reader::at(state, view, summary))
     }
 
     fn at(state: &'a State, view: Arc<DiskView>, summary: Summary) -> Self {

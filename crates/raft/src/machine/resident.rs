@@ -41,6 +41,14 @@ impl Resident {
         })
     }
 
+    /// Frees all of it.
+    pub fn clear(&mut self) {
+        self.records = Cache::new(CACHE_BYTES);
+        self.directories.clear();
+        self.directory_bytes = 0;
+        self.leases.clear();
+    }
+
     /// All leases, for the timers.
     pub fn leases(&self) -> impl Iterator<Item = (Kind, Key, Lease)> {
         self.leases.iter().map(|((kind, key), lease)| (*kind, key.clone(), *lease))

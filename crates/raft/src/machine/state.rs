@@ -3,6 +3,8 @@
 //! Reads here are of this replica alone: they show what it has applied, which
 //! may be old. [`Replica`](crate::Replica) says when that is new enough.
 
+pub mod replacing;
+
 use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -11,6 +13,7 @@ use std::time::Duration;
 pub use super::applied::{Applied, Members, position};
 use super::forwarded_writes::ForwardedWrites;
 use super::hashing::{Capture, StateHash};
+use super::headroom::Headroom;
 use super::rows::{AFTER_RECORDS, decode_row};
 use super::v3_rows::Viewed;
 use crate::support::clock::Clock;
@@ -65,6 +68,8 @@ struct Visible {
     /// The rows as of the summary, during a commit that does more than put records. Otherwise
     /// readers may see records that are newer than the summary, and report their index.
     isolated: Option<Arc<DiskView>>,
+    is_being_replaced: bool,
+    headroom: Headroom,
 }
 
 /// The applied state of a replica, readable from any thread.
@@ -90,7 +95,13 @@ impl State {
     pub fn new(disk: Disk, summary: Summary) -> Self {
         let progress = watch::Sender::new(summary.applied.index());
         let level = Arc::new(AtomicU8::new(summary.level.number()));
-        let visible = Visible { summary, expiry: Expiry::default(), isolated: None };
+        let visible = Visible {
+            summary,
+            expiry: Expiry::default(),
+            isolated: None,
+            is_being_replaced: false,
+            headroom: Headroom::UNLIMITED,
+        };
         let (visible, clock) = (Arc::new(visible.into()), Clock::default());
         let (captured, capture_index) = (Arc::default(), watch::Sender::new(None));
         let (applied_term, forwarded_writes) = (watch::Sender::new(0), Arc::default());
@@ -186,6 +197,7 @@ impl State {
         let previous = std::mem::replace(&mut visible.summary, summary);
         change(&mut visible.expiry, self.clock.now());
         visible.isolated = None;
+        visible.is_being_replaced = false;
         drop(visible);
         // After a snapshot, this may free a whole index.
         drop(previous);
@@ -279,21 +291,22 @@ impl State {
     }
 
     /// The record of a key, its TTL, and what was applied when it was read.
-    pub(super) fn record(&self, key: &Key) -> Result<(Record, Option<Ttl>, Applied), StoreError> {
-        let visible = self.read();
+    pub(super) fn record(&self, key: &Key) -> Result<(Record, Option<Ttl>, Applied), Refusal> {
+        let visible = self.read_rows()?;
         let (view, space) = (self.rows_of(&visible), Space::State(visible.summary.state_number));
         let ttl = visible.expiry.timers.get(Kind::Key, key, || self.clock.now());
         let applied = visible.summary.applied.clone();
         // The storage thread would wait for the disk, and all other readers behind it.
         drop(visible);
         let row = key.as_str().as_bytes();
-        let record = view.get(space, row)?.map(|value| decode_row(row, &value)).transpose()?;
+        let value = view.get(space, row).map_err(unreadable)?;
+        let record = value.map(|value| decode_row(row, &value)).transpose().map_err(unreadable)?;
         Ok((record.unwrap_or_default(), ttl.map(|(_, ttl)| ttl), applied))
     }
 
     /// Reads a key.
     pub fn get(&self, key: &Key) -> Result<Answer, Refusal> {
-        let (record, _, applied) = self.record(key).map_err(unreadable)?;
+        let (record, _, applied) = self.record(key)?;
         // An entry that is being applied may show before the summary tells.
         let index = applied.changes.max(record.modified_index);
         let position = applied.position();
@@ -302,7 +315,7 @@ impl State {
 
     /// Lists the records under a prefix, all of one moment.
     pub fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal> {
-        let (view, summary) = self.isolated_view();
+        let (view, summary) = self.isolated_view()?;
         let mut records = Vec::new();
         let mut bytes = 0;
         for entry in self::records(&view, summary.state_number, prefix) {
@@ -325,7 +338,7 @@ impl State {
     /// Tells the entry up to which they are applied.
     pub fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
         const PART_BYTES: usize = 128 << 10;
-        let (view, summary) = self.isolated_view();
+        let (view, summary) = self.isolated_view()?;
         let applied = summary.applied.index().unwrap_or(0);
         let (mut part, mut bytes) = (Vec::new(), 0);
         for entry in self::records(&view, summary.state_number, "") {
@@ -351,9 +364,9 @@ impl State {
     }
 
     /// The rows and the summary for a reader: only records that were put may be newer.
-    pub(super) fn isolated_view(&self) -> (Arc<DiskView>, Summary) {
-        let visible = self.read();
-        (self.rows_of(&visible), visible.summary.clone())
+    pub(super) fn isolated_view(&self) -> Result<(Arc<DiskView>, Summary), Refusal> {
+        let visible = self.read_rows()?;
+        Ok((self.rows_of(&visible), visible.summary.clone()))
     }
 
     /// While the lock is held, no commit begins to be isolated and no state is dropped.
@@ -362,17 +375,10 @@ impl State {
     }
 
     /// [`State::isolated_view`], with a reader of the v3 keyspace on the same view.
-    pub(crate) fn full_view(&self) -> (Arc<DiskView>, Summary, mvcc::Reader) {
-        let (view, summary) = self.isolated_view();
+    pub(crate) fn full_view(&self) -> Result<(Arc<DiskView>, Summary, mvcc::Reader), Refusal> {
+        let (view, summary) = self.isolated_view()?;
         let v3 = mvcc::Reader::new(summary.v3.clone(), Viewed(view.clone(), summary.state_number));
-        (view, summary, v3)
-    }
-
-    /// The v3 keyspace as it is now. The reader holds a view of the disk: drop it soon.
-    pub fn v3(&self) -> mvcc::Reader {
-        let visible = self.read();
-        let rows = Viewed(self.rows_of(&visible), visible.summary.state_number);
-        mvcc::Reader::new(visible.summary.v3.clone(), rows)
+        Ok((view, summary, v3))
     }
 
     /// Keeps the currently readable v3 history on the disk for as long as the result is held.
@@ -393,18 +399,20 @@ impl State {
     /// A number that is the same on all replicas that hold the same records and
     /// remember the same requests. Reads all of them.
     pub fn hash(&self) -> Result<StateHash, StoreError> {
-        self.capture().hash(|_| ())
+        let failed =
+            |why: Refusal| StoreError::Broken { path: "the state".into(), why: why.to_string() };
+        self.capture().map_err(failed)?.hash(|_| ())
     }
 
-    fn capture(&self) -> Capture {
-        let (view, summary, v3) = self.full_view();
-        Capture { view, state_number: summary.state_number, applied: summary.applied, v3 }
+    fn capture(&self) -> Result<Capture, Refusal> {
+        let (view, summary, v3) = self.full_view()?;
+        Ok(Capture { view, state_number: summary.state_number, applied: summary.applied, v3 })
     }
 
     /// Keeps the state as it is for [`State::next_capture`], in place of an earlier one.
     pub(crate) fn capture_for_comparison(&self) {
         let capture = self.capture();
-        *lock(&self.captured) = Some(capture);
+        *lock(&self.captured) = capture.ok();
         self.capture_index.send_if_different(self.summary().applied.index());
     }
 

@@ -130,7 +130,9 @@ impl Replica {
     /// Whether it is a member and has been up to date once since it started. Until then its
     /// state may be empty or belong to another cluster, so it must not serve stale reads.
     pub fn has_caught_up(&self) -> bool {
-        self.participation.has_caught_up() && self.state.members().url(self.settings.id).is_some()
+        self.participation.has_caught_up()
+            && !self.state.is_being_replaced()
+            && self.state.members().url(self.settings.id).is_some()
     }
 
     /// Why a member that has caught up cannot make up for the loss of another yet.

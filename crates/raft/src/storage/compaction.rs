@@ -5,7 +5,7 @@
 //! rest goes, and a member that lacks it gets the snapshot. The exceptions:
 //!
 //! - If the state is larger than what is kept, the entries that a member lacks stay until they
-//!   exceed the state, or the disk runs short.
+//!   exceed the state, their index takes too much memory, or the disk runs short.
 //! - At rest, or on request, entries that no member lacks are trimmed further.
 //! - While a member is sent a snapshot, what comes after that snapshot stays: under
 //!   load the member would have to begin anew for ever.
@@ -162,11 +162,13 @@ impl Retention {
     }
 
     /// Whether who has the log up to an entry should get the newest snapshot instead of
-    /// the entries before that: they are more than is kept, and larger than it.
+    /// the entries before that: they are more than is kept, and larger than it or too many.
     pub fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
+        let max_entries = self.keep_entries.max(self.state.headroom().max_kept_entries());
         self.newest().is_some_and(|newest| {
             let lacking = lock(&self.log).sizes.between(matched, Some(newest));
-            lacking > self.keep_bytes && lacking > self.state_bytes()
+            let entries = newest.saturating_sub(matched.max(self.purged()).unwrap_or(0));
+            entries > max_entries || (lacking > self.keep_bytes && lacking > self.state_bytes())
         })
     }
 
@@ -245,6 +247,17 @@ mod tests {
         drop(large);
         assert_eq!(retention.purge_upto(), Some(8));
         drop(small);
+    }
+
+    #[test]
+    fn no_more_entries_are_kept_for_a_member_than_fit_into_memory() {
+        let retention = retention(0, 2500, 9 << 20);
+        retention.note_members([(2, Standing::Has(3))].into_iter());
+        let _sending = retention.note_sending(3, 3);
+        for (budget_bytes, upto) in [(2560, 3), (2559, 8)] {
+            retention.state.set_memory_budget(budget_bytes);
+            assert_eq!(retention.purge_upto(), Some(upto));
+        }
     }
 
     #[test]

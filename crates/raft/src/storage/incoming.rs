@@ -10,10 +10,11 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::snapshot::{Blocking, SnapshotHeader};
+use crate::machine::state::State;
 use crate::message::SnapshotChunk;
 use crate::support::watch;
 use crate::types::{SnapshotMeta, Vote};
-use disk::{Disk, Received, SnapshotSink};
+use disk::{Received, SnapshotSink};
 
 /// How long a piece waits for those before it.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -22,7 +23,7 @@ const KEPT_FOR: Duration = Duration::from_secs(60);
 
 /// Takes the pieces of one snapshot at a time. A first piece replaces the previous snapshot.
 pub struct Incoming {
-    disk: Disk,
+    state: State,
     blocking: Blocking,
     transfer: Arc<Mutex<Option<Transfer>>>,
     /// The bytes that it has taken, and their total.
@@ -37,8 +38,8 @@ struct Transfer {
 }
 
 impl Incoming {
-    pub fn new(disk: Disk, blocking: Blocking) -> Self {
-        Incoming { disk, blocking, transfer: Arc::default(), progress: watch::Sender::new((0, 0)) }
+    pub fn new(state: State, blocking: Blocking) -> Self {
+        Incoming { state, blocking, transfer: Arc::default(), progress: watch::Sender::new((0, 0)) }
     }
 
     /// The bytes that have arrived of the current snapshot, and its length. Zeros without one.
@@ -56,9 +57,11 @@ impl Incoming {
             let _ = timeout(TURN_TIMEOUT, progress.wait_until(has_turn)).await;
         }
         let mut transfer = self.transfer.clone().lock_owned().await;
-        let (disk, progress, now) = (self.disk.clone(), self.progress.clone(), Instant::now());
+        let state = self.state.clone();
+        let progress = self.progress.clone();
+        let now = Instant::now();
         let work = move || {
-            let received = take(&mut transfer, &disk, chunk, now);
+            let received = take(&mut transfer, &state, chunk, now);
             if received.is_err() {
                 *transfer = None;
             }
@@ -85,7 +88,7 @@ impl Incoming {
 
 fn take(
     current: &mut Option<Transfer>,
-    disk: &Disk,
+    state: &State,
     SnapshotChunk { vote, meta, offset, data, total_bytes }: SnapshotChunk,
     now: Instant,
 ) -> io::Result<Received> {
@@ -93,7 +96,7 @@ fn take(
     if offset == 0 {
         // Its space may be needed.
         *current = None;
-        let sink = SnapshotSink::new(disk, total_bytes).map_err(io::Error::other)?;
+        let sink = state.snapshot_sink(total_bytes).map_err(io::Error::other)?;
         *current = Some(Transfer { of: of.clone(), sink, used: now });
     }
     let Some(Transfer { sink, used, .. }) = current.as_mut().filter(|it| it.of == of) else {

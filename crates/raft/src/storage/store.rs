@@ -22,6 +22,7 @@ mod remains;
 mod repair_facts;
 mod seeding;
 mod syncer;
+mod unpacking;
 mod v3;
 
 use std::ops::Range;
@@ -94,16 +95,10 @@ impl Store {
             put_fact(&mut writes, fact::STORE_GENERATION, &opened);
             disk.commit(writes, Durability::Now)?;
         }
-        let state_number = read_fact(&view, fact::STATE_NUMBER)?.unwrap_or(0);
-        for other in disk.states() {
-            // Of a snapshot that was being installed, or that was replaced.
-            if other != state_number {
-                disk.drop_state(other)?;
-            }
-        }
-        if !disk.states().contains(&state_number) {
-            disk.create_state(state_number)?;
-        }
+        // A view would keep the index of each state that is dropped.
+        drop(view);
+        let state_number = unpacking::recover_state(&disk)?;
+        let view = disk.view();
         let purged: Option<LogId> = read_fact(&view, fact::PURGED)?.map(|Formatted(id)| id);
         let last = view.last(Space::Log)?.map(|(_, entry)| decode_entry(&entry)).transpose()?;
         let log = LogIndex {
@@ -368,5 +363,7 @@ fn read_sizes(view: &DiskView, first: u64) -> LogSizes {
 mod tests;
 #[cfg(test)]
 mod tree_tests;
+#[cfg(test)]
+mod unpacking_tests;
 #[cfg(test)]
 mod v3_tests;

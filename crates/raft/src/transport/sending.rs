@@ -2,8 +2,8 @@
 //!
 //! Several pieces are in flight while their responses are quick. After a failed call, the leader
 //! asks the receiver where to continue. The view keeps garbage on the leader's disk, so a transfer
-//! that makes no progress, or during which that disk fills up, is given up. openraft then starts
-//! another.
+//! that makes no progress, or during which that disk fills up, is given up. So is one whose view
+//! takes too much memory. openraft then starts another.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use tokio::time::{Instant, sleep};
 
+use crate::machine::headroom::Headroom;
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{Call, Reply, SnapshotChunk, SnapshotReply};
@@ -41,6 +42,10 @@ const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long it retries without progress, and how often.
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
+/// How often the memory of the view is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const OUTGROWN: &str = "too many keys have changed during the transfer; write less until the \
+                        replica has caught up, or raise the memory budget";
 
 type Failure = SendError;
 type Caller<'a> = dyn Fn(Call, Duration) -> BoxFuture<'a, Result<Reply, Failure>> + Sync + 'a;
@@ -59,7 +64,8 @@ struct Transfer<'a> {
     sender: Sender<'a>,
     vote: Vote,
     meta: SnapshotMeta,
-    source: Arc<Mutex<SnapshotSource>>,
+    /// It is `None` once it has taken too much memory.
+    source: Arc<Mutex<Option<SnapshotSource>>>,
     total_bytes: u64,
     /// What the receiver has confirmed, and when.
     confirmed: (u64, Instant),
@@ -89,12 +95,18 @@ pub async fn send_snapshot(
     (sender.call)(Call::Identify, PIECE_TIMEOUT).await?;
     let (meta, source) =
         open(&sender, snapshot).await.map_err(|it| unreachable(&it.to_string()))?;
-    let (total_bytes, source) = (source.total_bytes(), Arc::new(Mutex::new(source)));
+    let (total_bytes, source) = (source.total_bytes(), Arc::new(Mutex::new(Some(source))));
     let (confirmed, was_full) = ((0, Instant::now()), sender.state.is_disk_full());
+    let mut limiting = std::pin::pin!(limit_memory(sender.state, source.clone()));
     let mut transfer = Transfer { sender, vote, meta, source, total_bytes, confirmed, was_full };
     loop {
         let Sender { to, state, told_of_snapshot, .. } = transfer.sender;
-        match transfer.send_rest().await {
+        let result = tokio::select! {
+            biased;
+            result = transfer.send_rest() => result,
+            never = &mut limiting => never,
+        };
+        match result {
             Ok(vote) => return Ok((vote, transfer.meta.last_log_id)),
             Err(Interruption::Failed(why)) => {
                 if told_of_snapshot.is_due("") {
@@ -110,6 +122,22 @@ pub async fn send_snapshot(
             }
         }
         sleep(RETRY_AFTER).await;
+    }
+}
+
+/// Drops the source once its view takes too much memory. A transfer that has sent its last piece
+/// still succeeds.
+async fn limit_memory(state: &State, source: Arc<Mutex<Option<SnapshotSource>>>) -> ! {
+    let max_keys = state.headroom().max_changed_keys(state.row_count() as u64);
+    loop {
+        match state.headroom() {
+            Headroom::UNLIMITED => std::future::pending().await,
+            _ => sleep(CHECK_INTERVAL).await,
+        }
+        // A read holds the lock while it waits for the disk.
+        if let Ok(mut source) = source.try_lock() {
+            source.take_if(|source| source.changed_keys() as u64 > max_keys);
+        }
     }
 }
 
@@ -165,7 +193,9 @@ impl<'a> Transfer<'a> {
             {
                 let (source, offset) = (self.source.clone(), *next);
                 let read = move || {
-                    lock(&source).read_at(offset, piece_bytes as usize).map_err(io::Error::other)
+                    let mut source = lock(&source);
+                    let source = source.as_mut().ok_or_else(|| io::Error::other(OUTGROWN))?;
+                    source.read_at(offset, piece_bytes as usize).map_err(io::Error::other)
                 };
                 let data = self.sender.snapshots.blocking.run(read).await;
                 let data = data.map_err(|error| Interruption::Failed(error.to_string()))?;
@@ -191,6 +221,28 @@ impl<'a> Transfer<'a> {
         async move {
             let reply = reply.await;
             (end, began.elapsed(), reply)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use disk::{Disk, Durability, SimulatedDirectory, Writes};
+
+    #[tokio::test(start_paused = true)]
+    async fn the_view_ends_once_too_many_different_keys_have_changed() {
+        let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
+        let state = State::new(disk.clone(), Default::default());
+        state.set_memory_budget(2560);
+        let source = Arc::new(Mutex::new(Some(SnapshotSource::new(disk.view(), Space::Meta, b""))));
+        for (keys, is_kept) in [(10, true), (10, true), (11, false)] {
+            let mut writes = Writes::default();
+            (0..keys).for_each(|key: u8| writes.put(Space::Meta, [key], "value"));
+            disk.commit(writes, Durability::Later).unwrap();
+            let limiting = limit_memory(&state, source.clone());
+            let _ = tokio::time::timeout(2 * CHECK_INTERVAL, limiting).await;
+            assert_eq!(lock(&source).is_some(), is_kept);
         }
     }
 }

@@ -31,7 +31,9 @@ impl V3 {
             if limit_bytes > SMALL_BYTES && !memory.try_resize(limit_bytes) {
                 break;
             }
-            match disk::without_waiting(|| read(self, &self.reader(limit_bytes))) {
+            let Ok(mut reader) = self.replica().state().try_v3() else { break };
+            reader.set_budget(limit_bytes);
+            match disk::without_waiting(|| read(self, &reader)) {
                 None => break,
                 Some(Err(error)) if error == over_budget() => {}
                 Some(result) => return result.map(|value| Reserved { value, memory }),

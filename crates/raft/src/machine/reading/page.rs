@@ -14,7 +14,7 @@ const SCAN_BYTES: usize = 8 << 10;
 impl State {
     /// Lists part of a directory, as of one index.
     pub fn page(&self, request: PageRequest) -> Result<Indexed<Page>, Refusal> {
-        let mut reader = Reader::new(self);
+        let mut reader = Reader::new(self)?;
         let page = reader.page(request).map_err(unreadable)?;
         let newest = page.nodes.iter().map(|node| node.modified_index).max().unwrap_or(0);
         Ok(reader.indexed(newest, page))

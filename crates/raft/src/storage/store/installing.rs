@@ -11,7 +11,7 @@ use crate::planted::{Bug, is_planted};
 use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::SnapshotHeader;
 use crate::types::{SnapshotMeta, position_of};
-use disk::{SnapshotError, SnapshotFile, SnapshotSink, StoreError, Writes};
+use disk::{SnapshotError, SnapshotFile, StoreError, Writes};
 
 impl Store {
     /// Replaces all records by those of a snapshot: whole or not at all, since
@@ -21,7 +21,8 @@ impl Store {
         meta: SnapshotMeta,
         file: &SnapshotFile,
     ) -> Result<(), StoreError> {
-        let before = self.state.summary();
+        // This copy must not keep the old index in memory.
+        let before = Summary { v3: mvcc::Moment::default(), ..self.state.summary() };
         if meta.last_log_id <= before.applied.last
             && !is_planted(self.bug, Bug::SnapshotOverNewerState)
         {
@@ -36,25 +37,34 @@ impl Store {
         let snapshot = self.stage(file).map_err(damaged_snapshot)?;
         let staged = snapshot.staged().expect("it is in a state now");
         let (header, level) = SnapshotHeader::decode(staged.header()).map_err(damaged_snapshot)?;
-        let (state_number, mut writes) = (staged.number(), Writes::default());
+        let mut writes = Writes::default();
         self.disk.stamp(level, &mut writes)?;
-        self.resident.records.clear();
-        self.resident = Resident::load(&self.disk.view(), state_number)?;
-        self.v3.load(&Current(&self.disk, state_number)).map_err(broken)?;
         let applied = Applied { last: meta.last_log_id, changes: header.changes };
         put_fact(&mut writes, fact::APPLIED, &applied);
         put_fact(&mut writes, fact::MEMBERS, &header.members);
         if level > before.level {
             put_fact(&mut writes, fact::LEVEL, &level);
         }
-        put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
-        staged.keep();
-        self.syncer.commit(writes)?;
+        self.resident.clear();
+        let state_number = if staged.is_packed() {
+            let unpacked = self.unpack(staged, writes)?;
+            self.load(unpacked)?;
+            unpacked
+        } else {
+            self.load(staged.number())?;
+            put_fact(&mut writes, fact::STATE_NUMBER, &staged.number());
+            staged.keep();
+            self.syncer.commit(writes)?;
+            staged.number()
+        };
         let (members, v3) = (Arc::new(header.members), self.v3.moment());
         let restore = restore_mark(&self.disk, state_number)?;
         let summary = Summary { applied, members, state_number, level, v3, restore };
-        let leases = self.resident.leases();
-        self.state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
+        self.state.advance(summary, |expiry, now| {
+            // The new timers need the memory of the obsolete ones.
+            expiry.timers.retain(|node| self.resident.leases.contains_key(node));
+            expiry.timers.replace(self.resident.leases(), now);
+        });
         if let Some(observer) = &mut self.observer
             && !is_planted(self.bug, Bug::SnapshotBypassesWatchers)
         {
@@ -71,12 +81,17 @@ impl Store {
         Ok(())
     }
 
+    fn load(&mut self, state_number: u32) -> Result<(), StoreError> {
+        self.resident = Resident::load(&self.disk.view(), state_number)?;
+        self.v3.load(&Current(&self.disk, state_number)).map_err(broken)
+    }
+
     /// The snapshot with its rows in a state. Those from a leader are there already.
     fn stage(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
         if file.staged().is_some() {
             return Ok(file.clone());
         }
-        let mut sink = SnapshotSink::new(&self.disk, file.size_bytes)?;
+        let mut sink = self.state.snapshot_sink(file.size_bytes)?;
         while sink.received_bytes() < file.size_bytes {
             sink.write(&file.read_at(sink.received_bytes(), CHUNK_BYTES)?)?;
         }

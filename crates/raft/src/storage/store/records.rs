@@ -15,6 +15,8 @@ pub mod fact {
     pub const MEMBERS: &str = "members";
     /// The number of the state in force (`Space::State`).
     pub const STATE_NUMBER: &str = "generation";
+    /// Present while a snapshot is being unpacked. The state number is invalid meanwhile.
+    pub const UNPACKING: &str = "unpacking";
     /// Absent at feature level 1.
     pub const LEVEL: &str = "feature level";
     pub const NONCE: &str = "nonce";

@@ -14,11 +14,11 @@ const SEGMENT_BYTES: u32 = 5 << 18;
 const KEYS: usize = 1_500;
 const DELETED_AT: i64 = KEYS as i64 + 2;
 
-fn open(files: &SimulatedDirectory) -> Store {
+pub(super) fn open(files: &SimulatedDirectory) -> Store {
     Store::open(Disk::simulated(files, SEGMENT_BYTES), Nonce(1), None).unwrap()
 }
 
-fn apply(store: &mut Store, commands: &[Command]) {
+pub(super) fn apply(store: &mut Store, commands: &[Command]) {
     for commands in commands.chunks(100) {
         let commands =
             commands.iter().map(|it| crate::MachineCommand::V3(Proposal::new(it).unwrap()));
@@ -31,7 +31,7 @@ fn apply(store: &mut Store, commands: &[Command]) {
     store.disk.commit(Writes::default(), Durability::Now).unwrap();
 }
 
-fn put(number: usize) -> Command {
+pub(super) fn put(number: usize) -> Command {
     let (key, value) = (format!("{number:0900}").into(), vec![1; 1000].into());
     Command::Put(PutRequest { key, value, ..PutRequest::default() })
 }
@@ -56,7 +56,7 @@ fn reclaim_step(store: &mut Store) -> bool {
     has_worked.try_recv().unwrap()
 }
 
-fn read_all(reader: &mvcc::Reader) -> usize {
+pub(super) fn read_all(reader: &mvcc::Reader) -> usize {
     let all = RangeRequest { key: "0".into(), range_end: "1".into(), ..RangeRequest::default() };
     reader.range(&all).unwrap().kvs.len()
 }

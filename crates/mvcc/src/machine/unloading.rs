@@ -1,0 +1,32 @@
+//! Frees the index before that of a snapshot is loaded.
+
+use std::sync::Arc;
+
+use super::{Machine, Moment, Published};
+use crate::index::SharedIndex;
+
+#[doc(hidden)]
+impl Machine {
+    /// Whether anybody still holds one of its moments, and with that its index.
+    pub fn has_readers(&self) -> bool {
+        self.pins.iter().any(|pin| Arc::strong_count(pin) > 1)
+    }
+
+    /// Forgets the state. [`Machine::load`] must follow.
+    pub fn unload(&mut self) {
+        *self = Machine { counters: self.counters, ..Machine::with_bug(self.bug) };
+    }
+}
+
+#[doc(hidden)]
+impl Moment {
+    /// The same status, users and alarms. It has no keys or leases, so no reader may use it.
+    pub fn without_index(&self) -> Moment {
+        Moment(Arc::new(Published {
+            index: SharedIndex::default(),
+            status: self.0.status,
+            controls: self.0.controls.clone(),
+            _pin: None,
+        }))
+    }
+}

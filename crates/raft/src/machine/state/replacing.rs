@@ -1,0 +1,78 @@
+//! The state while a snapshot replaces it, if there is no memory for both.
+//!
+//! Its summary, users and alarms stay as they were. Its rows are gone, so reads fail or wait.
+
+use std::sync::RwLockReadGuard;
+use std::time::Duration;
+
+use super::{State, Visible};
+use crate::machine::headroom::Headroom;
+use crate::machine::v3_rows::Viewed;
+use crate::support::lock::lock;
+use disk::{SnapshotError, SnapshotSink};
+use kv::Refusal;
+
+/// How often the storage thread and blocked readers look for one another.
+pub const POLL: Duration = Duration::from_millis(10);
+
+impl State {
+    /// Bounds the memory for catching up, given the node's budget for requests.
+    #[doc(hidden)]
+    pub fn set_memory_budget(&self, budget_bytes: u64) {
+        self.write().headroom = Headroom { budget_bytes };
+    }
+
+    pub(crate) fn headroom(&self) -> Headroom {
+        self.read().headroom
+    }
+
+    /// Begins to receive a snapshot. It stays packed unless its rows fit beside the present ones.
+    pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
+        let rows = self.row_count() as u64;
+        let fits = self.headroom().fits_second_state(rows, self.disk.deletion_bytes());
+        match fits && !self.is_being_replaced() {
+            true => SnapshotSink::new(&self.disk, total_bytes),
+            false => SnapshotSink::packed(&self.disk, total_bytes),
+        }
+    }
+
+    /// Admits no more readers until the next [`State::advance`].
+    pub(crate) fn begin_replacement(&self) {
+        lock(&self.captured).take();
+        let mut visible = self.write();
+        visible.is_being_replaced = true;
+        visible.summary.v3 = visible.summary.v3.without_index();
+    }
+
+    /// Whether its rows are unreadable until a snapshot has been installed.
+    #[doc(hidden)]
+    pub fn is_being_replaced(&self) -> bool {
+        self.read().is_being_replaced
+    }
+
+    /// Locks the state for a reader of rows.
+    pub(super) fn read_rows(&self) -> Result<RwLockReadGuard<'_, Visible>, Refusal> {
+        let why = "this replica is installing a snapshot; try again, or use another one";
+        let visible = self.read();
+        if visible.is_being_replaced { Err(Refusal::Failed(why.into())) } else { Ok(visible) }
+    }
+
+    /// The v3 keyspace as it is now. The reader holds a view of the disk: drop it soon.
+    /// The call blocks while a snapshot replaces a large state.
+    pub fn v3(&self) -> mvcc::Reader {
+        loop {
+            match self.try_v3() {
+                Ok(reader) => return reader,
+                Err(_) => std::thread::sleep(POLL),
+            }
+        }
+    }
+
+    /// As [`State::v3`], but fails instead of blocking. Event loops use this.
+    #[doc(hidden)]
+    pub fn try_v3(&self) -> Result<mvcc::Reader, Refusal> {
+        let visible = self.read_rows()?;
+        let rows = Viewed(self.rows_of(&visible), visible.summary.state_number);
+        Ok(mvcc::Reader::new(visible.summary.v3.clone(), rows))
+    }
+}

@@ -1,0 +1,80 @@
+//! Installs a packed snapshot, so that only one state is in memory at any time.
+//!
+//! One durable commit decides the installation and records an [`Unpacking`]. The old state is dropped
+//! before the first block is unpacked, so a start that replays the store does not hold both either.
+//! After a crash, the start unpacks the remaining blocks.
+
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Store, fact, put_fact, read_fact};
+use crate::machine::state::replacing::POLL;
+use disk::{Disk, Durability, Space, Staged, StoreError, Writes};
+
+/// How long the readers of the old state get to finish. Slower ones keep it in memory.
+const READER_TIMEOUT: Duration = Duration::from_secs(10);
+/// No release decodes this. So one that cannot unpack rejects the store, and never serves a part.
+const INVALID_STATE_NUMBER: &[u8] = &[u8::MAX];
+
+/// The numbers of the two states of an unfinished installation.
+#[derive(Serialize, Deserialize)]
+struct Unpacking {
+    packed: u32,
+    target: u32,
+}
+
+impl Unpacking {
+    fn finish(&self, disk: &Disk) -> Result<(), StoreError> {
+        disk.unpack(self.packed, self.target)?;
+        let mut writes = Writes::default();
+        put_fact(&mut writes, fact::STATE_NUMBER, &self.target);
+        writes.remove(Space::Meta, fact::UNPACKING);
+        disk.commit(writes, Durability::Later)?;
+        disk.drop_state(self.packed)
+    }
+}
+
+impl Store {
+    /// Commits the snapshot's `facts`, and replaces the state by its rows. Returns their state.
+    pub(super) fn unpack(&mut self, packed: &Staged, mut facts: Writes) -> Result<u32, StoreError> {
+        log::info!("unloading the old state to make room for the snapshot; reads wait meanwhile");
+        let target = Staged::create(&self.disk)?;
+        let unpacking = Unpacking { packed: packed.number(), target: target.number() };
+        put_fact(&mut facts, fact::UNPACKING, &unpacking);
+        facts.put(Space::Meta, fact::STATE_NUMBER, INVALID_STATE_NUMBER);
+        packed.keep();
+        target.keep();
+        self.syncer.commit(facts)?;
+        self.state.begin_replacement();
+        let deadline = Instant::now() + READER_TIMEOUT;
+        while self.v3.has_readers() && Instant::now() < deadline {
+            std::thread::sleep(POLL);
+        }
+        self.v3.unload();
+        self.disk.drop_state(self.state.summary().state_number)?;
+        unpacking.finish(&self.disk)?;
+        Ok(unpacking.target)
+    }
+}
+
+/// Completes an installation that was decided, and drops what remains of any other. Returns the
+/// number of the only state that is left.
+pub(super) fn recover_state(disk: &Disk) -> Result<u32, StoreError> {
+    let keep_only = |kept: &[u32]| {
+        let mut others = disk.states().into_iter().filter(|state| !kept.contains(state));
+        others.try_for_each(|state| disk.drop_state(state))
+    };
+    let unpacking: Option<Unpacking> = read_fact(&disk.view(), fact::UNPACKING)?;
+    if let Some(unpacking) = unpacking {
+        log::info!("completing the installation of a snapshot");
+        keep_only(&[unpacking.packed, unpacking.target])?;
+        unpacking.finish(disk)?;
+    }
+    let current = read_fact(&disk.view(), fact::STATE_NUMBER)?.unwrap_or(0);
+    keep_only(&[current])?;
+    if disk.states().is_empty() {
+        disk.create_state(current)?;
+    }
+    Ok(current)
+}

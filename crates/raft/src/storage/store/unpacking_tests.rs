@@ -1,0 +1,76 @@
+//! Snapshots that replace a state which does not fit beside them.
+
+use std::collections::BTreeSet;
+
+use super::v3_tests::{apply, open, put, read_all};
+use super::*;
+use crate::storage::snapshot::{Blocking, Snapshots};
+use crate::types::SnapshotMeta;
+use disk::{SimulatedDirectory, SnapshotFile};
+use identity::OwnCluster;
+
+const OLD_KEYS: usize = 100;
+const NEW_KEYS: usize = 800;
+
+fn filled(files: &SimulatedDirectory, keys: Range<usize>) -> Store {
+    let mut store = open(files);
+    apply(&mut store, &Vec::from_iter(keys.map(put)));
+    store.state.set_memory_budget(0);
+    store
+}
+
+async fn snapshot_of(leader: &Store) -> (SnapshotMeta, SnapshotFile) {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = OwnCluster::new(ClusterId::new(1));
+    let snapshots = Snapshots::open(directory.path(), cluster, Blocking::AtOnce).unwrap();
+    snapshots.file(None, async { Ok(leader.state.view()) }).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_power_cut_anywhere_leaves_one_whole_state_and_never_the_rows_of_both() {
+    let leader = filled(&Default::default(), OLD_KEYS..OLD_KEYS + NEW_KEYS);
+    let (meta, file) = snapshot_of(&leader).await;
+    let old = filled(&Default::default(), 0..OLD_KEYS).state.hash().unwrap();
+    let new = leader.state.hash().unwrap();
+    let mut interrupted_at = BTreeSet::new();
+    for calls in 0.. {
+        let files = SimulatedDirectory::default();
+        let mut follower = filled(&files, 0..OLD_KEYS);
+        files.fail_after(calls, false);
+        let is_done = follower.install(meta.clone(), &file).is_ok();
+        let files = files.cut_power(&mut |below| if calls % 2 == 0 { below - 1 } else { 0 });
+        let disk = Disk::simulated(&files, 64 << 10);
+        let rows = |state| disk.key_count(Space::State(state));
+        assert!(rows(1) < NEW_KEYS / 10 && (rows(0) == 0 || rows(2) == 0), "{calls}");
+        let is_unpacking = disk.get(Space::Meta, fact::UNPACKING.as_bytes()).unwrap().is_some();
+        // This read keeps earlier releases out.
+        assert_eq!(read_fact::<u32>(&disk.view(), fact::STATE_NUMBER).is_err(), is_unpacking);
+        interrupted_at.extend(is_unpacking.then(|| rows(2)));
+        let hash = Store::open(disk.clone(), Nonce(2), None).unwrap().state.hash().unwrap();
+        assert!(hash == new || (hash == old && !is_done && !is_unpacking), "{calls}");
+        assert_eq!(disk.states().len(), 1);
+        if is_done {
+            break;
+        }
+    }
+    assert!(interrupted_at.range(1..NEW_KEYS).next().is_some(), "{interrupted_at:?}");
+}
+
+#[tokio::test]
+async fn readers_get_the_old_state_or_the_new_one_but_never_an_empty_one() {
+    let (meta, file) = snapshot_of(&filled(&Default::default(), 0..NEW_KEYS)).await;
+    let mut follower = filled(&Default::default(), 0..OLD_KEYS);
+    let state = follower.state.clone();
+    let earlier = state.v3();
+    state.begin_replacement();
+    assert!(state.try_v3().is_err() && state.hash().is_err());
+    assert!(state.get(&"k".try_into().unwrap()).is_err() && state.list_nodes("", true).is_err());
+    assert_eq!(state.v3_status().keys, OLD_KEYS as u64);
+    assert!(follower.v3.has_readers());
+    assert_eq!(read_all(&earlier), OLD_KEYS);
+    drop(earlier);
+    assert!(!follower.v3.has_readers());
+    let later = std::thread::spawn(move || read_all(&state.v3()));
+    follower.install(meta, &file).unwrap();
+    assert_eq!(later.join().unwrap(), NEW_KEYS);
+}
