@@ -163,6 +163,7 @@ impl Node {
         let actors = &deployment.actors;
         let mut disk = NodeDisk::new(&deployment.data_dir);
         safety_copies::review(&deployment.data_dir);
+        context().memory().spool.set_directory(&deployment.data_dir);
         let chaos = match deployment.chaos {
             ChaosAccess::Nobody => Chaos::default(),
             ChaosAccess::Loopback => Chaos::allowed(&deployment.node, false),

@@ -14,7 +14,7 @@ use etcd_proto::{Code, Error, PutRequest, TxnRequest};
 use futures::{StreamExt, TryStreamExt, stream};
 use requests::clients::{self, Grant};
 use requests::context::context;
-use requests::memory::Reservation;
+use requests::memory::{Outgoing, Reservation};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
 use tokio::time::timeout;
@@ -28,7 +28,7 @@ use super::method::{REQUEST_TIMEOUT, Shape};
 use super::metrics::RECEIVED_BYTES;
 use super::requests::too_large;
 use super::server::{Endpoint, Metadata, Reply, Server};
-use super::unsent::{self, Unsent};
+use super::unsent;
 use crate::serving::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
 use crate::serving::{ApiError, Connections, body, guard};
 
@@ -129,8 +129,8 @@ async fn call(
         Reply::Message(message, None) => response.body(message),
         Reply::Message(message, Some(memory)) => {
             let length = message.len() as u64;
-            let chunks = Unsent::default().track(message, memory).map(Ok::<_, Infallible>);
-            response.body(SizedStream::new(length, stream::iter(chunks)))
+            let chunks = Outgoing::new(context(), message, memory).into_chunks(unsent::CHUNK_BYTES);
+            response.body(SizedStream::new(length, chunks))
         }
         Reply::Stream(lines) => {
             let mut lines = counted(lines);

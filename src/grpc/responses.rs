@@ -10,12 +10,14 @@ use h2::{Reason, SendStream};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
+use requests::context::context;
+use requests::memory::Outgoing;
 use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use super::call::Messages;
 use super::server::Reply;
-use super::unsent::Unsent;
+use super::unsent::{CHUNK_BYTES, Unsent};
 
 /// How many chunks of a reserved message are queued at once, so that they leave in few writes.
 const QUEUED_CHUNKS: usize = 16;
@@ -42,7 +44,8 @@ pub async fn send_reply(
             stream.send_data(small, false)?;
         }
         Reply::Message(large, Some(memory)) => {
-            send_large(&mut stream, unsent.track(large, memory)).await?;
+            let outgoing = Outgoing::new(context(), large, memory);
+            Box::pin(send_large(&mut stream, outgoing, unsent)).await?;
         }
         Reply::Stream(chunks) => error = send_stream(&mut stream, unsent.follow(chunks)).await?,
     }
@@ -77,14 +80,23 @@ fn status(error: &Error) -> Status {
 /// The last chunk always waits, so that the call stays in flight until little is left to send.
 async fn send_large(
     stream: &mut SendStream<Bytes>,
-    chunks: impl Iterator<Item = Bytes>,
+    mut outgoing: Outgoing,
+    unsent: &Unsent,
 ) -> Result<(), h2::Error> {
-    let mut chunks = chunks.enumerate().peekable();
-    while let Some((position, chunk)) = chunks.next() {
-        if position % QUEUED_CHUNKS == 0 || chunks.peek().is_none() {
+    let track = unsent.track();
+    for position in 0_usize.. {
+        let remaining_bytes = outgoing.remaining_bytes();
+        if remaining_bytes == 0 {
+            break;
+        }
+        if position.is_multiple_of(QUEUED_CHUNKS)
+            || remaining_bytes <= CHUNK_BYTES
+            || outgoing.is_spooled()
+        {
             wait_for_room(stream).await?;
         }
-        stream.send_data(chunk, false)?;
+        let chunk = outgoing.next_chunk(CHUNK_BYTES).await.or(Err(Reason::INTERNAL_ERROR))?;
+        stream.send_data(track(chunk), false)?;
     }
     stream.reserve_capacity(0);
     Ok(())

@@ -1,4 +1,4 @@
-//! Holds the reservations of large responses until they are sent, and notices stalled clients.
+//! Reserves memory for large responses, and notices stalled clients.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -7,14 +7,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::{TryStreamExt, stream};
-use requests::clients::Transfer;
 use requests::context::context;
 use requests::memory::{RESPONSE_TIMEOUT, Reservation, SMALL_BYTES};
 use tokio::time::Instant;
 
 use super::call::Messages;
 
-const CHUNK_BYTES: usize = 64 << 10;
+pub const CHUNK_BYTES: usize = 64 << 10;
 
 /// Adjusts a reservation to an encoded response. Small responses need none.
 pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reservation>, Error> {
@@ -35,20 +34,22 @@ pub struct Unsent {
 }
 
 impl Unsent {
-    /// Splits a response into chunks. It stays reserved until the transport has dropped them all.
-    pub fn track(&self, bytes: Bytes, memory: Reservation) -> impl Iterator<Item = Bytes> + use<> {
-        Counted { held: Some((memory, Transfer::begin())), is_waiting: self.is_waiting.clone() }
-            .split(bytes)
+    /// Makes [`Self::check_stalled`] cover a response while the result, or a chunk that has passed
+    /// through it, is held.
+    pub fn track(&self) -> impl Fn(Bytes) -> Bytes + use<> {
+        tracker(self.is_waiting.clone())
     }
 
     /// Makes [`Self::check_stalled`] cover a stream. Its chunks are not counted: watchers share
     /// them, or the watch hub has counted them.
     pub fn follow(&self, chunks: Messages<Bytes>) -> Messages<Bytes> {
         let is_waiting = Arc::downgrade(&self.is_waiting);
-        let split = move |chunk: Bytes| {
-            let counted =
-                Counted { held: None, is_waiting: is_waiting.upgrade().unwrap_or_default() };
-            stream::iter(counted.split(chunk).map(Ok))
+        let split = move |mut bytes: Bytes| {
+            let track = tracker(is_waiting.upgrade().unwrap_or_default());
+            stream::iter(std::iter::from_fn(move || {
+                let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES));
+                (!chunk.is_empty()).then(|| Ok(track(chunk)))
+            }))
         };
         Box::pin(chunks.map_ok(split).try_flatten())
     }
@@ -60,39 +61,30 @@ impl Unsent {
     }
 }
 
-struct Counted {
-    held: Option<(Reservation, Transfer)>,
+fn tracker(is_waiting: Arc<AtomicBool>) -> impl Fn(Bytes) -> Bytes {
+    move |bytes| Bytes::from_owner(Chunk { bytes, is_waiting: is_waiting.clone() })
+}
+
+struct Chunk {
+    bytes: Bytes,
     is_waiting: Arc<AtomicBool>,
 }
 
-impl Counted {
-    fn split(self, mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
-        let counted = Arc::new(self);
-        std::iter::from_fn(move || {
-            let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES));
-            (!chunk.is_empty()).then(|| Bytes::from_owner(Chunk(chunk, counted.clone())))
-        })
-    }
-}
-
-struct Chunk(Bytes, Arc<Counted>);
-
 impl AsRef<[u8]> for Chunk {
     fn as_ref(&self) -> &[u8] {
-        &self.0
+        &self.bytes
     }
 }
 
 impl Drop for Chunk {
     fn drop(&mut self) {
-        self.1.held.iter().for_each(|(_, transfer)| transfer.advance(self.0.len()));
-        self.1.is_waiting.store(false, Relaxed);
+        self.is_waiting.store(false, Relaxed);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use requests::memory::Budget;
+    use requests::memory::{Budget, Outgoing};
 
     use super::*;
 
@@ -115,7 +107,10 @@ mod tests {
         let unsent = Unsent::default();
         let (budget, bytes) =
             (&Arc::new(Budget::new("test", 1 << 20, Arc::default())), 3 * CHUNK_BYTES);
-        let mut chunks = unsent.track(vec![0; bytes].into(), budget.try_reserve(bytes).unwrap());
+        let outgoing =
+            Outgoing::new(context(), vec![0; bytes].into(), budget.try_reserve(bytes).unwrap());
+        let chunks = Box::pin(outgoing.into_chunks(CHUNK_BYTES).map_ok(unsent.track()));
+        let mut chunks = futures::executor::block_on_stream(chunks);
         assert!(!unsent.check_stalled());
         drop(chunks.next());
         assert!(!unsent.check_stalled());

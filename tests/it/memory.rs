@@ -114,21 +114,22 @@ fn unread_responses_stay_within_their_share(protocol: Protocol) {
     }
     let before_bytes = cluster.node(0).memory_bytes();
     let request = b"GET /v2/keys/large HTTP/1.1\r\nHost: x\r\n\r\n";
-    // Responses of this size get three quarters of the share.
-    let each_bytes = (values * MIB + MIB / 2) * 4 / 3;
-    let fitting = share(&cluster, "read_responses", "limit_bytes") / each_bytes;
     let mut lazy = Vec::new();
-    for number in 0..count {
-        lazy.push(send(&cluster, 8001, request));
-        // One at a time, so that none is rejected while waiting to be built.
-        if number < fitting {
-            let status = BufReader::new(&lazy[number]).lines().next().unwrap().unwrap();
-            assert_eq!(status, "HTTP/1.1 200 OK");
-            read_slowly(lazy[number].try_clone().unwrap());
-        } else {
-            wait_until_full(&cluster, "read_responses", number + 1, each_bytes);
-        }
+    // One at a time, so that none is rejected while waiting to be built.
+    for _ in 0..count {
+        wait_until("a further slow reader is served", || {
+            let stream = send(&cluster, 8001, request);
+            let status = BufReader::new(&stream).lines().next().unwrap().unwrap();
+            read_slowly(stream.try_clone().unwrap());
+            lazy.push(stream);
+            status == "HTTP/1.1 200 OK"
+        });
     }
+    let responses = |name| share(&cluster, "read_responses", name);
+    wait_until("each holds only a window", || responses("used_bytes") <= count * MIB / 4);
+    assert!(count * values * MIB > responses("limit_bytes"));
+    assert!((values * MIB..=responses("limit_bytes")).contains(&responses("peak_bytes")));
+    assert!(!cluster.log(0).contains("closing a connection"));
     write(&format!("{url}/small"), b"passes");
     assert_eq!(get(&format!("{url}/small")).text(), "passes");
     if is_campaign() {
@@ -197,6 +198,28 @@ async fn v3_reads_beyond_the_budget_wait_and_are_all_served() {
     };
     assert!(join_all(calls.into_iter().map(read)).await.iter().all(|bytes| *bytes > MIB));
     assert!(share(&cluster, "read_responses", "peak_bytes") <= 14 * MIB);
+    wait_until_free(&cluster, "read_responses");
+}
+
+#[tokio::test]
+async fn a_second_list_neither_waits_for_a_slow_reader_nor_disconnects_it() {
+    let cluster = start(Protocol::Raft, 64);
+    let client = Client::connect(&cluster.url(0)).await.unwrap();
+    for number in 0..8 {
+        client.put(format!("k{number}"), vec![number; MIB]).await.unwrap();
+    }
+    let all = RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
+    let message = [vec![0, 0, 0, 0, all.encoded_len() as u8], all.encode_to_vec()].concat();
+    let url = cluster.url(0) + "/etcdserverpb.KV/Range";
+    let (response, _request) = call(&connect(&cluster).await, &url, message.into(), false).await;
+    let mut slow = response.await.unwrap().into_body();
+    let expected = client.call(all).await.unwrap().kvs;
+    let mut bytes = Vec::new();
+    while let Some(data) = slow.data().await.transpose().unwrap() {
+        slow.flow_control().release_capacity(data.len()).unwrap();
+        bytes.extend_from_slice(&data);
+    }
+    assert!(etcd_proto::RangeResponse::decode(&bytes[5..]).unwrap().kvs == expected);
     wait_until_free(&cluster, "read_responses");
 }
 

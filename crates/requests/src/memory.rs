@@ -8,7 +8,9 @@
 
 mod budget;
 mod machine;
+mod outgoing;
 mod queue;
+mod spool;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +22,9 @@ use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 pub use self::budget::{Budget, Reservation};
+pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
+pub use self::spool::Spool;
 use crate::clients::Registry;
 
 /// Messages up to this size need no reservation, so that large ones cannot keep them out. The
@@ -53,6 +57,8 @@ pub struct Memory {
     pub v2_watchers: Arc<Budget>,
     /// Large pages of history for lagging v3 watchers.
     pub v3_watchers: Arc<Budget>,
+    /// Takes the responses of slow readers out of their shares.
+    pub spool: Spool,
 }
 
 impl Memory {
@@ -73,6 +79,7 @@ impl Memory {
             listings: share("listings", 4).into(),
             v2_watchers: share("v2_watchers", 4).into(),
             v3_watchers: share("v3_watchers", 2).into(),
+            spool: Spool::new(),
         }
     }
 

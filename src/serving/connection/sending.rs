@@ -1,17 +1,11 @@
 //! Counts large responses until they are sent, so that clients that do not read cannot fill the
 //! memory. The node disconnects such clients after [`crate::serving::SEND_TIMEOUT`].
 
-use std::convert::Infallible;
-use std::pin::Pin;
-use std::task::{Context, Poll};
-
 use actix_web::HttpResponse;
-use actix_web::body::{BodySize, BoxBody, MessageBody};
-use actix_web::web::Bytes;
+use actix_web::body::{BodySize, BoxBody, MessageBody, SizedStream};
 use requests::Service;
-use requests::clients::Transfer;
 use requests::context::context;
-use requests::memory::{Reservation, SMALL_BYTES};
+use requests::memory::{Outgoing, Reservation, SMALL_BYTES};
 use tokio::time::Instant;
 
 use crate::kv::Refusal;
@@ -63,36 +57,12 @@ fn large_size(response: &HttpResponse) -> Option<usize> {
 
 fn counted(response: HttpResponse, memory: Reservation) -> HttpResponse {
     response.map_body(|_, body| match body.try_into_bytes() {
-        Ok(bytes) => BoxBody::new(Sending { bytes, transfer: Transfer::begin(), _memory: memory }),
+        Ok(bytes) => {
+            let length = bytes.len() as u64;
+            // With small chunks, little waits uncounted in the connection's buffer.
+            let chunks = Outgoing::new(context(), bytes, memory).into_chunks(SMALL_BYTES);
+            BoxBody::new(SizedStream::new(length, chunks))
+        }
         Err(body) => body,
     })
-}
-
-/// A body that frees its reservation when it has left the node.
-struct Sending {
-    bytes: Bytes,
-    transfer: Transfer,
-    _memory: Reservation,
-}
-
-impl MessageBody for Sending {
-    type Error = Infallible;
-
-    fn size(&self) -> BodySize {
-        BodySize::Sized(self.bytes.len() as u64)
-    }
-
-    /// Yields small chunks, so that most of it waits here, counted, and not in the connection's
-    /// buffer.
-    fn poll_next(
-        mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Bytes, Infallible>>> {
-        if self.bytes.is_empty() {
-            return Poll::Ready(None);
-        }
-        let length = self.bytes.len().min(SMALL_BYTES);
-        self.transfer.advance(length);
-        Poll::Ready(Some(Ok(self.bytes.split_to(length))))
-    }
 }

@@ -74,18 +74,20 @@ fn an_admin_sees_and_ends_all_connections_and_a_user_sees_only_its_own() {
 }
 
 #[test]
-fn a_client_that_does_not_read_its_large_response_gives_way_to_another() {
-    let mut cluster = prepare(1, &[], |file, _| file["memory_budget_mib"] = 64.into()).started();
+fn a_client_that_does_not_read_gives_way_once_it_has_used_up_its_part_of_the_spool() {
+    let cluster = prepare(1, &[], |file, _| file["memory_budget_mib"] = 64.into()).started();
     for number in 0..7 {
         write(&format!("{}/big/{number}", cluster.url(0)), &vec![b'x'; 1_000_000]);
     }
     let url = format!("{}/v2/keys/big", cluster.url(0));
-    let mut slow = TcpStream::connect(cluster.url(0).trim_start_matches("http://")).unwrap();
-    slow.write_all(b"GET /v2/keys/big HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-    let mut status = [0; 12];
-    slow.read_exact(&mut status).unwrap();
-    assert_eq!(&status, b"HTTP/1.1 200");
+    let mut slow = Vec::new();
+    wait_until("a slow connection is closed", || {
+        let mut stream = TcpStream::connect(cluster.host(0)).unwrap();
+        stream.write_all(b"GET /v2/keys/big HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
+        stream.read_exact(&mut [0; 12]).unwrap();
+        slow.push(stream);
+        cluster.log(0).contains("because it transfers large messages slowly")
+    });
+    assert!(slow.len() > 2, "the first response was not spooled");
     wait_until("the other client is served", || crate::support::get(&url).status == 200);
-    let log = cluster.node(0).log();
-    assert!(log.contains("because it transfers large messages slowly"), "{log}");
 }

@@ -6,7 +6,7 @@ use raft::lock;
 use tokio::sync::oneshot;
 
 use super::current::{holder, note_rejection};
-use super::registry::{Registry, Session};
+use super::registry::Registry;
 use super::scheduler::{Claim, Holder, Scheduler, Ticket};
 
 type Waiter = oneshot::Sender<Grant>;
@@ -48,13 +48,17 @@ impl Limit {
         lock(&self.0).used()
     }
 
-    pub(super) fn held_by(&self, client: u64) -> usize {
+    pub(crate) fn held_by(&self, client: u64) -> usize {
         lock(&self.0).held_by(client)
     }
 
     /// An empty grant, which can grow.
     pub fn nothing(&self) -> Grant {
-        Grant { limit: self.clone(), holder: holder(), amount: 0 }
+        self.nothing_for(holder())
+    }
+
+    pub(crate) fn nothing_for(&self, holder: Holder) -> Grant {
+        Grant { limit: self.clone(), holder, amount: 0 }
     }
 
     /// Takes an amount if that needs no waiting.
@@ -79,15 +83,22 @@ impl Limit {
 
     /// Closes the connections whose slow transfers keep the next request waiting. With
     /// `spares_own`, it closes none of that request's own client.
-    pub fn evict_slow_holders(&self, clients: &Registry, spares_own: bool, why: &str) {
-        let is = |holder: Holder, question: fn(&Session) -> bool| {
-            clients.session(holder.connection).as_deref().is_some_and(question)
-        };
-        let obstacles = lock(&self.0).obstacles(
-            |it| is(it, Session::is_slow),
+    pub fn evict_slow_holders(
+        &self,
+        clients: &Registry,
+        unit_bytes: usize,
+        spares_own: bool,
+        why: &str,
+    ) {
+        let scheduler = lock(&self.0);
+        let session = |holder: Holder| clients.session(holder.connection);
+        let held_bytes = |holder| scheduler.held_on(holder) * unit_bytes;
+        let obstacles = scheduler.obstacles(
+            |holder| session(holder).is_some_and(|it| it.is_slow(held_bytes(holder))),
             spares_own,
-            |it| !is(it, Session::follows_eviction),
+            |holder| session(holder).is_none_or(|it| !it.follows_eviction()),
         );
+        drop(scheduler);
         obstacles.into_iter().for_each(|holder| clients.end_connection(holder.connection, why));
     }
 

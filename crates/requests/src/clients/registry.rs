@@ -159,9 +159,10 @@ impl Session {
         latest.clone()
     }
 
-    /// Whether it has a large transfer that advances slowly.
-    pub(super) fn is_slow(&self) -> bool {
-        lock(&self.pace).is_slow(Instant::now())
+    /// Whether its large transfers advance slowly, and pin at least half of what it holds.
+    pub(super) fn is_slow(&self, held_bytes: usize) -> bool {
+        let pace = lock(&self.pace);
+        pace.is_slow(Instant::now()) && 2 * pace.pinned_bytes >= held_bytes as u64
     }
 
     /// Whether it may be the retry of a connection that had to give way.

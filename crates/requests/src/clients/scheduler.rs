@@ -76,6 +76,11 @@ impl<W> Scheduler<W> {
         self.clients.get(&client).map_or(0, |share| share.held)
     }
 
+    /// What one connection holds.
+    pub fn held_on(&self, holder: Holder) -> usize {
+        self.connections.get(&holder).map_or(0, |share| share.held)
+    }
+
     /// Takes an amount if it is free, and nobody waits who would be served first.
     pub fn try_take(&mut self, holder: Holder, amount: usize) -> bool {
         let fits = self.used + amount <= self.capacity
@@ -216,7 +221,7 @@ impl<W> Scheduler<W> {
     /// What two holders have: their clients if those differ, and otherwise their connections.
     fn holdings(&self, one: Holder, other: Holder) -> (usize, usize) {
         let held = |it: Holder| match one.client == other.client {
-            true => self.connections.get(&it).map_or(0, |share| share.held),
+            true => self.held_on(it),
             false => self.held_by(it.client),
         };
         (held(one), held(other))

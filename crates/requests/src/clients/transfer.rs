@@ -9,22 +9,41 @@ use super::current::current_session;
 use super::registry::Session;
 
 /// A large request or response that waits only for the client, until it is dropped.
-pub struct Transfer(Option<Arc<Session>>);
+pub struct Transfer {
+    session: Option<Arc<Session>>,
+    pinned_bytes: u64,
+}
 
 impl Transfer {
+    /// Begins a transfer that pins all the memory of its connection.
     pub fn begin() -> Transfer {
-        let session = current_session();
-        session.iter().for_each(|it| lock(&it.pace).begin(Instant::now()));
-        Transfer(session)
+        Transfer::pinning(u32::MAX as usize)
+    }
+
+    pub(crate) fn pinning(bytes: usize) -> Transfer {
+        let mut transfer = Transfer { session: current_session(), pinned_bytes: 0 };
+        transfer.session.iter().for_each(|it| lock(&it.pace).begin(Instant::now()));
+        transfer.pin(bytes);
+        transfer
+    }
+
+    /// Says how much memory others can get only by closing the connection.
+    pub(crate) fn pin(&mut self, bytes: usize) {
+        let before = std::mem::replace(&mut self.pinned_bytes, bytes as u64);
+        if let Some(session) = &self.session {
+            let mut pace = lock(&session.pace);
+            pace.pinned_bytes = pace.pinned_bytes - before + self.pinned_bytes;
+        }
     }
 
     pub fn advance(&self, bytes: usize) {
-        self.0.iter().for_each(|it| lock(&it.pace).advance(Instant::now(), bytes));
+        self.session.iter().for_each(|it| lock(&it.pace).advance(Instant::now(), bytes));
     }
 }
 
 impl Drop for Transfer {
     fn drop(&mut self) {
-        self.0.iter().for_each(|session| lock(&session.pace).end());
+        self.pin(0);
+        self.session.iter().for_each(|session| lock(&session.pace).end());
     }
 }

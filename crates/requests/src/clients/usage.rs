@@ -124,6 +124,8 @@ impl Usage {
 /// How all large transfers of one connection advance together.
 pub struct Pace {
     transfers: usize,
+    /// The memory that only their end can free.
+    pub pinned_bytes: u64,
     step_began: Instant,
     step_bytes: usize,
 }
@@ -134,7 +136,7 @@ impl Pace {
     const STEP_BYTES: usize = 2 << 20;
 
     pub fn new(now: Instant) -> Pace {
-        Pace { transfers: 0, step_began: now, step_bytes: 0 }
+        Pace { transfers: 0, pinned_bytes: 0, step_began: now, step_bytes: 0 }
     }
 
     pub fn begin(&mut self, now: Instant) {

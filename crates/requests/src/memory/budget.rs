@@ -12,7 +12,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
 use super::queue::Queue;
-use crate::clients::{Grant, Limit, Registry, Rejected};
+use crate::clients::{Grant, Holder, Limit, Registry, Rejected};
 
 /// Reservations are multiples of this.
 const UNIT_BYTES: usize = 1 << 10;
@@ -35,6 +35,8 @@ pub struct Budget {
     kept_units: usize,
     all: Limit,
     large: Limit,
+    /// Counts the reserved units that never have to give way.
+    lasting: Limit,
     /// When slow connections were last looked for: of any client, and of other clients only.
     evicted_at: Mutex<[Option<Instant>; 2]>,
     queue: Queue,
@@ -55,6 +57,7 @@ impl Budget {
             kept_units: 0,
             all,
             large,
+            lasting: Limit::new(0),
             evicted_at,
             queue,
             charged_bytes,
@@ -78,6 +81,17 @@ impl Budget {
 
     pub fn used_bytes(&self) -> usize {
         self.all.used() * UNIT_BYTES + self.charged_bytes.load(Relaxed)
+    }
+
+    pub(super) fn has_waiters(&self) -> bool {
+        self.queue.waiting() > 0
+    }
+
+    /// Allows a holder to keep reserved bytes for any time. All holders share a quarter of the
+    /// budget for that, so the largest reservation still fits.
+    pub(super) fn try_keep(&self, holder: Holder, bytes: usize) -> Option<Grant> {
+        let mut grant = self.lasting.nothing_for(holder);
+        grant.try_borrow_to(self.units_for(bytes), self.units / 4).then_some(grant)
     }
 
     /// An empty reservation, which can grow.
@@ -150,9 +164,9 @@ impl Budget {
             if evicted_at.is_none_or(|at| at.elapsed() >= PATIENCE) {
                 *evicted_at = Some(Instant::now());
                 let why = "it transfers large messages slowly, and others wait for their memory";
-                [&self.large, &self.all]
-                    .iter()
-                    .for_each(|limit| limit.evict_slow_holders(&self.clients, spares_own, why));
+                [&self.large, &self.all].iter().for_each(|limit| {
+                    limit.evict_slow_holders(&self.clients, UNIT_BYTES, spares_own, why)
+                });
             }
         }
     }

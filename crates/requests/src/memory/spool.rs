@@ -1,0 +1,117 @@
+//! Keeps the responses of slow readers on the disk.
+//!
+//! They share one file, so that they need only one descriptor. The file has no name, and its space
+//! returns with the last response or with the end of the process.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+
+use bytes::Bytes;
+use raft::lock;
+
+use crate::clients::{Grant, Limit};
+
+const BLOCK_BYTES: usize = 256 << 10;
+/// The spool takes at most half of the free space beyond this, because the store needs the rest.
+const KEPT_FREE_BYTES: u64 = 256 << 20;
+const MAX_BYTES: u64 = 8 << 30;
+
+/// The spool of a node.
+pub struct Spool {
+    directory: OnceLock<PathBuf>,
+    file: Mutex<Weak<Blocks>>,
+    /// Counts blocks. It has no capacity of its own: all are borrowed from the free space.
+    pub(super) space: Limit,
+}
+
+/// A file that is divided into blocks.
+struct Blocks {
+    file: File,
+    unused: Mutex<Unused>,
+}
+
+/// The offsets at which a block may be written.
+#[derive(Default)]
+struct Unused {
+    gaps: Vec<u64>,
+    end: u64,
+}
+
+impl Unused {
+    fn take(&mut self) -> u64 {
+        let offset = self.gaps.pop().unwrap_or(self.end);
+        self.end = self.end.max(offset + BLOCK_BYTES as u64);
+        offset
+    }
+}
+
+impl Spool {
+    pub(super) fn new() -> Spool {
+        Spool { directory: OnceLock::new(), file: Mutex::default(), space: Limit::new(0) }
+    }
+
+    /// Says where the file goes. Until then, nothing can be spooled.
+    pub fn set_directory(&self, directory: &Path) {
+        let _ = self.directory.set(directory.into());
+    }
+
+    /// Writes bytes if the client of the empty grant `space` may have that much more. It blocks.
+    pub(super) fn write(&self, bytes: &[u8], mut space: Grant) -> io::Result<Spooled> {
+        let directory = self.directory.get().ok_or(io::ErrorKind::NotFound)?;
+        let disk = rustix::fs::statvfs(directory)?;
+        let used_bytes = self.space.used() as u64 * BLOCK_BYTES as u64;
+        let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize).saturating_add(used_bytes);
+        let max_bytes = MAX_BYTES.min(free_bytes.saturating_sub(KEPT_FREE_BYTES) / 2);
+        let max_blocks = (max_bytes / BLOCK_BYTES as u64) as usize;
+        if !space.try_borrow_to(bytes.len().div_ceil(BLOCK_BYTES), max_blocks) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        let mut spooled =
+            Spooled { blocks: self.open(directory)?, offsets: Vec::new(), _space: space };
+        for block in bytes.chunks(BLOCK_BYTES) {
+            let offset = lock(&spooled.blocks.unused).take();
+            spooled.offsets.push(offset);
+            spooled.blocks.file.write_all_at(block, offset)?;
+        }
+        Ok(spooled)
+    }
+
+    fn open(&self, directory: &Path) -> io::Result<Arc<Blocks>> {
+        let mut current = lock(&self.file);
+        if let Some(blocks) = current.upgrade() {
+            return Ok(blocks);
+        }
+        let blocks =
+            Arc::new(Blocks { file: tempfile::tempfile_in(directory)?, unused: Mutex::default() });
+        *current = Arc::downgrade(&blocks);
+        Ok(blocks)
+    }
+}
+
+/// Bytes in the spool. Reading and dropping them may block.
+pub(super) struct Spooled {
+    blocks: Arc<Blocks>,
+    offsets: Vec<u64>,
+    _space: Grant,
+}
+
+impl Spooled {
+    /// Reads `length` bytes from a position, or fewer if a block ends there.
+    pub fn read(&self, position: usize, length: usize) -> io::Result<Bytes> {
+        let within = position % BLOCK_BYTES;
+        let mut bytes = vec![0; length.min(BLOCK_BYTES - within)];
+        self.blocks
+            .file
+            .read_exact_at(&mut bytes, self.offsets[position / BLOCK_BYTES] + within as u64)?;
+        Ok(bytes.into())
+    }
+}
+
+impl Drop for Spooled {
+    fn drop(&mut self) {
+        lock(&self.blocks.unused).gaps.append(&mut self.offsets);
+    }
+}
