@@ -52,6 +52,17 @@ groups:
         expr: gryadka_disk_full{job=~"gryadka.*"} == 1
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes: its disk is full"
+      - alert: GryadkaMemoryLow
+        # In the compaction mode fit, the history is meant to fill the memory this far.
+        expr: gryadka_memory_low{job=~"gryadka.*"} == 1 unless (gryadka_v3_fits_history == 1 and gryadka_v3_versions > 1.1 * gryadka_v3_keys)
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }} is running out of memory; `gryadkactl status` shows what is growing and which client adds the most"
+      - alert: GryadkaMemoryFull
+        expr: gryadka_memory_full{job=~"gryadka.*"} + gryadka_memory_limits_clients > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} is rejecting writes: its memory is full or nearly full"
       - alert: GryadkaAlarm
         expr: max by (job, alarm) (gryadka_alarm_active{job=~"gryadka.*"}) == 1
         annotations:
@@ -65,7 +76,7 @@ groups:
         expr: max by (job) (gryadka_v3_versions{job=~"gryadka.*"} - gryadka_v3_keys) > 1000000 and max by (job) (changes(etcd_debugging_mvcc_compact_revision{job=~"gryadka.*"}[6h])) == 0
         for: 30m
         annotations:
-          summary: "{{ $labels.job }} keeps {{ $value }} old versions of keys, and nobody compacts them; turn on automatic compaction"
+          summary: "{{ $labels.job }} keeps {{ $value }} old versions of keys, and nobody compacts them; turn on automatic compaction, which ends undo for the history that it discards"
       - alert: GryadkaMemoryExhausted
         expr: sum by (job, instance) (rate(gryadka_memory_rejected_total{job=~"gryadka.*"}[5m])) > 0
         for: 10m

@@ -10,6 +10,7 @@ mod disk;
 mod error;
 mod front;
 mod listeners;
+mod memory;
 mod repair;
 mod replica;
 mod safety_copies;
@@ -46,6 +47,7 @@ pub use systemd::notify_systemd;
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
 use self::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers, try_addresses_with};
+use self::memory::MemoryWatch;
 use self::repair::Repair;
 use self::replica::start_replica;
 use self::security::{Security, reload_when_replaced};
@@ -93,6 +95,8 @@ pub(crate) fn start_and_run(
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);
     log::info!("{node}: starting in cluster {cluster}, release {release}, wire version {wire}");
     context().memory_within(options.memory_budget).announce(node, options.memory_budget);
+    let measuring = context().headroom.start_measuring();
+    measuring.map_err(|error| StartError::Thread { of: "the memory gauge".into(), error })?;
     actix::System::new().block_on(async {
         let node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
@@ -254,6 +258,17 @@ impl Node {
             if let Some(interval) = etcd.compaction_check_interval {
                 actix::spawn(health_checks::compare_after_compactions(v3, interval));
             }
+        }
+        let watch = MemoryWatch {
+            deployment: deployment.clone(),
+            services: services.clone(),
+            disk: disk.opened(),
+            acceptors: acceptors.clone(),
+            chaos,
+        };
+        watch.start();
+        for arbiter in &arbiters {
+            arbiter.spawn(context().headroom.clone().keep_releasing());
         }
         let pool = match clients {
             Some(_) => Pool::start(&deployment.node, options.threads, threads)?,

@@ -37,6 +37,15 @@ struct Problems {
 }
 
 impl StoreProblems {
+    pub const FULL_DISK: &str = "its disk is full";
+    pub const FULL_MEMORY: &str = "its memory is full";
+
+    /// What is full, if anything.
+    fn of_disk(disk: &Disk) -> Option<&'static str> {
+        let memory = disk.memory().is_full().then_some(Self::FULL_MEMORY);
+        disk.is_full().then_some(Self::FULL_DISK).or(memory)
+    }
+
     /// Registers the acceptor that is embedded in this node.
     pub fn set_own(&self, id: AcceptorId, disk: Disk) {
         self.own.get_or_init(|| (id, disk));
@@ -79,7 +88,7 @@ impl StoreProblems {
     /// Like [`Self::reason`], and also covers the embedded acceptor.
     pub fn current(&self, id: &AcceptorId) -> Option<String> {
         match self.own.get() {
-            Some((own, disk)) if own == id => disk.is_full().then(|| "its disk is full".into()),
+            Some((own, disk)) if own == id => Self::of_disk(disk).map(str::to_owned),
             _ => self.reason(id),
         }
     }

@@ -4,6 +4,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use requests::context::context;
+
 use super::error::StartError;
 use crate::actors::{StoreProblems, end_with_broken_disk};
 use crate::store::{Disk, OpenError, SimulatedDirectory};
@@ -30,7 +32,8 @@ impl NodeDisk {
         match &self.disk {
             Some(disk) => Ok(disk.clone()),
             None => {
-                let disk = Disk::open(&self.directory)?;
+                let disk =
+                    Disk::open(&self.directory)?.with_memory(context().headroom.gauge.clone());
                 disk.on_failure(|error| end_with_broken_disk("store", error));
                 Ok(self.disk.insert(disk).clone())
             }

@@ -128,6 +128,7 @@ fn start_thread(
     let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
     let context = context();
     let handle = thread.spawn(move || {
+        let headroom = context.headroom.clone();
         context.enter();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = match runtime {
@@ -137,6 +138,7 @@ fn start_thread(
         drop(report.send(Ok(runtime.metrics())));
         actix::System::with_tokio_rt(|| runtime).block_on(async {
             handoff::attach();
+            actix::spawn(headroom.keep_releasing());
             while let Some(job) = jobs.recv().await {
                 job();
             }

@@ -145,7 +145,7 @@ impl AcceptorAdmin {
         AcceptorAdmin { founders: Arc::new(founders), ..self }
     }
 
-    pub(super) fn deployed_address(&self, id: &AcceptorId) -> Option<&AcceptorAddress> {
+    pub(crate) fn deployed_address(&self, id: &AcceptorId) -> Option<&AcceptorAddress> {
         self.founders.get(id)
     }
 

@@ -1,10 +1,12 @@
-//! What a CASPaxos node asks the others after its start: their running countdowns, and whether they
-//! reach its acceptor. A node of a release that lacks a route responds with 404.
+//! What a node asks the others outside its protocol: how full their memory is, and after the start
+//! of a CASPaxos node, their running countdowns and whether they reach its acceptor. A node of a
+//! release that lacks a route responds with 404.
 
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use requests::context::context;
+use requests::headroom::MemoryReport;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -22,6 +24,9 @@ pub const COUNTDOWNS_PATH: &str = "/peer/v1/countdowns";
 
 /// Where it takes a [`ReachRequest`].
 pub const REACH_PATH: &str = "/peer/v1/reach";
+
+/// Where it returns a [`MemoryReport`].
+pub const MEMORY_PATH: &str = "/peer/v1/memory";
 
 /// The peer may wait for the acceptor in vain.
 const REACH_TIMEOUT: Duration = Duration::from_secs(4);
@@ -53,6 +58,11 @@ impl InquiryClient {
     /// Whether the peer responds, and says that it cannot call the acceptor.
     pub async fn misses(&self, request: ReachRequest) -> bool {
         self.ask(REACH_PATH, request, REACH_TIMEOUT).await == Ok(Some(false))
+    }
+
+    /// How full the peer's memory is, if it says.
+    pub async fn memory(&self) -> Option<MemoryReport> {
+        self.ask(MEMORY_PATH, (), TIMEOUT).await.ok()?
     }
 
     pub fn url(&self) -> &str {

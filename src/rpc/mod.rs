@@ -51,7 +51,9 @@ pub use batch::{
 pub use client::PeerClient;
 #[doc(hidden)]
 pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
-pub(crate) use inquiries::{COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH};
+pub(crate) use inquiries::{
+    COUNTDOWNS_PATH, CountdownPage, InquiryClient, MEMORY_PATH, REACH_PATH,
+};
 pub(crate) use large_values::LargeValueLink;
 pub use link::{Link, LinkLoad};
 pub(crate) use pool::raised;

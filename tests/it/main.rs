@@ -26,6 +26,7 @@ mod exactly_once;
 mod example;
 mod failover;
 mod faults;
+mod full_memory;
 mod grpc;
 mod hostile_clients;
 mod hostile_peers;

@@ -17,6 +17,8 @@ pub enum AutoCompaction {
     Periodic(Duration),
     /// This many revisions.
     Revision(u64),
+    /// As much as fits into the memory, the disk and the quota.
+    Fit,
 }
 
 impl AutoCompaction {
@@ -34,7 +36,9 @@ impl AutoCompaction {
                 _ => Err(invalid("whole hours or a duration of at least 1s, such as 30m")),
             },
             ("revision", count) => count.map(Self::Revision).map_err(|_| invalid("a whole number")),
-            (mode, _) => Err(format!("invalid mode {mode:?}; expected periodic or revision")),
+            ("fit", Ok(0)) => Ok(Self::Fit),
+            ("fit", _) => Err(invalid("none, because the mode fit keeps as much as fits")),
+            (mode, _) => Err(format!("invalid mode {mode:?}; expected periodic, revision or fit")),
         }
     }
 }
@@ -43,13 +47,15 @@ impl AutoCompaction {
 #[serde(deny_unknown_fields, expecting = "an object with mode and retention")]
 struct Fields {
     mode: Option<String>,
-    retention: Value,
+    retention: Option<Value>,
 }
 
 impl TryFrom<Fields> for AutoCompaction {
     type Error = String;
 
     fn try_from(Fields { mode, retention }: Fields) -> Result<Self, String> {
+        let implied = (mode.as_deref() == Some("fit")).then(|| 0.into());
+        let retention = retention.or(implied).ok_or("missing field `retention`")?;
         Self::parse(mode.as_deref(), retention.as_str().unwrap_or(&retention.to_string()))
     }
 }
@@ -62,7 +68,8 @@ impl From<AutoCompaction> for Fields {
                 ("periodic", humantime::format_duration(time).to_string().into())
             }
             AutoCompaction::Revision(count) => ("revision", count.into()),
+            AutoCompaction::Fit => ("fit", 0.into()),
         };
-        Fields { mode: Some(mode.into()), retention }
+        Fields { mode: Some(mode.into()), retention: Some(retention) }
     }
 }

@@ -280,11 +280,16 @@ async fn complete(
         true => alarm_of_probe(client).await,
         false => told["v3"]["alarms"].clone(),
     };
+    for field in ["memoryUse", "room"] {
+        shown[field] = told[field].clone();
+    }
     shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let status: NodeStatus = read(&told);
     let mut troubles = Vec::from_iter(refused);
     troubles.extend(status.is_disk_full().then(|| "its disk is full".to_owned()));
+    let keeps_history = status.v3.as_ref().is_some_and(|v3| !v3.fits_history);
+    troubles.extend(status.memory_use.as_ref().and_then(|memory| memory.warning(keeps_history)));
     troubles.extend(repair::trouble(&status.repair));
     troubles.extend(status.address_problems.iter().cloned().chain(links::troubles(&status)));
     shown["isDamaged"] = status.repair.scrub.damage.is_some().into();

@@ -13,6 +13,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::ops::Bound;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,6 +25,7 @@ pub use durable_log::{Durability, Usage, Work};
 use super::error::StoreError;
 use super::files::{create_directory, lock_file};
 use super::format::{FORMAT, allows_upgraded_log};
+use super::memory_gauge::MemoryGauge;
 use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::writes::{STATES, Space, Writes};
 
@@ -40,7 +42,7 @@ pub type Pair = (Bytes, Bytes);
 /// call fails, also those of views: nobody knows then what is on the disk, and
 /// the process must end.
 #[derive(Clone)]
-pub struct Disk(Log);
+pub struct Disk(Log, Arc<MemoryGauge>);
 
 impl Disk {
     /// Opens what a node has stored in a directory, which is created if it is missing.
@@ -68,7 +70,7 @@ impl Disk {
         if stamp.is_some_and(|stamp| allows_upgraded_log(&stamp)) {
             log.upgrade();
         }
-        Ok(Disk(log))
+        Ok(Disk(log, Arc::default()))
     }
 
     /// Calls `handler` within a second after a real disk has failed or a read has found damage,
@@ -159,6 +161,30 @@ impl Disk {
     /// refused, since after a write that finds none every call fails.
     pub fn is_full(&self) -> bool {
         self.0.is_full()
+    }
+
+    /// Lets the store know how full the memory of its node is.
+    #[doc(hidden)]
+    pub fn with_memory(self, gauge: Arc<MemoryGauge>) -> Disk {
+        Disk(self.0, gauge)
+    }
+
+    /// The memory of its node.
+    #[doc(hidden)]
+    pub fn memory(&self) -> &MemoryGauge {
+        &self.1
+    }
+
+    /// Whether the disk or the memory is full.
+    #[doc(hidden)]
+    pub fn rejects_growth(&self) -> bool {
+        self.is_full() || self.memory().is_full()
+    }
+
+    /// Why it [rejects growth](Disk::rejects_growth).
+    #[doc(hidden)]
+    pub fn why_full(&self) -> &'static str {
+        if self.is_full() { "no space is left on its disk" } else { "its memory is full" }
     }
 
     /// Its log, for upkeep that does not concern the contents.

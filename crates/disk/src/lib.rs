@@ -11,6 +11,7 @@ pub mod encoding;
 mod error;
 mod files;
 mod format;
+mod memory_gauge;
 mod open_error;
 mod owner;
 mod sharing;
@@ -29,6 +30,8 @@ pub use durable_log::{Contents, RESERVE_BYTES, SimulatedDirectory, TornTail};
 pub use encoding::{decode, encode, encode_at, encode_behind, encoded_level};
 pub use error::StoreError;
 pub use files::{create_directory, replace_json, sync_directory};
+#[doc(hidden)]
+pub use memory_gauge::{MemoryGauge, MemoryStage};
 pub use open_error::{OpenError, STORE_FORMAT};
 pub use owner::{Owner, ReplicaIdentity, claim};
 pub use snapshot_content::{SnapshotReader, SnapshotWriter};

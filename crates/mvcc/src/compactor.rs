@@ -34,6 +34,12 @@ impl Compactor {
         Compactor { kept_revisions, period: REVISION_PERIOD, ..Self::default() }
     }
 
+    /// The time between compactions.
+    #[doc(hidden)]
+    pub fn period(&self) -> Duration {
+        self.period
+    }
+
     /// How often to call [`Compactor::tick`].
     pub fn interval(&self) -> Duration {
         self.period / SAMPLES

@@ -5,11 +5,15 @@
 
 #![allow(missing_docs)]
 
+mod room;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
+
+pub use self::room::{MemoryUse, Room};
 
 /// Reads what any release wrote. A field that is absent or has another type gets its default, and
 /// does not hide the others.
@@ -46,6 +50,10 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "is_default")]
     pub disk: Option<DiskStatus>,
     #[serde(skip_serializing_if = "is_default")]
+    pub memory_use: Option<MemoryUse>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub room: Room,
+    #[serde(skip_serializing_if = "is_default")]
     pub v3: Option<V3Status>,
     #[serde(skip_serializing_if = "is_default")]
     pub member_names: Option<BTreeMap<String, String>>,
@@ -63,6 +71,10 @@ pub struct NodeStatus {
 impl NodeStatus {
     pub fn member_name(&self, id: &str) -> Option<&str> {
         self.member_names.as_ref()?.get(id).map(String::as_str)
+    }
+
+    pub fn is_memory_full(&self) -> bool {
+        self.memory_use.as_ref().is_some_and(|memory| memory.is_full)
     }
 
     pub fn is_disk_full(&self) -> bool {
@@ -145,6 +157,9 @@ pub struct Member {
     #[serde(skip_serializing_if = "is_default")]
     pub serving: Option<bool>,
     pub problem: Option<String>,
+    /// Whether the problem is a full disk or full memory, so that it still serves reads.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_full: bool,
     /// Whether the problem is silence. Only the node that measured it knows.
     #[serde(skip)]
     pub is_silent: bool,
@@ -155,6 +170,12 @@ pub struct Member {
 pub struct V3Status {
     pub revision: Option<i64>,
     pub compacted_revision: Option<i64>,
+    /// The earliest time that the history covers, since the Unix epoch.
+    #[serde(skip_serializing_if = "is_default")]
+    pub history_start_ms: Option<i64>,
+    /// Whether automatic compaction keeps as much history as fits.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fits_history: bool,
     pub keys: u64,
     pub leases: Option<u64>,
     pub watchers: Option<u64>,

@@ -198,7 +198,7 @@ pub struct Probed {
     pub reaches_prober: bool,
     /// Whether it and a quorum can call one another, and it has space for entries.
     pub is_eligible: bool,
-    /// Whether no space is left on its disk.
+    /// Whether its disk or its memory is full.
     pub is_full: bool,
 }
 

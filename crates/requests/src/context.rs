@@ -15,6 +15,7 @@ use crate::clients::{Limit, Registry, SlowLog};
 use crate::clocks::Clocks;
 use crate::distances::Distances;
 use crate::environment::{Environment, System};
+use crate::headroom::Headroom;
 use crate::memory::{self, Memory};
 
 /// How long a command may take by default, and at most.
@@ -45,6 +46,7 @@ pub struct Context {
     pub clocks: Clocks,
     pub distances: Distances,
     memory: OnceLock<Memory>,
+    pub headroom: Arc<Headroom>,
     /// The watchers of all APIs.
     pub watchers: Limit,
     /// gRPC streams and waiting calls.
@@ -81,6 +83,7 @@ impl Context {
             slow_log: SlowLog::default(),
             distances: Distances::default(),
             memory: OnceLock::new(),
+            headroom: Arc::default(),
             watchers: Limit::new(100_000),
             streams: Limit::new(65_536),
             codec_threads: Limit::with_unbounded_queue(4),

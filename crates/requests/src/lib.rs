@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `context`, `environment` | what belongs to one node; its clocks, randomness and threads |
 //! | `clients`, `memory`, `admission` | who sends a request, and whether there is room for it |
+//! | `headroom` | how close the process is to its memory limit, and who may still add data |
 //! | `service`, `keyspace`, `subscription` | the raw and v2 keys on either protocol, and their watchers |
 //! | `v3` | etcd v3's keys, watches, leases, locks and logins |
 //! | `redis`, `registers` | the queues of Redis requests, and the CASPaxos commands that they become |
@@ -33,6 +34,8 @@ pub mod environment;
 mod failed_proposals;
 #[doc(hidden)]
 pub mod handoff;
+#[doc(hidden)]
+pub mod headroom;
 #[doc(hidden)]
 pub mod keyspace;
 mod local_view;

@@ -7,7 +7,7 @@
 //! deadlock.
 
 mod budget;
-mod machine;
+pub(crate) mod machine;
 mod queue;
 
 use std::path::Path;
@@ -89,6 +89,11 @@ impl Memory {
             &self.v2_watchers,
             &self.v3_watchers,
         ]
+    }
+
+    /// What all shares hold now.
+    pub(crate) fn used_bytes(&self) -> u64 {
+        self.shares().map(|share| share.used_bytes() as u64).iter().sum()
     }
 
     /// Logs the total, and warns if the machine has less.

@@ -15,6 +15,7 @@ use resp::{State, Swap, Write};
 
 use self::translation::Translation;
 use crate::admission::{Admission, Admitter};
+use crate::headroom::census;
 
 /// Older proposers would restart a countdown at every write that keeps it.
 const NEEDED_LEVEL: FeatureLevel = FeatureLevel::new(3);
@@ -92,6 +93,9 @@ impl Registers {
         write: Write,
     ) -> Result<Swap, Refusal> {
         let bytes = value_bytes(&write)?;
+        if expected.is_none() && adds_data(&State::default(), &write) {
+            self.admitter.context.headroom.admit(census::of_key(key.as_str()))?;
+        }
         let accepts_absent = write == Write::Delete && expected.is_none();
         let (command, lifetime) = self.translation().swap(write, expected);
         let operation = Operation::Command(command.into(), lifetime, None);
@@ -112,6 +116,18 @@ impl Registers {
         size_bytes: usize,
         change: impl Fn(State, u64) -> Option<Write> + Send + Sync + 'static,
     ) -> Result<(State, State), Refusal> {
+        let headroom = &self.admitter.context.headroom;
+        let key_bytes = census::of_key(key.as_str());
+        let is_limited = headroom.limits_clients();
+        if is_limited {
+            // A read decides, because even a round that changes nothing would create a register.
+            let state = Box::pin(self.read(key.clone())).await?;
+            if state.ttl_ms.is_none()
+                && change(state.clone(), 0).is_some_and(|write| adds_data(&state, &write))
+            {
+                headroom.admit(key_bytes)?;
+            }
+        }
         let change = Arc::new(change);
         let shared = change.clone();
         let translation = self.translation();
@@ -128,6 +144,11 @@ impl Registers {
         });
         let bytes = size_bytes.min(MAX_VALUE_BYTES);
         let (before, after) = self.run(key, Operation::Function(function), bytes).await?;
+        let has_grown = before.value.is_none() && after.value.is_some()
+            || before.ttl_ms.is_none() && after.ttl_ms.is_some();
+        if has_grown && !is_limited {
+            headroom.count(key_bytes);
+        }
         if before.index == after.index
             && let Some(skipped) = change(before.clone(), 0)
         {
@@ -203,6 +224,16 @@ impl Registers {
 fn to_state(record: Record, ttl: Option<Ttl>) -> State {
     let ttl_ms = ttl.map(|it| it.remaining_ms);
     State { value: record.value, index: record.modified_index, ttl_ms }
+}
+
+/// Whether a write to a key without a TTL creates the key or gives it a TTL.
+fn adds_data(state: &State, write: &Write) -> bool {
+    match write {
+        Write::Set(_, resp::Lifetime::Millis(_)) => true,
+        Write::Set(..) => state.value.is_none(),
+        Write::Renew(_) => state.value.is_some(),
+        Write::Delete => false,
+    }
 }
 
 /// The size of the value that a write stores, unless that is too large.

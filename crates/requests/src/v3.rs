@@ -6,6 +6,7 @@ mod contenders;
 mod counters;
 mod errors;
 mod feed;
+mod fitting;
 mod leases;
 mod login;
 mod pages;
@@ -16,11 +17,13 @@ mod range_parts;
 mod reads;
 mod renewals;
 mod requests;
+mod retention;
 mod tokens;
 mod watches;
 mod withdrawal;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use config::EtcdOptions;
@@ -45,6 +48,7 @@ use crate::clients::Holder;
 use crate::context::Context;
 use crate::failed_proposals::FAILED_PROPOSALS;
 use crate::handoff::{self, Handoff, Inbox};
+use crate::headroom::census;
 use crate::permit::Permit;
 use crate::raft_loop::RaftLoop;
 
@@ -90,6 +94,10 @@ struct Member {
     etcd: Arc<EtcdOptions>,
     tokens: Tokens,
     passwords: Passwords,
+    /// Whether the oldest history goes when room is short.
+    fits_history: AtomicBool,
+    /// The largest write that waits for room in the quota.
+    awaited_bytes: AtomicU64,
 }
 
 impl V3 {
@@ -112,7 +120,7 @@ impl V3 {
 
     /// Runs a command. Once it is admitted, dropping the future does not cancel it.
     pub async fn execute(&self, command: Command) -> Result<Output, Error> {
-        Ok(self.propose(Proposal::within(&command, self.request_limits())?).await?.0)
+        Ok(self.propose(self.prepare(&command)?).await?.0)
     }
 
     /// Waits until this replica has applied all writes that completed before the call.
@@ -142,6 +150,8 @@ impl V3 {
             tokens: Tokens::new(id, etcd.auth_token_ttl),
             passwords: Passwords::new(admitter.context.clone(), etcd.bcrypt_cost),
             admitter,
+            fits_history: AtomicBool::default(),
+            awaited_bytes: AtomicU64::default(),
             etcd,
         };
         (V3 { member: Arc::new(member), caller: Caller::Member }, inbox)
@@ -177,7 +187,7 @@ impl V3 {
 
     /// Catches up if that is likely to succeed, for requests that must also work without a quorum.
     pub async fn try_catch_up(&self) -> Result<(), Error> {
-        if self.replica().hears_leader() && !self.replica().state().is_disk_full() {
+        if self.replica().hears_leader() && !self.replica().rejects_entries() {
             let _ = self.as_member().catch_up().await;
         }
         self.readmit_login().await
@@ -199,6 +209,16 @@ impl V3 {
         mvcc::is_planted(self.member.feed.bug, bug)
     }
 
+    /// Validates and encodes a command, unless its client may not add what it carries.
+    fn prepare(&self, command: &Command) -> Result<Proposal, Error> {
+        let proposal = Proposal::within(command, self.request_limits())?;
+        self.admit_growth(command).map(|()| proposal)
+    }
+
+    fn admit_growth(&self, command: &Command) -> Result<(), Error> {
+        self.context().headroom.admit(census::of_v3(command)).map_err(v3_error)
+    }
+
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
         // A leader of an earlier release could not say what is wrong.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
@@ -207,7 +227,10 @@ impl V3 {
             level().map_err(|low| Error::new(Code::FailedPrecondition, low.to_string()))?;
         }
         if self.exceeds_quota(&proposal) {
-            return Err(Box::pin(self.report_quota()).await);
+            match self.fits_history() {
+                true => Box::pin(self.await_quota(&proposal)).await?,
+                false => return Err(Box::pin(self.report_quota()).await),
+            }
         }
         match self.submit(self.signed(&proposal)).await {
             // It had no effect, and this member may not have known that it needed a user.

@@ -78,12 +78,12 @@ impl EmbeddedStore {
         membership.id = id;
         membership.open(drawn);
         let mut registers = DiskRegisters {
+            known: Cache::new(disk.memory().cache_bytes(KNOWN_BYTES)),
             disk,
             directory: directory.into(),
             writes: Writes::default(),
             is_durable: true,
             level_to_stamp: None,
-            known: Cache::new(KNOWN_BYTES),
         };
         registers.set_membership(&membership);
         registers.commit(Durability::Now).map_err(|error| failed(error.to_string()))?;
@@ -344,7 +344,7 @@ impl Registers for DiskRegisters {
     }
 
     fn is_full(&self) -> bool {
-        self.disk.is_full()
+        self.disk.rejects_growth()
     }
 
     fn has_space_for_deletes(&self) -> bool {
@@ -366,5 +366,9 @@ impl AcceptorStore for EmbeddedStore {
         // After a failed sync nobody knows what is on the disk, and a second one would
         // report success for pages that the first one dropped.
         self.serve_calls(calls).inspect_err(|error| self.broken = Some(error.clone()))
+    }
+
+    fn why_full(&self) -> String {
+        self.disk().why_full().into()
     }
 }

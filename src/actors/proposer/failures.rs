@@ -18,7 +18,9 @@ impl Proposer {
         match (&failure, &self.unidentified) {
             (Failure::Failed, Some((why, _))) => Refusal::Failed(self.explain_unidentified(why)),
             (Failure::Full(full), _) => {
-                Refusal::Full(self.with_reasons(full, |rest| Failure::Full(rest).to_string()))
+                // An acceptor's reply does not say which of the two is full.
+                let generic = |rest| format!("{}, or in memory", Failure::Full(rest));
+                Refusal::Full(self.with_reasons(full, generic))
             }
             // A quorum that is missing shows by its silence, whatever the mark.
             (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {

@@ -247,13 +247,14 @@ fn raft_settings(given: &Given) -> Result<RaftSettings, String> {
 }
 
 fn auto_compaction(given: &Given, notes: &mut Vec<Note>) -> Result<AutoCompaction, String> {
-    let modes = [("periodic", "periodic"), ("revision", "revision")];
+    let modes = [("periodic", "periodic"), ("revision", "revision"), ("fit", "fit")];
     let mode = given.choice("auto-compaction-mode", &modes)?;
     let retention = given.text("auto-compaction-retention");
     // Go's durations include fractions such as 0.5h.
     let plain = match values::duration(retention) {
         None => retention.to_owned(),
         Some(Duration::ZERO) => "0".into(),
+        Some(_) if mode == "fit" => retention.to_owned(),
         Some(time) if mode == "periodic" => format!("{}ms", time.as_millis().max(1000)),
         Some(time) => {
             let line = format!(

@@ -129,7 +129,7 @@ pub const SETTINGS: &[Setting] = &[
     // The API
     honoured("enable-v2", Bool, "false", "Also serve the v2 API"),
     honoured("enable-grpc-gateway", Bool, "true", "Serve the JSON gateway"),
-    honoured("auto-compaction-mode", Text, "periodic", "periodic or revision"),
+    honoured("auto-compaction-mode", Text, "periodic", "periodic, revision, or fit (keep what fits)"),
     honoured("auto-compaction-retention", Text, "0", "History to keep; 0 keeps all of it"),
     honoured("quota-backend-bytes", Signed, "0", "Raise NOSPACE above this size; 0 means no quota"),
     honoured("max-request-bytes", Count, "1572864", "Largest request, up to 10 MiB"),

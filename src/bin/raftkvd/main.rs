@@ -96,7 +96,8 @@ struct Arguments {
     /// cluster; it has no effect once the cluster is restored
     #[structopt(long, conflicts_with = "force-new-cluster")]
     await_restore: bool,
-    /// How to read --auto-compaction-retention: periodic or revision (default: periodic)
+    /// How to read --auto-compaction-retention: periodic or revision (default: periodic). The mode
+    /// fit takes no retention, and keeps as much history as fits
     #[structopt(long, value_name = "MODE")]
     auto_compaction_mode: Option<String>,
     /// The v3 history to keep: hours or a duration such as 30m, or a number of revisions

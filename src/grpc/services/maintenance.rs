@@ -48,7 +48,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     })
 }
 
-/// Besides the replicated alarms, NOSPACE is reported for exactly as long as a disk is full.
+/// Besides the replicated alarms, NOSPACE is reported for exactly as long as a member is full.
 pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let action = AlarmAction::try_from(request.action).map_err(malformed)?;
     let kind = AlarmType::try_from(request.alarm).map_err(malformed)?;
@@ -76,7 +76,7 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, E
             let full = full.find(|id| [0, *id].contains(&request.member_id));
             if let Some(id) = full.filter(|_| kind != AlarmType::Corrupt) {
                 let why = format!(
-                    "member {id} is still out of disk space; freeing some clears the alarm"
+                    "member {id} is still out of disk space or memory; freeing some clears the alarm"
                 );
                 return Err(Error::new(Code::FailedPrecondition, why));
             }

@@ -6,10 +6,11 @@ use std::time::Duration;
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
 use node_status::{
-    Alarms, DiskStatus, NodeStatus, Progress, Repair, ReplicaStatus, V3Status, read,
+    Alarms, DiskStatus, NodeStatus, Progress, Repair, ReplicaStatus, Room, V3Status, read,
 };
 use requests::V3;
 use requests::context::context;
+use requests::headroom::disk_room_bytes;
 use serde_json::{Map, Value, json};
 
 use super::redundancy;
@@ -112,6 +113,8 @@ async fn status(state: &ClientState) -> NodeStatus {
         clock_lead_ms: context().clocks.leads(state.etcd().is_etcd),
         memory: context().memory().describe(),
         disk: describe_disk(state),
+        memory_use: context().headroom.describe(),
+        room: describe_room(state),
         repair: health_checks::describe(state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
         ..NodeStatus::default()
@@ -144,6 +147,15 @@ async fn status(state: &ClientState) -> NodeStatus {
     all
 }
 
+fn describe_room(state: &ClientState) -> Room {
+    let in_quota = |v3: V3| Some(v3.quota_bytes()?.saturating_sub(v3.status().size_bytes));
+    Room {
+        memory_bytes: context().headroom.room_bytes(),
+        disk_bytes: state.disk.as_ref().and_then(disk_room_bytes),
+        quota_bytes: state.service.v3().and_then(in_quota),
+    }
+}
+
 fn describe_disk(state: &ClientState) -> Option<DiskStatus> {
     let disk = state.disk.as_ref()?;
     let Usage { segments, written_bytes, live_bytes } = disk.usage();
@@ -173,6 +185,8 @@ fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
     V3Status {
         revision: Some(status.revision),
         compacted_revision: Some(status.compacted.max(0)),
+        history_start_ms: v3.history_start_ms(),
+        fits_history: v3.fits_history(),
         keys: status.keys,
         leases: Some(status.leases),
         watchers: Some(state.metrics.gauge("gryadka_v3_watchers").unwrap_or_default() as u64),

@@ -86,6 +86,9 @@ async fn checks(checked: Result<(), Refusal>, state: &ClientState) -> HttpRespon
         true => "[-]disk full: changes are refused".into(),
         false => "[+]disk ok".into(),
     });
+    if context().headroom.gauge.is_full() {
+        lines.push("[-]memory full: new data is rejected".into());
+    }
     if state.chaos.is_in_force() {
         lines.push("[-]chaos in force: messages are dropped or delayed on purpose".into());
     }
@@ -108,11 +111,14 @@ async fn checks(checked: Result<(), Refusal>, state: &ClientState) -> HttpRespon
     response.content_type("text/plain; charset=utf-8").body(lines.join("\n"))
 }
 
-/// Says so when no space is left on the node's disk, which refuses changes then, and when
+/// Says so when the node's disk or memory is full, so that it refuses changes, and when
 /// something is done to its messages on purpose.
 fn with_troubles(mut shown: Value, ClientState { disk, chaos, .. }: &ClientState) -> Value {
     if disk.as_ref().is_some_and(Disk::is_full) {
         shown["disk"] = "full".into();
+    }
+    if context().headroom.gauge.is_full() {
+        shown["memory"] = "full".into();
     }
     if chaos.is_in_force() {
         let matrix = chaos.matrix().ok().flatten();

@@ -172,10 +172,10 @@ async fn report(checks: &[Check], parameters: &Parameters, state: &ClientState) 
     response.content_type("text/plain; charset=utf-8").body(body)
 }
 
-/// The replicated alarms, and NOSPACE if this node's own disk is full. Another member's disk does
+/// The replicated alarms, and NOSPACE if this node's disk or memory is full. Another member does
 /// not count, since a quorum may still take writes.
 fn alarms(state: &ClientState) -> Vec<AlarmType> {
     let replicated = state.service.v3().map(|v3| v3.alarms()).unwrap_or_default();
-    let full = state.disk.as_ref().is_some_and(Disk::is_full).then_some(AlarmType::Nospace);
+    let full = state.disk.as_ref().is_some_and(Disk::rejects_growth).then_some(AlarmType::Nospace);
     replicated.iter().map(|it| it.alarm()).chain(full).collect()
 }

@@ -10,6 +10,7 @@ use node_status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatu
 use requests::context::context;
 use tokio::time::timeout;
 
+use crate::actors::StoreProblems;
 use crate::caspaxos::AcceptorStatus;
 use crate::http::ClientState;
 use crate::identity::ClusterId;
@@ -75,7 +76,8 @@ fn acceptor_problem(
     ours: Option<ClusterId>,
 ) -> Option<Member> {
     if let Some(problem) = link.problem {
-        return Some(failed(problem));
+        let is_full = [StoreProblems::FULL_DISK, StoreProblems::FULL_MEMORY].contains(&&*problem);
+        return Some(Member { is_full, ..failed(problem) });
     }
     let Some(status) = status else { return silence(link.silent_ms).or(Some(failed(UNREACHABLE))) };
     match (status.cluster, ours) {
@@ -90,7 +92,7 @@ fn acceptor_problem(
 
 fn replica_problem(replica: &ReplicaStatus, id: u64) -> Option<Member> {
     if replica.full_members.contains(&id) {
-        return Some(failed("its disk is full"));
+        return Some(Member { is_full: true, ..failed("its disk is full, or its memory is") });
     }
     if replica.unfit_members.contains(&id) {
         return Some(failed("it is being repaired, or cannot reach a quorum"));
@@ -110,11 +112,11 @@ fn silence(silent_ms: f64) -> Option<Member> {
 }
 
 fn serving() -> Member {
-    Member { serving: Some(true), problem: None, is_silent: false }
+    Member { serving: Some(true), ..Member::default() }
 }
 
 fn failed(problem: impl Into<String>) -> Member {
-    Member { serving: Some(false), problem: Some(problem.into()), is_silent: false }
+    Member { serving: Some(false), problem: Some(problem.into()), ..Member::default() }
 }
 
 #[cfg(test)]

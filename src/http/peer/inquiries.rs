@@ -1,6 +1,7 @@
-//! Responds to a CASPaxos node that has just started.
+//! Responds to what another node asks outside its protocol.
 
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
+use requests::context::context;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -8,14 +9,20 @@ use super::{NOT_A_NODE, PeerState};
 use crate::actors::Countdowns;
 use crate::http::resources::otherwise;
 use crate::operations::AcceptorAdmin;
-use crate::rpc::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, decode, encode};
+use crate::rpc::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, MEMORY_PATH, REACH_PATH, decode, encode};
 use crate::serving::body;
 use crate::tls::Caller;
 
 /// Enough for a key and the name of a cluster.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// Adds the routes to a peer listener.
+/// Adds the route that both protocols have.
+pub fn add_memory(config: &mut web::ServiceConfig) {
+    let resource = web::resource(MEMORY_PATH).route(web::post().to(memory));
+    config.service(resource.default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
+}
+
+/// Adds CASPaxos's routes to a peer listener.
 pub fn add(config: &mut web::ServiceConfig, acceptors: AcceptorAdmin) {
     // The route for batches uses it too.
     config.app_data(acceptors);
@@ -32,8 +39,8 @@ async fn page(
     payload: web::Payload,
     state: web::Data<PeerState>,
 ) -> HttpResponse {
-    respond(&request, payload, &state, async |acceptors, after| {
-        Countdowns::of(acceptors.shards()).page(after).await
+    respond(&request, payload, &state, async |after| {
+        Countdowns::of(acceptors(&request).shards()).page(after).await
     })
     .await
 }
@@ -43,8 +50,19 @@ async fn reach(
     payload: web::Payload,
     state: web::Data<PeerState>,
 ) -> HttpResponse {
-    respond(&request, payload, &state, async |acceptors, asked| acceptors.reaches(asked).await)
-        .await
+    respond(&request, payload, &state, async |asked| acceptors(&request).reaches(asked).await).await
+}
+
+async fn memory(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<PeerState>,
+) -> HttpResponse {
+    respond(&request, payload, &state, async |()| Some(context().headroom.report())).await
+}
+
+fn acceptors(request: &HttpRequest) -> &AcceptorAdmin {
+    request.app_data().expect("the route has them")
 }
 
 /// `serve` returns `None` if this node cannot tell.
@@ -52,7 +70,7 @@ async fn respond<Asked: DeserializeOwned, Response: Serialize>(
     request: &HttpRequest,
     payload: web::Payload,
     state: &PeerState,
-    serve: impl AsyncFnOnce(&AcceptorAdmin, Asked) -> Option<Response>,
+    serve: impl AsyncFnOnce(Asked) -> Option<Response>,
 ) -> HttpResponse {
     if request.conn_data::<Caller>().is_some_and(|caller| !caller.is_any_node()) {
         return HttpResponse::Forbidden().body(NOT_A_NODE);
@@ -69,7 +87,7 @@ async fn respond<Asked: DeserializeOwned, Response: Serialize>(
     if state.chaos.is_cut() {
         return HttpResponse::ServiceUnavailable().finish();
     }
-    match serve(request.app_data().expect("the route has them"), asked).await {
+    match serve(asked).await {
         Some(response) => HttpResponse::Ok().body(encode(&response)),
         None => HttpResponse::ServiceUnavailable().finish(),
     }

@@ -68,6 +68,19 @@ fn a_quota_holds_for_writes_through_another_member_and_a_learner_may_have_two_ur
 }
 
 #[test]
+fn the_mode_fit_keeps_the_history_within_the_quota_without_an_alarm() {
+    let site = Site::new();
+    let flags = format!("{PAIR} --quota-backend-bytes=100000 --auto-compaction-mode=fit");
+    let _members = [1, 2].map(|member| site.start(member, &flags));
+    for _ in 0..40 {
+        site.call(2, "kv/put", &json!({ "key": "aw==", "value": "A".repeat(6000) }));
+    }
+    assert!(site.call(1, "maintenance/alarm", &json!({}))["alarms"].is_null());
+    let oldest = site.try_call(2, "kv/range", &json!({ "key": "aw==", "revision": 2 }));
+    assert!(oldest.to_string().contains("compacted"), "{oldest}");
+}
+
+#[test]
 fn members_call_each_other_through_unix_sockets() {
     let site = Site::new();
     let flags = |member| {

@@ -24,6 +24,9 @@ tests:
       # No alert from a leader of an earlier term.
       - {series: 'gryadka_raft_term{job="gryadka",instance="p3"}', values: 4+0x20}
       - {series: 'gryadka_replica_blocks_writes{job="gryadka",instance="p3",replica="2"}', values: 1+0x20}
+      - {series: 'gryadka_memory_low{job="gryadka",instance="p1"}', values: 1+0x20}
+      - {series: 'gryadka_memory_full{job="gryadka",instance="p1"}', values: 0+0x20}
+      - {series: 'gryadka_memory_limits_clients{job="gryadka",instance="p1"}', values: 1+0x20}
       # No alert for many tombstones that are collected in time.
       - {series: 'gryadka_deleted_keys{job="gryadka-dev",instance="d"}', values: 900000+0x20}
       - {series: 'gryadka_deleted_keys_oldest_seconds{job="gryadka-dev",instance="d"}', values: 90+0x20}
@@ -44,3 +47,5 @@ tests:
           - {labels: '{alertname="GryadkaAlarm"}', value: 1}
           - {labels: '{alertname="GryadkaWritesStalled"}', value: 1}
           - {labels: '{alertname="GryadkaAcceptorBlocksWrites"}', value: 1}
+          - {labels: '{alertname="GryadkaMemoryLow"}', value: 1}
+          - {labels: '{alertname="GryadkaMemoryFull"}', value: 1}

@@ -39,3 +39,12 @@ fn a_bare_number_means_hours_and_nonsense_is_rejected() {
         assert!(AutoCompaction::parse(Some(mode), text).is_err(), "{mode} {text}");
     }
 }
+
+#[test]
+fn only_the_mode_fit_has_no_retention() {
+    let read = |setting| serde_json::from_value::<AutoCompaction>(setting).ok();
+    assert_eq!(read(json!({ "mode": "fit" })), Some(AutoCompaction::Fit));
+    assert_eq!(read(json!(AutoCompaction::Fit)), Some(AutoCompaction::Fit));
+    assert_eq!(read(json!({ "mode": "fit", "retention": "1h" })), None);
+    assert_eq!(read(json!({ "mode": "periodic" })), None);
+}

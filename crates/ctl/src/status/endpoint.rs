@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use node_status::{Alarms, Member, NodeStatus, Redundancy, V3Status};
+use node_status::{Alarms, Member, MemoryUse, NodeStatus, Redundancy, Room, V3Status};
 
 use super::TIMEOUT;
 use crate::metrics;
@@ -36,8 +36,10 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
     let get = |name: &str| samples.clone().find(|sample| sample.0 == name).map(|sample| sample.1);
     let members = samples.clone().filter_map(|(name, serves)| {
         let id = name.strip_prefix("gryadka_member_serving{member=\"")?.strip_suffix("\"}")?;
-        let problem = (serves == 0).then(|| "does not serve".into());
-        Some((id.to_owned(), Member { problem, ..Member::default() }))
+        let is_full = get(&format!("gryadka_member_full{{member=\"{id}\"}}")) == Some(1);
+        let problem = if is_full { "does not serve: it is full" } else { "does not serve" };
+        let problem = (serves == 0).then(|| problem.into());
+        Some((id.to_owned(), Member { problem, is_full, ..Member::default() }))
     });
     let names = samples.clone().filter_map(|(name, _)| {
         let labels = name.strip_prefix("gryadka_member_info{member=\"")?.strip_suffix("\"}")?;
@@ -80,6 +82,9 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
         v3: count("gryadka_v3_keys").map(|keys| V3Status {
             revision: get("etcd_debugging_mvcc_current_revision"),
             compacted_revision: get("etcd_debugging_mvcc_compact_revision"),
+            history_start_ms: get("gryadka_v3_history_start_timestamp_seconds")
+                .map(|seconds| seconds.saturating_add(1).saturating_mul(1000)),
+            fits_history: is_set("gryadka_v3_fits_history"),
             keys,
             size_bytes: count("etcd_mvcc_db_total_size_in_use_in_bytes"),
             quota_bytes: count("etcd_server_quota_backend_bytes"),
@@ -89,6 +94,12 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
             watchers: count("gryadka_v3_watchers"),
             ..V3Status::default()
         }),
+        memory_use: memory_use(text, count),
+        room: Room {
+            memory_bytes: count("gryadka_memory_room_bytes"),
+            disk_bytes: count("gryadka_disk_room_bytes"),
+            quota_bytes: count("gryadka_quota_room_bytes"),
+        },
         ..NodeStatus::default()
     };
     let NodeStatus { replica, proposer, disk, repair, .. } = &mut status;
@@ -117,4 +128,22 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
     repair.scrub.damage =
         is_set("gryadka_scrub_found_damage").then(|| "a scrub has found damage".into());
     status
+}
+
+fn memory_use(text: &str, count: impl Fn(&str) -> Option<u64>) -> Option<MemoryUse> {
+    let label = |metric: &str| {
+        text.lines()
+            .find_map(|line| line.strip_prefix(metric)?.split('"').nth(1))
+            .map(str::to_owned)
+    };
+    Some(MemoryUse {
+        used_bytes: count("gryadka_process_memory_bytes")?,
+        limit_bytes: count("gryadka_process_memory_limit_bytes")?,
+        is_low: count("gryadka_memory_low")? == 1,
+        limits_clients: count("gryadka_memory_limits_clients")? == 1,
+        is_full: count("gryadka_memory_full")? == 1,
+        growing: label("gryadka_memory_growing_info"),
+        top_client: label("gryadka_memory_top_client_info"),
+        top_user: None,
+    })
 }

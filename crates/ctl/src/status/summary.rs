@@ -4,6 +4,7 @@ use node_status::Redundancy;
 use serde_json::json;
 
 use super::Report;
+use crate::v3_data::when::Time;
 use config::Deployment;
 
 /// How a node's line goes on about a member that does not respond to it.
@@ -11,8 +12,8 @@ pub const SILENCE: &str = " has not answered it for ";
 
 const CORRUPT: &str = "alarm CORRUPT: members hold different data, so v3 writes are rejected; \
     replace those in `etcdctl alarm list`, and disarm it";
-const NOSPACE: &str =
-    "alarm NOSPACE: v3 puts are rejected; compact, defragment, and run `etcdctl alarm disarm`";
+const NOSPACE: &str = "alarm NOSPACE: v3 puts are rejected; compact, defragment, and run \
+    `etcdctl alarm disarm`; a compaction ends undo for the history that it discards";
 
 /// Marks the nodes whose acceptor is not in the configuration, as after `shrink` or `recover`.
 pub fn note_copies(nodes: &[&Deployment], statuses: &mut [Report]) {
@@ -33,7 +34,8 @@ pub fn lines(statuses: &[Report]) -> Vec<String> {
         Some(format!("{node}: holds no copy: acceptor {id} is not in the configuration"))
     });
     // Scripts read the last lines.
-    let first = space(statuses).into_iter().chain(alarms(statuses)).chain(unused);
+    let first =
+        space(statuses).into_iter().chain(history(statuses)).chain(alarms(statuses)).chain(unused);
     first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
 }
 
@@ -92,11 +94,13 @@ pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
     }
 }
 
-/// An active alarm, or a full disk. A script that waits for the nodes may be about to free space,
+/// An active alarm, or a full node. A script that waits for the nodes may be about to free space,
 /// so for it only CORRUPT counts.
 pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> {
     let full = statuses.iter().find(|it| it.status.is_disk_full());
     let full = full.map(|it| format!("the disk of {} is full", it.node));
+    let no_memory = statuses.iter().find(|it| it.status.is_memory_full());
+    let full = full.or(no_memory.map(|it| format!("the memory of {} is full", it.node)));
     match has_waited {
         true => corruption(statuses),
         false => alarms(statuses).chain(full).next(),
@@ -127,6 +131,19 @@ fn space(statuses: &[Report]) -> Option<String> {
     (!parts.is_empty()).then(|| format!("space: {}", parts.join(", ")))
 }
 
+/// How far back undo reaches, once anything discards history.
+fn history(statuses: &[Report]) -> Option<String> {
+    let replicas = statuses.iter().flat_map(|it| &it.status.v3);
+    let v3 = replicas.max_by_key(|v3| (v3.compacted_revision, v3.fits_history))?;
+    let oldest = v3.compacted_revision.filter(|revision| *revision > 0 || v3.fits_history)?;
+    let mut line = format!("history: undo reaches back to revision {}", oldest.max(1));
+    line.extend(
+        v3.history_start_ms.map(|ms| format!(", or to {}", Time(ms).rounded_up())),
+    );
+    line.extend(v3.fits_history.then_some("; as much as fits is kept"));
+    Some(line)
+}
+
 /// Whether [`lines`] names a member that does not serve.
 pub fn has_problems(statuses: &[Report]) -> bool {
     !problems(statuses).is_empty()
@@ -150,7 +167,9 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
     let line =
         |(member, name, problem): (String, _, _)| about(&member, name, &format!(": {problem}"));
     let mut lines = Vec::from_iter(problems(statuses).into_iter().map(line));
+    let full = members.values().filter(|member| member.is_full).count() as i64;
     let verdict = match view.fault_tolerance? {
+        spare @ ..0 if spare + full >= 0 => "too many are full, so new data is rejected".to_owned(),
         ..0 => "no quorum".to_owned(),
         0 => "the next failure stops the cluster".to_owned(),
         1 => "tolerates 1 more failure".to_owned(),
@@ -240,6 +259,17 @@ mod tests {
         // The dead node is not a member.
         assert!(!counts_dead_node(&[&unaware, &unaware, &unaware, &dead].map(read)));
         assert!(!counts_dead_node(&[read(&unaware)]));
+    }
+
+    #[test]
+    fn full_members_still_form_a_quorum() {
+        let full = json!({ "problem": "full", "isFull": true });
+        let dead = json!({ "problem": "silent" });
+        for (second, verdict) in [(&full, "new data is rejected"), (&dead, "no quorum")] {
+            let members = json!({ "1": full, "2": second, "3": dead });
+            let view = json!({ "kind": "replica", "faultTolerance": -2, "members": members });
+            assert!(lines(&[read(&json!({ "redundancy": view }))])[3].ends_with(verdict));
+        }
     }
 
     #[test]

@@ -292,7 +292,7 @@ mod tests {
         fn new() -> Replica {
             let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
             disk.create_state(0).unwrap();
-            let resident = Resident::load(&disk.view(), 0).unwrap();
+            let resident = Resident::load(&disk, 0).unwrap();
             Replica { disk, summary: Summary::default(), entries: 0, leads: true, resident }
         }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::rows::{DIRECTORY, lease_tag, named_rows};
-use disk::{DiskView, StoreError};
+use disk::{Disk, StoreError};
 use kv::{Cache, Key, Record};
 use tree::{Directory, Kind, Lease};
 
@@ -25,7 +25,8 @@ pub struct Resident {
 
 impl Resident {
     /// Reads the directories and leases of a state.
-    pub fn load(view: &DiskView, state: u32) -> Result<Self, StoreError> {
+    pub fn load(disk: &Disk, state: u32) -> Result<Self, StoreError> {
+        let view = &disk.view();
         let directories = named_rows(view, state, DIRECTORY, "");
         let directories = directories.map(|row| row.map(|(key, it)| (key.as_str().into(), it)));
         let directories: BTreeMap<String, _> = directories.collect::<Result<_, _>>()?;
@@ -34,7 +35,7 @@ impl Resident {
             rows.map(move |row| row.map(|(key, lease)| ((kind, key), lease)))
         });
         Ok(Resident {
-            records: Cache::new(CACHE_BYTES),
+            records: Cache::new(disk.memory().cache_bytes(CACHE_BYTES)),
             directory_bytes: directories.keys().map(|name| directory_bytes(name)).sum(),
             directories,
             leases: leases.collect::<Result<_, _>>()?,

@@ -111,7 +111,8 @@ impl State {
         State { clock, ..self }
     }
 
-    pub(crate) fn disk(&self) -> &Disk {
+    #[doc(hidden)]
+    pub fn disk(&self) -> &Disk {
         &self.disk
     }
 

@@ -11,7 +11,7 @@
 //!    leader whose disk has owed an answer to a write for four times as long: some disks
 //!    take long at times, and those of the others may be no better. A leader that keeps losing
 //!    its quorum, as behind a congested link, stays silent until the others have had time to elect.
-//! 2. A leader whose heartbeats arrive, but that no quorum can call, or whose disk is
+//! 2. A leader whose heartbeats arrive, but that no quorum can call, or whose disk or memory is
 //!    full, hands over to a voter that is better off; and who would be such a leader does
 //!    not stand for election, for a while.
 //!
@@ -125,7 +125,7 @@ impl Replica {
     /// Tells another voter what it can do with this one.
     pub(crate) fn answer_probe(&self, from: ReplicaId) -> Reply {
         let (now, reachability) = (Instant::now(), &self.quorum.reachability);
-        let is_full = self.state.is_disk_full();
+        let is_full = self.state.disk().rejects_growth();
         Reply::Probed(Probed {
             reaches_prober: reachability.reaches(now, from),
             is_eligible: !is_full
@@ -197,7 +197,7 @@ impl Replica {
         let reachability = &self.quorum.reachability;
         let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));
         let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
-        let yields = (is_uncalled || self.state.is_disk_full()) && !eligible.is_empty();
+        let yields = (is_uncalled || self.state.disk().rejects_growth()) && !eligible.is_empty();
         looks.yields_since = yields.then(|| looks.yields_since.unwrap_or(now));
         let held_until = looks
             .yields_since
@@ -215,7 +215,8 @@ impl Replica {
                     self.consensus.url_of(me).unwrap_or_default()
                 ),
                 false => log::warn!(
-                    "replica {me}: transferring leadership because no space is left on its disk"
+                    "replica {me}: transferring leadership because {}",
+                    self.state.disk().why_full()
                 ),
             }
             if is_uncalled {

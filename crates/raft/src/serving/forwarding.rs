@@ -203,7 +203,7 @@ impl Replica {
 
     /// Waits until local reads show a forwarded write, unless a full disk keeps its entry out.
     async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
-        if !self.state.is_disk_full() {
+        if !self.rejects_entries() {
             let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
             let _ = timeout_at(deadline, self.apply_committed(position)).await;
         }

@@ -54,13 +54,10 @@ impl Replica {
             }
         }
         let is_read = matches!(&command, Command::Submit(_, submission) if submission.is_read());
-        let _share = match (!is_read).then(|| self.who_is_full()).flatten() {
+        let _share = match (!is_read).then(|| self.why_full()).flatten() {
             None => None,
-            Some(full) => match Box::pin(self.share_of_reserve(&command, deadline)).await {
-                None => {
-                    let why = format!("no space is left on the disk of {full}");
-                    return Ok(Err(Refusal::Full(why)));
-                }
+            Some(why) => match Box::pin(self.share_of_reserve(&command, deadline)).await {
+                None => return Ok(Err(Refusal::Full(why))),
                 share => share,
             },
         };
@@ -91,7 +88,7 @@ impl Replica {
         let level = self.state.feature_level();
         let is_plain =
             |command: &Command| command.feature_level() <= level && !command.is_renewal();
-        if level >= LEVEL_3 && commands.iter().all(is_plain) && self.who_is_full().is_none() {
+        if level >= LEVEL_3 && commands.iter().all(is_plain) && self.why_full().is_none() {
             return self.enqueue(WriteQueue::Commands, commands, ids, deadline).await;
         }
         let each = commands.into_iter().zip(ids.into_iter().chain(repeat(None)));
@@ -116,13 +113,21 @@ impl Replica {
         vec![Ok(Err(Refusal::Unknown(why.into()))); count]
     }
 
-    /// Who has no space for entries, if this replica leads and cannot do without them.
-    fn who_is_full(&self) -> Option<String> {
+    /// Says who has no space for entries, if this replica leads and cannot do without them.
+    fn why_full(&self) -> Option<String> {
         let me = self.settings.id;
         match self.leader() == Some(me) {
             false => None,
-            true if self.state.is_disk_full() => Some(format!("the leader, replica {me}")),
-            true => self.full_quorum().map(|full| format!("replicas {full:?}")),
+            true if self.state.is_disk_full() => {
+                Some(format!("no space is left on the disk of the leader, replica {me}"))
+            }
+            true if self.state.disk().memory().is_full() => {
+                Some(format!("no space is left in the memory of the leader, replica {me}"))
+            }
+            // A probe does not say which of the two is full.
+            true => self.full_quorum().map(|full| {
+                format!("no space is left on the disk of replicas {full:?}, or in their memory")
+            }),
         }
     }
 
@@ -130,7 +135,7 @@ impl Replica {
     /// commands then, except deletes.
     pub(crate) fn full_quorum(&self) -> Option<BTreeSet<ReplicaId>> {
         let mut full = self.quorum.reachability.full(Instant::now());
-        if self.state.is_disk_full() {
+        if self.state.disk().rejects_growth() {
             full.insert(self.settings.id);
         }
         if full.is_empty() {

@@ -41,10 +41,10 @@ impl Replica {
         })
     }
 
-    /// The members known to be out of disk space, including this one.
+    /// The members known to be out of disk space or memory, including this one.
     pub fn full_members(&self) -> BTreeSet<ReplicaId> {
         let mut full = self.quorum.reachability.full(Instant::now());
-        full.extend(self.state.is_disk_full().then_some(self.settings.id));
+        full.extend(self.state.disk().rejects_growth().then_some(self.settings.id));
         full
     }
 }

@@ -53,7 +53,7 @@ impl Replica {
                 Err(refusal) => return Err(Lag::Unconfirmed(refusal)),
             };
             let rows = self.state.row_count().try_into().unwrap_or(u32::MAX);
-            let patience = match self.state.is_disk_full() {
+            let patience = match self.rejects_entries() {
                 true => FULL_DISK_PATIENCE,
                 false => PATIENCE + PATIENCE_PER_ROW * rows,
             };

@@ -1,9 +1,12 @@
-//! Which commands may use the reserve of a full disk: those that free space, and renewals.
+//! Which commands may use the reserve of a full disk or memory: those that free space, and
+//! renewals.
 
+use disk::MemoryStage;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::machine::command::Command;
+use crate::message::Call;
 use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
 use crate::types::{Entry, Payload, Request};
@@ -119,6 +122,30 @@ impl Replica {
         let kind = if write.dir { Kind::Directory } else { Kind::Key };
         let key = Key::try_from(write.name.as_str()).ok();
         key.and_then(|key| self.state.leased_bytes(kind, &key)).unwrap_or(MAX_VALUE_BYTES as u64)
+    }
+
+    /// Whether this replica falls behind if the others go on adding data.
+    #[doc(hidden)]
+    pub fn rejects_entries(&self) -> bool {
+        self.state.is_disk_full() || self.state.disk().memory().stage() == MemoryStage::Exhausted
+    }
+
+    /// Whether a follower has the memory for a call. It goes on for one stage longer than a leader,
+    /// because a follower that falls behind also misses the deletes that would free its memory.
+    pub(super) fn has_memory_for(&self, call: &Call) -> bool {
+        if self.state.disk().memory().stage() < MemoryStage::Exhausted {
+            return true;
+        }
+        match call {
+            Call::Append(rpc) if rpc.entries.iter().any(|entry| Effect::MayGrow.is_in(entry)) => {
+                // The few uncommitted entries would otherwise block every delete after them.
+                let last = rpc.entries.last().map(|entry| entry.log_id.index);
+                last > rpc.leader_commit.map(|id| id.index) && self.full_quorum().is_some()
+            }
+            // A clearly smaller state is the way back for a replica that has fallen behind.
+            Call::Snapshot(chunk) => chunk.total_bytes < self.state_sizes().1 / 4 * 3,
+            _ => true,
+        }
     }
 
     /// Whether a follower whose disk is full takes entries.

@@ -35,8 +35,10 @@ impl Replica {
     pub(super) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
         // It goes on following its leader, and catches up once there is space.
-        if self.state.is_disk_full() && !self.has_space_for(from, &call) {
-            let why = "no space is left on its disk";
+        if self.state.is_disk_full() && !self.has_space_for(from, &call)
+            || !self.has_memory_for(&call)
+        {
+            let why = self.state.disk().why_full();
             if self.warnings.full_disk.is_due("") {
                 log::warn!("replica {}: rejecting new log entries: {why}", self.settings.id);
             }

@@ -58,6 +58,12 @@ impl Replica {
         })
     }
 
+    /// Calls a function on the storage thread, unless that has stopped.
+    #[doc(hidden)]
+    pub async fn run_on_storage_thread(&self, work: fn()) {
+        let _ = self.jobs.send(Job::Look(Box::new(work))).await;
+    }
+
     /// Removes compacted versions step by step, using at most half of the storage thread's time.
     pub(crate) async fn reclaim(self) {
         loop {

@@ -15,8 +15,8 @@ pub struct LogTail {
 }
 
 impl LogTail {
-    /// What it holds, besides entries that are not durable.
-    const MAX_BYTES: usize = 16 << 20;
+    /// What it holds at most, besides entries that are not durable.
+    pub const MAX_BYTES: usize = 16 << 20;
 
     /// The index of its first entry.
     pub fn first(&self) -> Option<u64> {
@@ -51,8 +51,8 @@ impl LogTail {
     }
 
     /// Drops entries that are on the disk, until the rest fits.
-    pub fn trim(&mut self, durable: u64) {
-        while self.bytes > Self::MAX_BYTES && self.first().is_some_and(|first| first <= durable) {
+    pub fn trim(&mut self, durable: u64, max_bytes: usize) {
+        while self.bytes > max_bytes && self.first().is_some_and(|first| first <= durable) {
             self.pop_front();
         }
     }
@@ -123,9 +123,9 @@ mod tests {
     #[test]
     fn what_is_not_durable_stays() {
         let mut tail = tail(1..41, 1 << 20);
-        tail.trim(3);
+        tail.trim(3, LogTail::MAX_BYTES);
         assert_eq!(tail.first(), Some(4));
-        tail.trim(40);
+        tail.trim(40, LogTail::MAX_BYTES);
         assert_eq!(tail.first(), Some(26));
         tail.truncate(30);
         assert_eq!(tail.last().map(|entry| entry.log_id.index), Some(29));

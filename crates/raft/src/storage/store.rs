@@ -134,7 +134,7 @@ impl Store {
         let summary = Summary { applied, members, state_number, level, v3: v3.moment(), restore };
         drop(view);
         finish_sweep(&disk, state_number, &mut Cache::new(0))?;
-        let resident = Resident::load(&disk.view(), state_number)?;
+        let resident = Resident::load(&disk, state_number)?;
         let state = State::new(disk.clone(), summary.clone()).with_clock(clock);
         let leases = resident.leases().map(|(kind, key, mut lease)| {
             if is_planted(bug, Bug::RestartEndsTtls) {

@@ -12,6 +12,7 @@ use smallvec::SmallVec;
 
 use super::audit;
 use super::crowd::Traits;
+use super::growth::Allowance;
 use super::registry::{Account, Session};
 use super::scheduler::Holder;
 use super::warnings::warn;
@@ -144,6 +145,19 @@ pub fn note_leases(leases: impl IntoIterator<Item = (i64, i64)>) {
         let (mut usage, now) = (lock(&it.account.usage), Instant::now());
         leases.into_iter().for_each(|(id, seconds)| usage.note_lease(now, id, seconds));
     });
+}
+
+/// Counts data that the client adds, or tries to add.
+pub fn note_growth(bytes: u64) {
+    with(|it| it.account.growth.add(&it.session.added, bytes));
+}
+
+/// Whether the client may add data while memory is tight.
+pub fn may_grow(allowance: Allowance, bytes: u64) -> bool {
+    let is_admitted = with(|Current { session, account, .. }| {
+        account.growth.admits(allowance, &session.added, session.opened_at.elapsed(), bytes)
+    });
+    is_admitted.unwrap_or(true)
 }
 
 /// Counts and logs that the request was rejected for lack of something.

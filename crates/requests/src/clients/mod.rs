@@ -11,6 +11,7 @@
 //! | `registry` | the clients and connections of a node |
 //! | `report` | the figures that the operator sees |
 //! | `usage` | one client's rates, leases and busiest prefixes; no I/O |
+//! | `growth` | how much data a client has added lately; no I/O |
 //! | `transfer` | whether a connection sends or reads its large messages slowly |
 //! | `current` | the client and the keys of the request that is being served |
 //! | `audit` | the audit log |
@@ -19,6 +20,7 @@
 pub mod audit;
 mod crowd;
 mod current;
+mod growth;
 mod limit;
 mod registry;
 mod report;
@@ -34,6 +36,8 @@ pub use current::{
     end_request, fork, holder, identify, note_bytes, note_key, note_leases, note_rejection,
     note_stream_bytes, scope, update_audit,
 };
+pub(crate) use current::{may_grow, note_growth};
+pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed};
 pub use limit::{Grant, Limit, Rejected};
 pub use registry::{RedisState, Registry, Session};
 pub use report::describe;

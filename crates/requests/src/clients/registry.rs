@@ -12,6 +12,7 @@ use raft::lock;
 use tokio_util::sync::CancellationToken;
 
 use super::crowd::{Traits, hash_key};
+use super::growth::{Added, Growth};
 use super::usage::{Pace, Usage};
 
 /// How long a client without connections is remembered, and how many of those at most.
@@ -30,6 +31,7 @@ pub struct Account {
     pub user: Option<String>,
     pub address: IpAddr,
     pub(super) usage: Mutex<Usage>,
+    pub(crate) growth: Growth,
 }
 
 impl fmt::Display for Account {
@@ -58,7 +60,13 @@ impl Accounts {
         let account = self.all.entry((user.map(str::to_owned), address)).or_insert_with(|| {
             self.last_id += 1;
             let user = user.map(str::to_owned);
-            Arc::new(Account { id: self.last_id, user, address, usage: Usage::new(now).into() })
+            Arc::new(Account {
+                id: self.last_id,
+                user,
+                address,
+                usage: Usage::new(now).into(),
+                growth: Growth::default(),
+            })
         });
         account.clone()
     }
@@ -93,6 +101,7 @@ pub struct Session {
     pub redis: OnceLock<Mutex<RedisState>>,
     pub(super) pace: Mutex<Pace>,
     ended: CancellationToken,
+    pub(super) added: Added,
     registry: Arc<Registry>,
 }
 
@@ -121,6 +130,7 @@ impl Session {
             redis: OnceLock::new(),
             pace: Pace::new(now).into(),
             ended: CancellationToken::new(),
+            added: Added::default(),
             registry: registry.clone(),
         });
         lock(&registry.sessions).insert(session.id, Arc::downgrade(&session));
@@ -210,6 +220,16 @@ impl Registry {
             lock(&account.usage).note_eviction(Instant::now());
             super::warnings::warn(format_args!("closing a connection of {account}, because {why}"));
         }
+    }
+
+    /// The client that has added the most data lately.
+    pub(crate) fn top_adder(&self) -> Option<Arc<Account>> {
+        lock(&self.accounts).all.values().max_by_key(|it| it.growth.total.bytes()).cloned()
+    }
+
+    pub(crate) fn decay_growth(&self) {
+        lock(&self.accounts).all.values().for_each(|account| account.growth.decay());
+        self.sessions().iter().for_each(|session| session.added.decay());
     }
 
     /// The clients that are connected, or have been lately.

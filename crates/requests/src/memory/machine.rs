@@ -1,4 +1,4 @@
-//! How much memory this process may use, according to Linux.
+//! How much memory this process uses and may use, according to Linux.
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,37 @@ use std::path::{Path, PathBuf};
 pub fn limit_bytes(root: &Path) -> Option<u64> {
     let read = |path| read_to_string(root.join(path)).unwrap_or_default();
     let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
-    let (groups, mounts) = (read("proc/self/cgroup"), read("proc/self/mountinfo"));
-    let directories = mounts.lines().filter_map(|mount| group_directories(root, mount, &groups));
-    directories.flatten().filter_map(|directory| group_limit(&directory)).chain(physical).min()
+    groups(root).iter().filter_map(|directory| group_limit(directory)).chain(physical).min()
+}
+
+/// The anonymous memory of this process, in RAM or in swap. The kernel can take back all the rest.
+pub fn used_bytes(root: &Path) -> Option<u64> {
+    let status = read_to_string(root.join("proc/self/status")).ok()?;
+    Some((field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10)
+}
+
+/// What other processes leave of the limits to this one, which uses `used_bytes`.
+pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Option<u64> {
+    let machine = read_to_string(root.join("proc/meminfo")).unwrap_or_default();
+    let bytes = |name| field(&machine, name).map(|kib| kib.saturating_mul(1024));
+    let own_and_swap = used_bytes + bytes("SwapFree:").unwrap_or(0);
+    let reachable = bytes("MemAvailable:").map(|free| free.saturating_add(own_and_swap));
+    let in_groups = groups.iter().filter_map(|directory| {
+        let limit = group_limit(directory)?;
+        let stat = read_to_string(directory.join("memory.stat")).unwrap_or_default();
+        let either = |v1, v2| field(&stat, v1).or_else(|| field(&stat, v2)).unwrap_or(0);
+        let all = either("total_rss ", "anon ") + either("total_shmem ", "shmem ");
+        Some(limit.saturating_sub(all.saturating_sub(used_bytes)))
+    });
+    in_groups.chain(bytes("MemTotal:")).chain(reachable).min()
+}
+
+/// The directories of all cgroups that can limit the memory of this process.
+pub fn groups(root: &Path) -> Vec<PathBuf> {
+    let read = |path| read_to_string(root.join(path)).unwrap_or_default();
+    let groups = read("proc/self/cgroup");
+    let mounts = read("proc/self/mountinfo");
+    mounts.lines().filter_map(|mount| group_directories(root, mount, &groups)).flatten().collect()
 }
 
 /// The directories of the process's group and its visible ancestors, if this line of `mountinfo`
@@ -94,6 +122,23 @@ mod tests {
         assert_eq!(limit(V1, groups, &[unlimited, ("cg/memory.limit_in_bytes", "7\n")]), Some(7));
         let inherited = ("cg/c/memory.stat", "cache 1\nhierarchical_memory_limit 3\n");
         assert_eq!(limit(V1, groups, &[unlimited, inherited]), Some(3));
+    }
+
+    #[test]
+    fn other_processes_lower_the_limit_but_cached_files_do_not() {
+        let root = tempfile::tempdir().unwrap();
+        let write = |name, text| std::fs::write(root.path().join(name), text).unwrap();
+        let available = || available_bytes(root.path(), &[root.path().into()], 1000);
+        std::fs::create_dir(root.path().join("proc")).unwrap();
+        write("proc/meminfo", "MemTotal: 8 kB\nMemAvailable: 8 kB\n");
+        assert_eq!(available(), Some(8192));
+        write("proc/meminfo", "MemTotal: 8 kB\nMemAvailable: 4 kB\n");
+        assert_eq!(available(), Some(5096));
+        write("memory.max", "4000\n");
+        write("memory.stat", "anon 1500\nfile 2500\nshmem 100\n");
+        assert_eq!(available(), Some(3400));
+        write("memory.stat", "rss 1\nshmem 1\ntotal_rss 2000\ntotal_shmem 0\n");
+        assert_eq!(available(), Some(3000));
     }
 
     #[test]

@@ -12,6 +12,7 @@ use kv::{
 use super::Service;
 use crate::Permit;
 use crate::admission::Admission;
+use crate::headroom::census;
 use crate::keyspace::{Keyspace, TtlCounts};
 use crate::subscription::{Subscription, WatchCounts};
 
@@ -30,6 +31,7 @@ impl Service {
         wait: Option<Duration>,
     ) -> Result<Indexed<Event>, Failure> {
         if self.has_keyspace() || !write.is_plain() {
+            self.context().headroom.admit(census::of_write(&write))?;
             let admission = match write.is_renewal() {
                 true => self.admitter.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
                 false => self.admitter.admit(write.size_bytes()).await?,

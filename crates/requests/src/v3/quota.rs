@@ -53,6 +53,7 @@ impl V3 {
             // A member that replays its log passes through sizes that the cluster has left behind.
             let is_new = std::mem::replace(&mut puts, status.puts) != status.puts;
             if is_new
+                && !self.fits_history()
                 && status.size_bytes > quota_bytes
                 && self.catch_up().await.is_ok()
                 && self.status().size_bytes > quota_bytes
@@ -67,7 +68,8 @@ impl V3 {
         match self.raise_alarm(AlarmType::Nospace).await {
             Ok(true) => log::warn!(
                 "the v3 data has reached its quota; compact, defragment and disarm the NOSPACE \
-                 alarm to allow writes again"
+                 alarm to allow writes again; a compaction ends undo for the history that it \
+                 discards, and the auto-compaction mode `fit` keeps as much as fits"
             ),
             Ok(false) => {}
             Err(error) => log::debug!("the NOSPACE alarm was not raised: {error}"),

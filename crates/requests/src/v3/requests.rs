@@ -7,7 +7,7 @@ use etcd_proto::{
     HashKvResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse,
     PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
 };
-use mvcc::{Command, Output, Proposal, Reader};
+use mvcc::{Command, Output, Reader};
 use tokio::time::{sleep, timeout};
 
 use super::counters::COUNTERS;
@@ -154,7 +154,7 @@ impl V3 {
         command: fn(Request) -> Command,
         render: fn(&Reader, &Request, &Output) -> Result<Response, Error>,
     ) -> Result<Reserved<Response>, Error> {
-        let proposal = Proposal::within(&command(request.clone()), self.request_limits())?;
+        let proposal = self.prepare(&command(request.clone()))?;
         let _history = self.replica().state().pin_v3();
         let (output, permit) = self.propose(proposal).await?;
         let revision = output.revision;

@@ -130,7 +130,7 @@ function drawTolerance(nodes) {
 
 const alarms = figures => all(figures, "gryadka_alarm_active").filter(({ value }) => value).map(({ labels }) => labels.alarm);
 const alarmEffects = {
-  NOSPACE: "The quota is reached, so v3 puts are rejected. Compact, defragment, and run etcdctl alarm disarm.",
+  NOSPACE: "The quota is reached, so v3 puts are rejected. Compact, defragment, and run etcdctl alarm disarm. A compaction ends undo for the history that it discards.",
   CORRUPT: "Members hold different data, so v3 writes are rejected. Replace those in etcdctl alarm list, and run etcdctl alarm disarm.",
 };
 
@@ -184,6 +184,8 @@ function drawNodes(nodes) {
     troubles.push(...alarms(figures).map(name => `alarm ${name}`));
     if (one(figures, "gryadka_restoring")) troubles.push("restore unfinished");
     if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
+    if (one(figures, "gryadka_memory_full")) troubles.push("memory full");
+    else if (one(figures, "gryadka_memory_low")) troubles.push("memory low");
     if (one(figures, "gryadka_repair_under_way")) troubles.push(repair(figures));
     if (one(figures, "gryadka_scrub_found_damage")) troubles.push("store damaged");
     if (one(figures, "gryadka_open_listeners")) troubles.push("no authentication (insecure)");

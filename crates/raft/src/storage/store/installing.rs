@@ -39,7 +39,7 @@ impl Store {
         let (state_number, mut writes) = (staged.number(), Writes::default());
         self.disk.stamp(level, &mut writes)?;
         self.resident.records.clear();
-        self.resident = Resident::load(&self.disk.view(), state_number)?;
+        self.resident = Resident::load(&self.disk, state_number)?;
         self.v3.load(&Current(&self.disk, state_number)).map_err(broken)?;
         let applied = Applied { last: meta.last_log_id, changes: header.changes };
         put_fact(&mut writes, fact::APPLIED, &applied);

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::records::{fact, key_of, put_fact};
 use crate::storage::log::SharedLog;
+use crate::storage::log_tail::LogTail;
 use crate::support::lock::lock;
 use disk::{Disk, Durability, Space, StoreError, Writes};
 
@@ -76,7 +77,7 @@ impl Syncer {
         }
         if let Some(last) = staged.last_appended {
             let (mut log, now) = (lock(&self.log), Instant::now());
-            log.tail.trim(last);
+            log.tail.trim(last, self.disk.memory().cache_bytes(LogTail::MAX_BYTES));
             log.sync_times.push(now - since);
             log.synced_at = Some(now);
         }

@@ -65,7 +65,7 @@ fn apply(store: &mut Store, commands: &[Command]) {
 
 /// Applies a write and returns what a leader would respond.
 fn ask(store: &mut Store, write: &Write) -> Result<Event, Failure> {
-    let mut resident = Resident::load(&store.disk.view(), 0).unwrap();
+    let mut resident = Resident::load(&store.disk, 0).unwrap();
     let mut rows = Transaction::new(&store.state, &store.state.summary(), &mut resident, None);
     let result = tree::write(&mut rows, write, true).unwrap();
     apply(store, &[Command::Write(write.clone())]);

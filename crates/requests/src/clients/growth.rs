@@ -1,0 +1,108 @@
+//! How much data each client has tried to add lately, and whether it is one that adds the most.
+//!
+//! The amounts are rough estimates of memory. They only rank the clients: whether anybody is
+//! rejected depends on the measured memory.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+/// With one [`decayed`] per interval, an amount halves in about ten minutes.
+pub const DECAY_INTERVAL: Duration = Duration::from_secs(30);
+/// A client that has added less than this is never singled out.
+pub const MODEST_BYTES: u64 = 256 << 10;
+/// The most that a quiet connection adds for each second of its life.
+const QUIET_BYTES_PER_SECOND: u64 = 8 << 10;
+
+pub fn decayed(bytes: u64) -> u64 {
+    bytes - bytes.div_ceil(30)
+}
+
+/// An amount that fades.
+#[derive(Default)]
+pub struct Added(AtomicU64);
+
+impl Added {
+    pub fn bytes(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+
+    fn add(&self, bytes: u64) -> u64 {
+        self.0.fetch_add(bytes, Relaxed) + bytes
+    }
+
+    pub fn decay(&self) {
+        self.0.store(decayed(self.bytes()), Relaxed);
+    }
+}
+
+/// What a client may have added while memory is tight.
+#[derive(Clone, Copy)]
+pub struct Allowance {
+    /// The amount of the cluster's top client.
+    pub top_bytes: u64,
+    /// The memory limit.
+    pub limit_bytes: u64,
+}
+
+/// The amounts of one client.
+#[derive(Default)]
+pub struct Growth {
+    pub total: Added,
+    busiest_connection: Added,
+    /// What its quiet connections have added while the others were rejected.
+    spared: Added,
+}
+
+impl Growth {
+    pub fn add(&self, connection: &Added, bytes: u64) {
+        self.total.add(bytes);
+        self.busiest_connection.0.fetch_max(connection.add(bytes), Relaxed);
+    }
+
+    /// Whether a connection of this age may add `bytes`. Programs on one host may count as one
+    /// client, so a connection that adds far less than another is spared.
+    pub fn admits(
+        &self,
+        allowance: Allowance,
+        connection: &Added,
+        age: Duration,
+        bytes: u64,
+    ) -> bool {
+        // The bound keeps a second flood from taking all the room that is left.
+        let most_bytes = allowance.limit_bytes / 64;
+        if self.total.bytes() < (allowance.top_bytes / 2).min(most_bytes).max(MODEST_BYTES) {
+            return true;
+        }
+        let quiet_bytes = QUIET_BYTES_PER_SECOND * (age.as_secs() + 1);
+        connection.bytes() + bytes < quiet_bytes.min(self.busiest_connection.bytes() / 8)
+            && self.spared.add(bytes) < most_bytes
+    }
+
+    pub fn decay(&self) {
+        [&self.total, &self.busiest_connection, &self.spared].into_iter().for_each(Added::decay);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ALLOWANCE: Allowance = Allowance { top_bytes: 100 << 20, limit_bytes: 256 << 20 };
+
+    fn adds_a_kib(client: &Growth, connection: &Added) -> bool {
+        let is_admitted = client.admits(ALLOWANCE, connection, Duration::ZERO, 1024);
+        client.add(connection, 1024);
+        is_admitted
+    }
+
+    #[test]
+    fn neither_a_second_flood_nor_new_connections_get_more_than_a_small_share() {
+        let client = Growth::default();
+        let busy = Added::default();
+        assert_eq!((0..10_000).filter(|_| adds_a_kib(&client, &busy)).count(), 4096);
+        assert_eq!((0..10_000).filter(|_| adds_a_kib(&client, &Added::default())).count(), 4095);
+        (0..60).for_each(|_| client.decay());
+        assert!(adds_a_kib(&client, &busy));
+    }
+}

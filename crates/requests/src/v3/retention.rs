@@ -1,0 +1,169 @@
+//! Decides which history automatic compaction may discard. No I/O and no clock.
+
+use std::time::Duration;
+
+use disk::MemoryStage;
+use etcd_proto::times::TimesResponse;
+
+/// A shortage of memory or disk space must last this long before each step. That outlasts a burst,
+/// and gives the allocator and the store time to free what the previous step has discarded.
+const SETTLING_TIME: Duration = Duration::from_secs(3);
+/// The live data may take this much of the disk. Its garbage needs the rest.
+const DISK_PERMILLE: u64 = 700;
+const QUOTA_PERMILLE: u64 = 850;
+/// A smaller rise since the previous step is noise.
+const RISE_PERMILLE: u64 = 10;
+/// Consecutive steps discard these fractions of the remaining revisions.
+const DIVISORS: [i64; 7] = [8, 8, 4, 4, 2, 2, 1];
+/// A clock that shows at most this, or two retentions, since the newest revision is believed.
+const PLAUSIBLE_GAP: Duration = Duration::from_secs(600);
+
+/// How much of each limit is used, in thousandths.
+#[derive(Clone, Copy, Default)]
+pub struct Fill {
+    /// This leaves out the requests and responses in transit.
+    pub memory: u64,
+    pub memory_stage: MemoryStage,
+    pub disk: u64,
+    pub is_disk_full: bool,
+    pub quota: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct History {
+    pub revision: i64,
+    pub compacted: i64,
+    /// Whether compacted versions still take space.
+    pub is_reclaiming: bool,
+    pub old_versions: u64,
+}
+
+/// A compaction that is due.
+pub struct Step {
+    pub revision: i64,
+    pub why: &'static str,
+}
+
+/// Discards the oldest history in small steps while room is short.
+#[derive(Default)]
+pub struct Fitter {
+    previous: Option<(History, Fill)>,
+    /// The state just before the latest compaction, whoever proposed it.
+    before_step: Option<(History, Fill)>,
+    short_since: Option<Duration>,
+    /// The compactions that have not ended the current shortage.
+    steps: usize,
+}
+
+impl Fitter {
+    pub fn tick(&mut self, now: Duration, history: History, fill: Fill) -> Option<Step> {
+        let previous = self.previous.replace((history, fill));
+        if previous.is_some_and(|(it, _)| it.compacted != history.compacted) {
+            self.before_step = previous;
+            self.short_since = None;
+            self.steps += 1;
+        }
+        if history.is_reclaiming {
+            return None;
+        }
+        let Some(why) = self.shortage(history, fill).filter(|_| history.old_versions > 0) else {
+            self.short_since = None;
+            self.steps = 0;
+            return None;
+        };
+        // The quota's count is exact, so it needs no time to settle.
+        if fill.quota < QUOTA_PERMILLE && now < *self.short_since.get_or_insert(now) + SETTLING_TIME
+        {
+            return None;
+        }
+        let oldest = history.compacted.max(1);
+        let count = (history.revision - oldest) / DIVISORS[self.steps.min(DIVISORS.len() - 1)];
+        // Watchers and paged lists still need the revisions since the previous step.
+        let before_step = self.before_step.filter(|_| self.steps > 0);
+        let newest = before_step.map_or(history.revision, |(it, _)| it.revision);
+        let revision = (oldest + count).min(newest).max(oldest + 1);
+        (revision <= history.revision).then_some(Step { revision, why })
+    }
+
+    fn shortage(&self, history: History, fill: Fill) -> Option<&'static str> {
+        // Space that a step has freed may be reused without ever showing as free. So unless writes
+        // are rejected, the next step waits until the history is back or the use has risen.
+        let has_grown = |used: fn(Fill) -> u64| {
+            self.before_step.is_none_or(|(earlier, earlier_fill)| {
+                history.old_versions >= earlier.old_versions
+                    || used(fill) > used(earlier_fill) + RISE_PERMILLE
+            })
+        };
+        let is_tight = fill.memory_stage >= MemoryStage::Tight;
+        if fill.quota >= QUOTA_PERMILLE {
+            Some("the quota is nearly reached")
+        } else if fill.memory >= 10 * MemoryStage::Low.percent()
+            && (is_tight || has_grown(|it| it.memory))
+        {
+            Some("memory is short")
+        } else if fill.is_disk_full || fill.disk >= DISK_PERMILLE && has_grown(|it| it.disk) {
+            Some("disk space is short")
+        } else {
+            None
+        }
+    }
+}
+
+/// The time of a member's start, for judging the age of revisions. A clock that is far ahead of
+/// the newest revision may be wrong, or the data may be an old copy that was started for its
+/// history. The gap does not count then.
+pub fn believed_start_ms(clock_ms: i64, newest_revision_ms: i64, retention: Duration) -> i64 {
+    let gap = Duration::from_millis(clock_ms.saturating_sub(newest_revision_ms).max(0) as u64);
+    if gap <= PLAUSIBLE_GAP.max(retention.saturating_mul(2)) {
+        clock_ms
+    } else {
+        newest_revision_ms
+    }
+}
+
+/// The revision that was current at a time, given the marks from that time on.
+pub fn revision_at(time_ms: i64, times: &TimesResponse) -> Option<i64> {
+    times.marks.first().filter(|mark| mark.time_ms <= time_ms)?;
+    Some(times.marks.get(1).map_or(times.revision, |next| next.revision - 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The compactions of 801 revisions within a minute, given the fill at each second.
+    fn compactions(fill: impl Fn(u64, History) -> Fill) -> Vec<i64> {
+        let mut fitter = Fitter::default();
+        let mut history = History { revision: 801, old_versions: 800, ..History::default() };
+        Vec::from_iter((0..60).filter_map(|second| {
+            let step = fitter.tick(Duration::from_secs(second), history, fill(second, history))?;
+            history.compacted = step.revision;
+            history.old_versions = (history.revision - step.revision) as u64;
+            Some(step.revision)
+        }))
+    }
+
+    #[test]
+    fn bursts_discard_nothing_and_a_slow_allocator_costs_one_step() {
+        let memory = |memory| Fill { memory, ..Fill::default() };
+        assert!(
+            compactions(|second, _| memory(if second % 4 == 0 { 500 } else { 900 })).is_empty()
+        );
+        assert_eq!(compactions(|_, _| memory(720)), [101]);
+    }
+
+    #[test]
+    fn steps_go_on_until_there_is_room() {
+        let quota =
+            |_, history: History| Fill { quota: 200 + history.old_versions, ..Fill::default() };
+        assert_eq!(compactions(quota), [101, 188]);
+        let full = Fill { is_disk_full: true, ..Fill::default() };
+        assert_eq!(compactions(|_, _| full), [101, 188, 341, 456, 628, 714, 801]);
+    }
+
+    #[test]
+    fn a_clock_far_ahead_ages_no_history() {
+        let start_ms = |clock_ms| believed_start_ms(clock_ms, 1000, Duration::from_secs(3600));
+        assert_eq!([0, 7_000_000, 8_000_000].map(start_ms), [0, 7_000_000, 1000]);
+    }
+}

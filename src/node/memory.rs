@@ -1,0 +1,178 @@
+//! The tasks that watch a node's memory: they count its data, warn, and ask the other members.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use requests::Service;
+use requests::context::context;
+use requests::headroom::census::Counts;
+use requests::headroom::{MemoryReport, release_freed_memory};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep};
+
+use crate::chaos::Chaos;
+use crate::config::Deployment;
+use crate::operations::{AcceptorAdmin, Location};
+use crate::raft::Replica;
+use crate::rpc::InquiryClient;
+use crate::store::{Disk, Space};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// How often an unchanged warning is repeated, and how long memory must be ample to end it.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(600);
+const CALM_TIME: Duration = Duration::from_secs(10);
+
+/// The parts of a node that hold data or know its peers.
+pub struct MemoryWatch {
+    pub deployment: Deployment,
+    pub services: Vec<Service>,
+    pub disk: Option<Disk>,
+    pub acceptors: Option<AcceptorAdmin>,
+    pub chaos: Chaos,
+}
+
+/// A member whose memory matters for a quorum.
+enum Voter {
+    Own,
+    Peer(String),
+    /// A Redis server, which does not report.
+    External,
+}
+
+impl MemoryWatch {
+    /// Starts the tasks on the current event loop.
+    pub fn start(self) {
+        actix::spawn(context().headroom.clone().keep_releasing());
+        if let Some(replica) = self.replica() {
+            actix::spawn(async move {
+                loop {
+                    sleep(context().headroom.release_interval()).await;
+                    replica.run_on_storage_thread(release_freed_memory).await;
+                }
+            });
+        }
+        actix::spawn(self.run());
+    }
+
+    async fn run(self) {
+        let context = context();
+        let mut peers = BTreeMap::new();
+        let mut warned = None;
+        loop {
+            context.headroom.survey(self.count(), &context.clients);
+            if context.headroom.needs_reports() {
+                context.headroom.note_reports(&self.gather(&mut peers));
+            }
+            self.warn(&mut warned);
+            sleep(INTERVAL).await;
+        }
+    }
+
+    fn replica(&self) -> Option<Replica> {
+        self.services.iter().find_map(Service::v3).map(|v3| v3.replica().clone())
+    }
+
+    fn count(&self) -> Counts {
+        let rows = |space| self.disk.as_ref().map_or(0, |disk| disk.key_count(space) as u64);
+        let ttls = self.services.iter().map(|service| service.ttl_counts().tracked).sum();
+        let mut counts = Counts { keys: rows(Space::Registers), ttls, ..Counts::default() };
+        if let Some(replica) = self.replica() {
+            let v3 = replica.state().v3_status();
+            // Nearly all other rows are raw and v2 keys.
+            let all_rows = rows(Space::State(replica.state().summary().state_number));
+            counts.keys += v3.keys + all_rows.saturating_sub(v3.versions + v3.leases + ttls);
+            counts.old_versions = v3.versions.saturating_sub(v3.keys);
+            counts.leases = v3.leases;
+        }
+        counts
+    }
+
+    fn voters(&self) -> Vec<Voter> {
+        if let Some(v3) = self.services.iter().find_map(Service::v3) {
+            let is_voter = !v3.replica().state().members().is_learner(v3.member_id());
+            let others = v3.replica().other_voters().into_iter().map(|(url, _)| Voter::Peer(url));
+            return others.chain(is_voter.then_some(Voter::Own)).collect();
+        }
+        let Some(admin) = &self.acceptors else { return Vec::new() };
+        let configuration = admin.configuration();
+        let own = self.deployment.actors.acceptor.as_ref().map(|acceptor| &acceptor.id);
+        let voters = configuration.acceptors().map(|id| {
+            let address = admin.deployed_address(id).or(configuration.addresses.get(id));
+            match address.and_then(|address| address.0.parse().ok()) {
+                _ if Some(id) == own => Voter::Own,
+                Some(Location::Peer(url)) => Voter::Peer(url.to_string()),
+                Some(Location::Redis { .. }) | None => Voter::External,
+            }
+        });
+        voters.collect()
+    }
+
+    /// The latest report of each voter. It waits for none, so a hung member delays nothing.
+    fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<MemoryReport>> {
+        let mut known = std::mem::take(peers);
+        let reports = self.voters().into_iter().map(|voter| match voter {
+            Voter::Own => Some(context().headroom.report()),
+            Voter::External => None,
+            Voter::Peer(url) => {
+                let peer = known.remove(&url).unwrap_or_else(|| {
+                    let client =
+                        InquiryClient::new(&self.deployment.cluster, &url, self.chaos.clone());
+                    Peer { client: client.into(), request: None, report: None }
+                });
+                peers.entry(url).or_insert(peer).refresh()
+            }
+        });
+        reports.collect()
+    }
+
+    fn warn(&self, warned: &mut Option<Warned>) {
+        let node = &self.deployment.node;
+        let Some(memory) = context().headroom.describe() else { return };
+        let keeps_history =
+            self.services.iter().filter_map(Service::v3).any(|v3| !v3.fits_history());
+        let Some(warning) = memory.warning(keeps_history) else {
+            if warned.take_if(|it| it.seen_at.elapsed() >= CALM_TIME).is_some() {
+                log::info!("{node}: its memory has room again");
+            }
+            return;
+        };
+        let now = Instant::now();
+        let severity = if memory.is_full { 2 } else { u8::from(memory.limits_clients) };
+        match warned {
+            Some(it) if severity <= it.severity && now < it.logged_at + REMINDER_INTERVAL => {
+                it.seen_at = now
+            }
+            _ => {
+                log::warn!("{node}: {warning}");
+                *warned = Some(Warned { severity, logged_at: now, seen_at: now });
+            }
+        }
+    }
+}
+
+/// The latest warning in the log.
+struct Warned {
+    severity: u8,
+    logged_at: Instant,
+    seen_at: Instant,
+}
+
+struct Peer {
+    client: Rc<InquiryClient>,
+    request: Option<JoinHandle<Option<MemoryReport>>>,
+    report: Option<MemoryReport>,
+}
+
+impl Peer {
+    /// Returns its latest report, and keeps one request in flight.
+    fn refresh(&mut self) -> Option<MemoryReport> {
+        if let Some(finished) = self.request.take_if(|request| request.is_finished()) {
+            self.report = finished.now_or_never().and_then(Result::ok).flatten();
+        }
+        let client = self.client.clone();
+        self.request.get_or_insert_with(|| actix::spawn(async move { client.memory().await }));
+        self.report
+    }
+}

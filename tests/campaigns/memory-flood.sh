@@ -1,0 +1,23 @@
+#!/usr/bin/env bash
+# Members of 256 MiB are flooded with keys, versions, leases and TTLs on every API
+#
+#   bin/campaign memory-flood [--systems raft caspaxos] [--floods NAME...] [--mib 256]
+#                             [--key-bytes 200] [--seconds 900] [--cgroup DIRECTORY]
+#
+# Floods: v3-keys, v3-versions, v3-leases, raw-keys, v2-keys, v2-ttls, redis-keys and redis-ttls.
+# Each gets a new cluster of three. One member is away during the second half of the flood, and then
+# returns. Every member is restarted while it is full. A modest client holds a lock and writes
+# throughout. --seconds bounds each phase of a flood.
+#
+# Each member runs in a cgroup of its own, below the campaign's. On cgroup v2, --cgroup must name a
+# group whose children have the memory controller.
+#
+# A short run:
+#
+#   bin/campaign memory-flood --mib 128 --key-bytes 1000 --floods v3-keys redis-ttls
+set -euo pipefail
+# shellcheck source=tests/campaigns/lib/run.sh
+source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
+
+help_if_asked "$@"
+run_isolated memory_flood.py "$@"
