@@ -76,6 +76,12 @@ impl MemoryGauge {
         Some(self.limit_bytes.load(Relaxed)).filter(|bytes| *bytes > 0)
     }
 
+    /// The size for the chunks of a bulk transfer. The allocator keeps several MiB for each size of
+    /// large buffer, which a node that is low on memory cannot spare.
+    pub fn chunk_bytes(&self, wanted_bytes: usize) -> usize {
+        if self.stage() == MemoryStage::Ample { wanted_bytes } else { wanted_bytes.min(64 << 10) }
+    }
+
     /// The size for a cache. Under a low limit, caches must not crowd out the data.
     pub fn cache_bytes(&self, wanted_bytes: usize) -> usize {
         (self.limit_bytes().unwrap_or(u64::MAX) / 64).min(wanted_bytes as u64) as usize
