@@ -1,9 +1,12 @@
-//! Which commands may use the reserve of a full disk: those that free space, and renewals.
+//! Which commands may use the reserve of a full disk or memory: those that free space, and
+//! renewals.
 
+use disk::MemoryStage;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::machine::command::Command;
+use crate::message::Call;
 use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
 use crate::types::{Entry, Payload, Request};
@@ -15,6 +18,8 @@ use tree::Kind;
 pub const REFRESH_BYTES: u32 = 1 << 20;
 /// Refreshes leave this much of the reserve to the deletes that can free the disk.
 const KEPT_FOR_DELETES_BYTES: u64 = 1 << 20;
+/// The largest put that [unblocks a compaction](Replica::unblocks_compaction).
+const MAX_UNBLOCKING_BYTES: usize = 16 << 10;
 /// What an entry and its rows take besides names and values, roughly.
 const OVERHEAD_BYTES: u64 = 256;
 /// A write with a request id rewrites its key's table, which may hold two values per request.
@@ -92,12 +97,28 @@ impl Replica {
                 permit = Some(timeout_at(deadline, turn).await.ok()?.ok()?);
                 bytes.max(REFRESH_BYTES.into()) + KEPT_FOR_DELETES_BYTES
             }
+            (Effect::MayGrow, Command::V3(proposal))
+                if !disk.is_full() && self.unblocks_compaction(proposal) =>
+            {
+                0
+            }
             (Effect::MayGrow | Effect::Refreshes, _) => return None,
             (Effect::Deletes, _) => 0,
             (Effect::DeletesMany, _) => disk.deletion_bytes(),
         };
         let has_space = disk.has_space_for_deletes(command.size_bytes() as u64 + more_bytes);
         has_space.then_some(Share { _permit: permit })
+    }
+
+    /// Whether a put is needed to free memory. The keys that were deleted at the compacted revision
+    /// stay until a later revision is compacted, so a full cluster takes a small put to get one.
+    #[doc(hidden)]
+    pub fn unblocks_compaction(&self, proposal: &mvcc::Proposal) -> bool {
+        let status = self.state.v3_status();
+        status.compacted == status.revision
+            && status.versions > status.keys
+            && proposal.size_bytes() <= MAX_UNBLOCKING_BYTES
+            && matches!(proposal.command(), Ok(mvcc::Command::Put(_) | mvcc::Command::Txn(_)))
     }
 
     /// What a refresh writes at most.
@@ -119,6 +140,30 @@ impl Replica {
         let kind = if write.dir { Kind::Directory } else { Kind::Key };
         let key = Key::try_from(write.name.as_str()).ok();
         key.and_then(|key| self.state.leased_bytes(kind, &key)).unwrap_or(MAX_VALUE_BYTES as u64)
+    }
+
+    /// Whether this replica falls behind if the others go on adding data.
+    #[doc(hidden)]
+    pub fn rejects_entries(&self) -> bool {
+        self.state.is_disk_full() || self.state.disk().memory().stage() == MemoryStage::Exhausted
+    }
+
+    /// Whether a follower has the memory for a call. It goes on for one stage longer than a leader,
+    /// because a follower that falls behind also misses the deletes that would free its memory.
+    pub(super) fn has_memory_for(&self, call: &Call) -> bool {
+        if self.state.disk().memory().stage() < MemoryStage::Exhausted {
+            return true;
+        }
+        match call {
+            Call::Append(rpc) if rpc.entries.iter().any(|entry| Effect::MayGrow.is_in(entry)) => {
+                // The few uncommitted entries would otherwise block every delete after them.
+                let last = rpc.entries.last().map(|entry| entry.log_id.index);
+                last > rpc.leader_commit.map(|id| id.index) && self.full_quorum().is_some()
+            }
+            // A clearly smaller state is the way back for a replica that has fallen behind.
+            Call::Snapshot(chunk) => chunk.total_bytes < self.state_sizes().1 / 4 * 3,
+            _ => true,
+        }
     }
 
     /// Whether a follower whose disk is full takes entries.

@@ -82,7 +82,7 @@ impl Store {
     }
 
     fn load(&mut self, state_number: u32) -> Result<(), StoreError> {
-        self.resident = Resident::load(&self.disk.view(), state_number)?;
+        self.resident = Resident::load(&self.disk, state_number)?;
         self.v3.load(&Current(&self.disk, state_number)).map_err(broken)
     }
 
