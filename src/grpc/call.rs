@@ -9,6 +9,7 @@ use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
 use requests::V3;
+use requests::v3::v3_error;
 
 use super::codec::{Format, offload};
 use super::identity::{Grant, is_within};
@@ -146,7 +147,8 @@ impl Call {
     ) -> Result<Option<usize>, Error> {
         let (replica, ids) = (self.v3().replica().clone(), ids.to_vec());
         offload(move || {
-            let (reader, mut seen) = (replica.state().v3(), BTreeSet::from([0]));
+            let (reader, mut seen) =
+                (replica.state().try_v3().map_err(v3_error)?, BTreeSet::from([0]));
             let is_own =
                 |id| reader.lease_keys(id).iter().all(|key| is_within(&directory, key, &[]));
             Ok(ids.into_iter().position(|id| seen.insert(id) && !is_own(id)))

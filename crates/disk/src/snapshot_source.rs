@@ -89,9 +89,9 @@ impl SnapshotSource {
         self.total_bytes
     }
 
-    /// How many keys of the disk have changed since its view began. Each takes memory.
-    pub fn changed_keys(&self) -> usize {
-        self.view.0.changed_keys()
+    /// Roughly the memory that the view takes for the keys that have changed since it began.
+    pub fn noted_bytes(&self) -> usize {
+        self.view.0.noted_bytes()
     }
 
     /// Up to `max_bytes` bytes from `offset` on; fewer only at the end. It is fastest in order.

@@ -131,7 +131,7 @@ struct Before {
     token: Arc<ViewId>,
     /// The places that keys had, or [`Place::ABSENT`].
     places: BTreeMap<u32, Places>,
-    /// Spaces that were dropped, as they were then.
+    /// Spaces that were dropped or created, as they were just before that.
     dropped: BTreeMap<u32, Arc<Places>>,
 }
 
@@ -193,7 +193,11 @@ impl Index {
     }
 
     fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) -> Option<Place> {
-        let places = self.spaces.entry(space).or_default();
+        let places = self.spaces.entry(space).or_insert_with(|| {
+            // No open view has seen this space, so none needs notes on its keys.
+            self.views.values_mut().for_each(|view| _ = view.dropped.entry(space).or_default());
+            Places::default()
+        });
         let before = match place {
             Some(place) => {
                 *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
@@ -312,9 +316,9 @@ impl Index {
         self.current_view.clone()
     }
 
-    /// How many keys it has noted for a view, because they have changed since.
-    pub fn changed_keys(&self, view: ViewId) -> usize {
-        self.views.get(&view).map_or(0, |view| view.places.values().map(|it| it.len()).sum())
+    /// Roughly the memory that the view takes for the keys that have changed since it began.
+    pub fn noted_bytes(&self, view: ViewId) -> usize {
+        self.views.get(&view).map_or(0, |view| view.places.values().map(Places::memory_bytes).sum())
     }
 
     /// Whether it keeps something for views that have ended.

@@ -23,10 +23,10 @@ impl View {
         View { id: shared.readable().index.begin_view(), shared: shared.clone() }
     }
 
-    /// How many keys have changed since it began. Each takes memory until it ends.
+    /// Roughly the memory that the view takes for the keys that have changed since it began.
     #[doc(hidden)]
-    pub fn changed_keys(&self) -> usize {
-        self.shared.readable().index.changed_keys(*self.id)
+    pub fn noted_bytes(&self) -> usize {
+        self.shared.readable().index.noted_bytes(*self.id)
     }
 
     /// Whether a key is there.

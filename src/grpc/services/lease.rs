@@ -10,6 +10,7 @@ use futures::{StreamExt, stream};
 use mvcc::{Reader, Rights};
 use requests::clients;
 use requests::clients::audit::{self, Action};
+use requests::v3::v3_error;
 
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
@@ -32,7 +33,8 @@ pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevo
     call.authorize_lease(id).await?;
     if audit::is_on() {
         let replica = call.v3().replica().clone();
-        let keys = offload(move || Ok(replica.state().v3().lease_keys(id))).await?;
+        let keys =
+            offload(move || Ok(replica.state().try_v3().map_err(v3_error)?.lease_keys(id))).await?;
         clients::amend_audit(|entry| {
             keys.iter().for_each(|key| entry.add(Action::Delete, key, &[]))
         });

@@ -44,6 +44,11 @@ impl Places {
         self.whole.len() + self.packed.len()
     }
 
+    /// Roughly what it takes, apart from the names.
+    pub fn memory_bytes(&self) -> usize {
+        self.whole.len() * 128 + self.packed.len() * 16
+    }
+
     pub fn get(&self, key: &[u8], names: &Interner) -> Option<Place> {
         let record = PackedKey::new(key)
             .and_then(|key| self.packed.get(key.head).filter(|it| key.matches(it, names)));

@@ -2,8 +2,8 @@
 
 /// What a row takes in all indexes and timers at most, apart from two copies of its key.
 const ROW_BYTES: u64 = 200;
-/// Roughly what the store's index takes for an entry of the Raft log, or for a change under a view.
-const PLACE_BYTES: u64 = 128;
+/// Roughly what an entry of the Raft log, or a row of the v3 history, takes in the store's index.
+const PLACE_BYTES: u64 = 16;
 
 /// The limits that follow from a node's memory budget for requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,13 +19,15 @@ impl Headroom {
         rows * ROW_BYTES + 2 * key_bytes <= self.budget_bytes / 8
     }
 
-    /// How many entries the log may keep for a member that is behind.
-    pub fn max_kept_entries(self) -> u64 {
-        self.budget_bytes / 4 / PLACE_BYTES
+    /// How many entries the log may keep for a member that is behind. A state with more rows takes
+    /// longer to send, and the entries of that time must stay.
+    pub fn max_kept_entries(self, rows: u64) -> u64 {
+        self.budget_bytes / 4 / PLACE_BYTES + rows / 2
     }
 
-    /// How many keys may change while a snapshot of so many rows is sent.
-    pub fn max_changed_keys(self, rows: u64) -> u64 {
-        self.budget_bytes / 2 / PLACE_BYTES + rows / 16
+    /// How much the view of a snapshot with so many rows may note while it is sent. A compaction
+    /// always fits, because its notes only take the place of the rows that it removes.
+    pub fn max_noted_bytes(self, rows: u64) -> u64 {
+        self.budget_bytes / 2 + rows * PLACE_BYTES
     }
 }

@@ -164,7 +164,8 @@ impl Retention {
     /// Whether who has the log up to an entry should get the newest snapshot instead of
     /// the entries before that: they are more than is kept, and larger than it or too many.
     pub fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
-        let max_entries = self.keep_entries.max(self.state.headroom().max_kept_entries());
+        let rows = self.state.row_count() as u64;
+        let max_entries = self.keep_entries.max(self.state.headroom().max_kept_entries(rows));
         self.newest().is_some_and(|newest| {
             let lacking = lock(&self.log).sizes.between(matched, Some(newest));
             let entries = newest.saturating_sub(matched.max(self.purged()).unwrap_or(0));
@@ -254,7 +255,7 @@ mod tests {
         let retention = retention(0, 2500, 9 << 20);
         retention.note_members([(2, Standing::Has(3))].into_iter());
         let _sending = retention.note_sending(3, 3);
-        for (budget_bytes, upto) in [(2560, 3), (2559, 8)] {
+        for (budget_bytes, upto) in [(320, 3), (319, 8)] {
             retention.state.set_memory_budget(budget_bytes);
             assert_eq!(retention.purge_upto(), Some(upto));
         }

@@ -17,6 +17,10 @@ pub struct LogTail {
 impl LogTail {
     /// What it holds at most, besides entries that are not durable.
     pub const MAX_BYTES: usize = 16 << 20;
+    /// With more entries than this, it holds less. Small commands take more memory than their
+    /// encoding, and a few megabytes of them already cover the usual lag of a follower.
+    const FEW_ENTRIES: usize = 64;
+    const MAX_BYTES_OF_MANY: usize = 4 << 20;
 
     /// The index of its first entry.
     pub fn first(&self) -> Option<u64> {
@@ -52,7 +56,11 @@ impl LogTail {
 
     /// Drops entries that are on the disk, until the rest fits.
     pub fn trim(&mut self, durable: u64, max_bytes: usize) {
-        while self.bytes > max_bytes && self.first().is_some_and(|first| first <= durable) {
+        let is_over = |tail: &Self| {
+            tail.bytes > max_bytes
+                || (tail.entries.len() > Self::FEW_ENTRIES && tail.bytes > Self::MAX_BYTES_OF_MANY)
+        };
+        while is_over(self) && self.first().is_some_and(|first| first <= durable) {
             self.pop_front();
         }
     }

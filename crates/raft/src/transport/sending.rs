@@ -128,7 +128,7 @@ pub async fn send_snapshot(
 /// Drops the source once its view takes too much memory. A transfer that has sent its last piece
 /// still succeeds.
 async fn limit_memory(state: &State, source: Arc<Mutex<Option<SnapshotSource>>>) -> ! {
-    let max_keys = state.headroom().max_changed_keys(state.row_count() as u64);
+    let max_bytes = state.headroom().max_noted_bytes(state.row_count() as u64);
     loop {
         match state.headroom() {
             Headroom::UNLIMITED => std::future::pending().await,
@@ -136,7 +136,7 @@ async fn limit_memory(state: &State, source: Arc<Mutex<Option<SnapshotSource>>>)
         }
         // A read holds the lock while it waits for the disk.
         if let Ok(mut source) = source.try_lock() {
-            source.take_if(|source| source.changed_keys() as u64 > max_keys);
+            source.take_if(|source| source.noted_bytes() as u64 > max_bytes);
         }
     }
 }
@@ -235,6 +235,9 @@ mod tests {
         let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
         let state = State::new(disk.clone(), Default::default());
         state.set_memory_budget(2560);
+        let mut writes = Writes::default();
+        writes.put(Space::Meta, "earlier", "value");
+        disk.commit(writes, Durability::Later).unwrap();
         let source = Arc::new(Mutex::new(Some(SnapshotSource::new(disk.view(), Space::Meta, b""))));
         for (keys, is_kept) in [(10, true), (10, true), (11, false)] {
             let mut writes = Writes::default();

@@ -1,7 +1,7 @@
 //! Keeps the responses of slow readers on the disk.
 //!
 //! They share one file, so that they need only one descriptor. The file has no name, and its space
-//! returns with the last response or with the end of the process.
+//! returns with each response or with the end of the process.
 
 use std::fs::File;
 use std::io;
@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
 use raft::lock;
+use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::clients::{Grant, Limit};
 
@@ -112,6 +113,11 @@ impl Spooled {
 
 impl Drop for Spooled {
     fn drop(&mut self) {
+        // Where the file system has no holes, the space returns only with the whole file.
+        let hole = FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE;
+        for offset in &self.offsets {
+            let _ = fallocate(&self.blocks.file, hole, *offset, BLOCK_BYTES as u64);
+        }
         lock(&self.blocks.unused).gaps.append(&mut self.offsets);
     }
 }

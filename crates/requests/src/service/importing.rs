@@ -33,7 +33,9 @@ impl Service {
         if revision_floor > 0 && state.feature_level() >= LEVEL_6 {
             self.restore_v3(run, proposal(&Command::Floor(revision_floor))?).await?;
         }
-        kvs.retain(|kv| kv.lease == 0 || state.v3().lease(kv.lease).is_some());
+        let reader = state.try_v3()?;
+        kvs.retain(|kv| kv.lease == 0 || reader.lease(kv.lease).is_some());
+        drop(reader);
         let mut written = 0;
         for part in kvs.chunks(KEYS_PER_TXN) {
             let success = part.iter().map(|kv| put(kv, replace)).collect();

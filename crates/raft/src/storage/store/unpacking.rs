@@ -14,6 +14,8 @@ use disk::{Disk, Durability, Space, Staged, StoreError, Writes};
 
 /// How long the readers of the old state get to finish. Slower ones keep it in memory.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
+/// They also keep its space, so they get longer if the disk may not hold one more state.
+const TIGHT_DISK_READER_TIMEOUT: Duration = Duration::from_secs(240);
 /// No release decodes this. So one that cannot unpack rejects the store, and never serves a part.
 const INVALID_STATE_NUMBER: &[u8] = &[u8::MAX];
 
@@ -47,7 +49,9 @@ impl Store {
         target.keep();
         self.syncer.commit(facts)?;
         self.state.begin_replacement();
-        let deadline = Instant::now() + READER_TIMEOUT;
+        let is_tight = self.disk.log().free_bytes() < self.disk.log().live_bytes();
+        let deadline =
+            Instant::now() + if is_tight { TIGHT_DISK_READER_TIMEOUT } else { READER_TIMEOUT };
         while self.v3.has_readers() && Instant::now() < deadline {
             std::thread::sleep(POLL);
         }
