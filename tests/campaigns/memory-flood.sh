@@ -14,7 +14,7 @@
 #
 # A short run:
 #
-#   bin/campaign memory-flood --mib 128 --key-bytes 1000 --floods v3-keys redis-ttls
+#   bin/campaign memory-flood --mib 128 --floods v3-versions redis-ttls
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

@@ -68,6 +68,15 @@ fn put_of(key: impl Into<bytes::Bytes>) -> PutRequest {
     PutRequest { key: key.into(), ..PutRequest::default() }
 }
 
+/// A node with history, a top client and full memory. Some metrics exist only then.
+pub fn flooded_node() -> Cluster {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "mode": "fit" })));
+    let fill = async { connect(&cluster).await.call(put_of("k".repeat(400_000))).await };
+    actix::System::new().block_on(fill).unwrap();
+    set_limit(&mut cluster, 0, 1024);
+    cluster
+}
+
 fn only_a_full_majority_stops_growth_and_nothing_else_stops(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = start(protocol, 3, AMPLE_KIB, None);
@@ -103,7 +112,7 @@ fn only_a_full_majority_stops_growth_and_nothing_else_stops(protocol: Protocol) 
 #[tokio::test]
 async fn a_flood_is_rejected_first_and_its_memory_returns_to_the_system() {
     crate::support::deadlines::lengthen();
-    let cluster = start(Protocol::Raft, 1, 96 << 10, None);
+    let mut cluster = start(Protocol::Raft, 1, 96 << 10, None);
     let flooder = connect(&cluster).await;
     let key = |number: u32| put_of(format!("k/{number}/{}", "x".repeat(30_000)));
     for number in 0.. {
@@ -123,10 +132,16 @@ async fn a_flood_is_rejected_first_and_its_memory_returns_to_the_system() {
     }
     assert_eq!(compacted(&cluster), 0);
 
+    set_limit(&mut cluster, 0, 1024);
     let (key, range_end) = prefix_range("k/");
     let deleted = flooder.call(DeleteRangeRequest { key, range_end, prev_kv: false }).await;
     let revision = deleted.unwrap().header.unwrap().revision;
     flooder.call(CompactionRequest { revision, physical: true }).await.unwrap();
+    // The deleted keys stay until a later revision is compacted, so exactly one put is taken.
+    let revision = flooder.call(put_of("next")).await.unwrap().header.unwrap().revision;
+    assert!(flooder.call(put_of("another")).await.is_err());
+    flooder.call(CompactionRequest { revision, physical: true }).await.unwrap();
+    set_limit(&mut cluster, 0, 96 << 10);
     wait_until("the memory is returned", || {
         memory(&cluster, 0)["usedBytes"].as_u64() < Some(48 << 20)
     });

@@ -94,11 +94,12 @@ fn a_prometheus_reads_all_that_the_board_shows() {
         assert!(output.status.success(), "{output:?}");
     }
     // A figure whose place is misspelt is never shown.
+    let full = crate::full_memory::flooded_node();
     let table = include_str!("../../src/http/monitoring/figures.rs");
     let table = table.split_once("const FIGURES").unwrap().1.split('"');
     for name in table.filter(|it| it.starts_with("gryadka_") || it.starts_with("etcd_")) {
         wait_until(&format!("a node shows {name}"), || {
-            let mut urls = clusters.iter().flat_map(Cluster::urls);
+            let mut urls = clusters.iter().chain([&full]).flat_map(Cluster::urls);
             urls.any(|url| get(&format!("{url}/metrics")).text().contains(&format!("\n{name}")))
         });
     }

@@ -71,7 +71,11 @@ impl Headroom {
 
     /// How often each thread should call [`release_freed_memory`].
     pub fn release_interval(&self) -> Duration {
-        Duration::from_secs(if self.gauge.stage() == MemoryStage::Ample { 3 } else { 1 })
+        match self.gauge.stage() {
+            MemoryStage::Ample => Duration::from_secs(3),
+            MemoryStage::Low => Duration::from_secs(1),
+            _ => Duration::from_millis(200),
+        }
     }
 
     /// Keeps releasing the freed memory of the thread that polls it.
@@ -166,8 +170,9 @@ impl Headroom {
     pub fn describe(&self) -> Option<MemoryUse> {
         let is_low = self.gauge.stage() >= MemoryStage::Low;
         let causes = lock(&self.causes);
-        // A client that adds far more through another node is named by that node.
-        let is_top = self.top_bytes.load(Relaxed) >= self.allowance().top_bytes / 2;
+        // A modest client must not be blamed for what arrives through another node.
+        let is_top = self.top_bytes.load(Relaxed)
+            >= (self.allowance().top_bytes / 2).max(clients::MODEST_BYTES);
         let top_client = causes.top_client.as_ref().filter(|_| is_low && is_top);
         Some(MemoryUse {
             used_bytes: self.gauge.used_bytes(),

@@ -212,7 +212,10 @@ impl V3 {
     /// Validates and encodes a command, unless its client may not add what it carries.
     fn prepare(&self, command: &Command) -> Result<Proposal, Error> {
         let proposal = Proposal::within(command, self.request_limits())?;
-        self.admit_growth(command).map(|()| proposal)
+        match self.admit_growth(command) {
+            Err(error) if !self.replica().unblocks_compaction(&proposal) => Err(error),
+            _ => Ok(proposal),
+        }
     }
 
     fn admit_growth(&self, command: &Command) -> Result<(), Error> {

@@ -215,7 +215,6 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_memory_top_client_info", "memoryUse/topClient/*", &["client"], "While memory is low, 1 for the address of the client that adds the most."),
     figure(Kind::Gauge, "gryadka_memory_room_bytes", "room/memoryBytes", &[], "Memory left until the first writes are rejected."),
     figure(Kind::Gauge, "gryadka_disk_room_bytes", "room/diskBytes", &[], "Disk space left until writes are rejected."),
-    figure(Kind::Gauge, "gryadka_quota_room_bytes", "room/quotaBytes", &[], "Unused part of the quota."),
     figure(Kind::Gauge, "gryadka_member_full", "redundancy/members/*/isFull", &["member"], "1 for an acceptor or voter whose disk or memory is known to be full."),
     figure(Kind::Gauge, "gryadka_log_segments", "disk/segments", &[], "Segment files in the store."),
     figure(Kind::Gauge, "gryadka_log_written_bytes", "disk/writtenBytes", &[], "Size of the store, including data that compaction will remove."),

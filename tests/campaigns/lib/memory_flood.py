@@ -152,6 +152,9 @@ def exercise(store: LimitedStore, name: str, options: argparse.Namespace) -> Non
     if name in ("v3-keys", "v3-versions"):
         deleted = store.v3("kv/deleterange", key=b64(b"flood/"), range_end=b64(b"flood0"))
         store.v3("kv/compaction", revision=deleted["header"]["revision"])
+        # The deleted keys stay until a later revision is compacted.
+        written = store.v3("kv/put", key=b64(b"next"))
+        store.v3("kv/compaction", revision=written["header"]["revision"])
         began = time.monotonic()
         before = flood.added
         pour(flood, options.seconds, lambda _: flood.added > before)

@@ -98,7 +98,10 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
         room: Room {
             memory_bytes: count("gryadka_memory_room_bytes"),
             disk_bytes: count("gryadka_disk_room_bytes"),
-            quota_bytes: count("gryadka_quota_room_bytes"),
+            quota_bytes: count("etcd_server_quota_backend_bytes")
+                .filter(|_| is_set("gryadka_has_quota"))
+                .zip(count("etcd_mvcc_db_total_size_in_use_in_bytes"))
+                .map(|(quota, used)| quota.saturating_sub(used)),
         },
         ..NodeStatus::default()
     };

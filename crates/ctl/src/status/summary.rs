@@ -137,9 +137,7 @@ fn history(statuses: &[Report]) -> Option<String> {
     let v3 = replicas.max_by_key(|v3| (v3.compacted_revision, v3.fits_history))?;
     let oldest = v3.compacted_revision.filter(|revision| *revision > 0 || v3.fits_history)?;
     let mut line = format!("history: undo reaches back to revision {}", oldest.max(1));
-    line.extend(
-        v3.history_start_ms.map(|ms| format!(", or to {}", Time(ms).rounded_up())),
-    );
+    line.extend(v3.history_start_ms.map(|ms| format!(", or to {}", Time(ms).rounded_up())));
     line.extend(v3.fits_history.then_some("; as much as fits is kept"));
     Some(line)
 }

@@ -18,6 +18,8 @@ use tree::Kind;
 pub const REFRESH_BYTES: u32 = 1 << 20;
 /// Refreshes leave this much of the reserve to the deletes that can free the disk.
 const KEPT_FOR_DELETES_BYTES: u64 = 1 << 20;
+/// The largest put that [unblocks a compaction](Replica::unblocks_compaction).
+const MAX_UNBLOCKING_BYTES: usize = 16 << 10;
 /// What an entry and its rows take besides names and values, roughly.
 const OVERHEAD_BYTES: u64 = 256;
 /// A write with a request id rewrites its key's table, which may hold two values per request.
@@ -95,12 +97,28 @@ impl Replica {
                 permit = Some(timeout_at(deadline, turn).await.ok()?.ok()?);
                 bytes.max(REFRESH_BYTES.into()) + KEPT_FOR_DELETES_BYTES
             }
+            (Effect::MayGrow, Command::V3(proposal))
+                if !disk.is_full() && self.unblocks_compaction(proposal) =>
+            {
+                0
+            }
             (Effect::MayGrow | Effect::Refreshes, _) => return None,
             (Effect::Deletes, _) => 0,
             (Effect::DeletesMany, _) => disk.deletion_bytes(),
         };
         let has_space = disk.has_space_for_deletes(command.size_bytes() as u64 + more_bytes);
         has_space.then_some(Share { _permit: permit })
+    }
+
+    /// Whether a put is needed to free memory. The keys that were deleted at the compacted revision
+    /// stay until a later revision is compacted, so a full cluster takes a small put to get one.
+    #[doc(hidden)]
+    pub fn unblocks_compaction(&self, proposal: &mvcc::Proposal) -> bool {
+        let status = self.state.v3_status();
+        status.compacted == status.revision
+            && status.versions > status.keys
+            && proposal.size_bytes() <= MAX_UNBLOCKING_BYTES
+            && matches!(proposal.command(), Ok(mvcc::Command::Put(_) | mvcc::Command::Txn(_)))
     }
 
     /// What a refresh writes at most.

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use disk::MemoryGauge;
+use disk::{MemoryGauge, MemoryStage};
 
 use super::allocator::release_freed_memory;
 use super::stages::{Sample, Stages};
@@ -50,6 +50,9 @@ struct Sampler {
 impl Sampler {
     /// Returns the time until the next sample. If nothing can be read, the gauge stays as it is.
     fn publish(&mut self, gauge: &MemoryGauge) -> Option<Duration> {
+        if gauge.stage() >= MemoryStage::Tight {
+            release_freed_memory();
+        }
         let mut sample = self.measure()?;
         if self.stages.clone().update(sample) > gauge.stage() {
             // Neither freed memory nor an outdated limit may raise the stage.

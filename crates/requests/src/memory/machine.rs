@@ -28,7 +28,9 @@ pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Opti
         let stat = read_to_string(directory.join("memory.stat")).unwrap_or_default();
         let either = |v1, v2| field(&stat, v1).or_else(|| field(&stat, v2)).unwrap_or(0);
         let all = either("total_rss ", "anon ") + either("total_shmem ", "shmem ");
-        Some(limit.saturating_sub(all.saturating_sub(used_bytes)))
+        // What this process has allocated meanwhile must not count as another's.
+        let own_bytes = used_bytes.max(self::used_bytes(root).unwrap_or(0));
+        Some(limit.saturating_sub(all.saturating_sub(own_bytes)))
     });
     in_groups.chain(bytes("MemTotal:")).chain(reachable).min()
 }
