@@ -63,7 +63,7 @@ impl Leases {
     /// Moves a key from one lease to another; 0 means none.
     pub fn reattach(&mut self, key: &[u8], from: i64, to: i64) {
         if from != to && from != 0 {
-            self.attachments.remove(&attachment(from, key), |_| ());
+            self.attachments.remove(&attachment(from, key));
         }
         if from != to && to != 0 {
             self.attachments.insert(&attachment(to, key), &[]);

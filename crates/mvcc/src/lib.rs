@@ -23,6 +23,7 @@ mod compactor;
 mod controls;
 mod counts;
 mod cursor;
+mod deletions;
 mod export;
 mod hash;
 mod history;

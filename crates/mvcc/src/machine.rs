@@ -201,7 +201,7 @@ impl Machine {
             floor,
             skipped,
             reclaimed: self.reclaimed,
-            keys: index.live.len() as u64,
+            keys: index.keys.live_count() as u64,
             versions: index.version_count,
             size_bytes: index.size_bytes + index.leases.size_bytes(),
             leases: index.leases.count(),

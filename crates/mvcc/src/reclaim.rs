@@ -7,13 +7,11 @@
 //! A version becomes obsolete through a later change of its key. So a pass visits only the keys
 //! that the history names since the previous one.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use etcd_proto::Error;
-use packed::KeyList;
 
-use crate::index::{CHUNK_KEYS, Index, SharedIndex};
+use crate::deletions::DeletedKeys;
+use crate::index::{CHUNK_KEYS, Index, Key, SharedIndex};
 use crate::key_range::Span;
 use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Position, RowWrite, Rows, history};
@@ -36,12 +34,11 @@ pub struct Pass {
     bug: Option<Bug>,
 }
 
-/// The keys of one change.
+/// The keys of one change that are not done.
 #[derive(Default)]
 struct Changed {
-    keys: Arc<KeyList>,
-    /// How many of them are done.
-    done_keys: usize,
+    current: Option<Key>,
+    rest: Option<DeletedKeys>,
 }
 
 #[derive(Default)]
@@ -96,22 +93,22 @@ impl Step {
         }
         let mut changes = history(rows, from..Position::after(revision));
         while !self.is_full() {
-            if changed.done_keys < changed.keys.len() {
-                let key = changed.keys.key(changed.done_keys);
-                changed.done_keys += usize::from(self.prune(&mut index.write(), &key, revision));
+            if let Some(key) = changed.current.take().or_else(|| changed.rest.as_mut()?.next()) {
+                let is_done = self.prune(&mut index.write(), &key, revision);
+                changed.current = (!is_done).then_some(key);
                 continue;
             }
             let Some(stored) = changes.next().transpose()? else {
                 index.write().counts.compact(Position::start_of(revision));
                 return Ok(None);
             };
-            let keys = match stored.change()? {
-                Change::Put { key, .. } => Arc::new(KeyList::of(key)),
+            match stored.change()? {
+                Change::Put { key, .. } => changed.current = Some(Key::from_slice(key)),
                 Change::Delete { key, end, .. } => {
-                    index.all_deleted_at(Span::new(key, end), stored.position)
+                    changed.rest =
+                        Some(index.deleted_from(Span::new(key, end), stored.position, &[]));
                 }
-            };
-            *changed = Changed { keys, done_keys: 0 };
+            }
             from = Position { sub: stored.position.sub + 1, ..stored.position };
             self.examined += 1;
             self.bytes += stored.size_bytes();
@@ -173,8 +170,8 @@ impl Step {
             if matches!(stored.change()?, Change::Delete { .. }) {
                 self.writes.push((stored.row, None));
                 // Freed outside the lock.
-                let keys = index.write().range_deletions.remove(&stored.position);
-                self.examined += keys.map_or(0, |keys| keys.len());
+                let parts = index.write().range_deletions.remove(&stored.position);
+                self.examined += parts.map_or(0, |parts| parts.len());
             }
         }
         Ok(None)

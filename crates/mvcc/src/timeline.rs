@@ -152,9 +152,9 @@ impl Timeline<'_> {
                     Box::new(std::iter::once((attributes.mod_revision, kv)))
                 }
                 Change::Delete { key, end, .. } => {
-                    let keys = query.index.all_deleted_at(Span::new(key, end), position);
-                    Box::new((0..keys.len()).map(move |at| {
-                        let key = Bytes::from(keys.key(at));
+                    let keys = query.index.deleted_from(Span::new(key, end), position, &[]);
+                    Box::new(keys.map(move |key| {
+                        let key = Bytes::from(key.into_vec());
                         (position.revision, KeyValue { key, ..KeyValue::default() })
                     }))
                 }

@@ -3,7 +3,7 @@
 //! The latest version is stored beside the key. The older ones of all keys share one table, ordered
 //! by a number for the key and by position. Neighbors there differ in only a few bytes.
 
-use packed::Table;
+use packed::{Table, read_varints, write_varint};
 
 use crate::rows::{Attributes, Position, Version};
 
@@ -24,14 +24,22 @@ pub struct Latest {
 }
 
 impl Latest {
+    /// Omits the last fields as far as they are zero.
     pub fn encode(self, buffer: &mut [u8; LATEST_BYTES]) -> &[u8] {
-        postcard::to_slice(&pack(self.history, self.version), buffer)
-            .expect("the buffer is large enough")
+        let record = pack(self.history, self.version);
+        let mut length = 0;
+        for field in &record[..=record.iter().rposition(|field| *field != 0).unwrap_or(0)] {
+            write_varint(*field, |byte| {
+                buffer[length] = byte;
+                length += 1;
+            });
+        }
+        &buffer[..length]
     }
 
     #[inline]
     pub fn decode(bytes: &[u8]) -> Latest {
-        let record: Record = postcard::from_bytes(bytes).expect("the index has encoded it");
+        let record: Record = read_varints(bytes).expect("the index has encoded it");
         Latest { version: unpack(record), history: record[0] }
     }
 }
@@ -43,27 +51,29 @@ fn key_of(history: HistoryId, position: Position) -> [u64; 3] {
 fn pack(history: HistoryId, Version { position, attributes }: Version) -> Record {
     let [history, revision, sub] = key_of(history, position);
     let Attributes { create_revision, mod_revision, version, lease, value_bytes } = attributes;
-    let usual_mod_revision = if version == 0 { 0 } else { revision };
-    let modified = mod_revision as u64 ^ usual_mod_revision;
-    [
-        history,
-        revision,
-        sub,
-        create_revision as u64,
-        modified,
-        version as u64,
-        lease as u64,
-        value_bytes as u64,
-    ]
+    let [created, modified] =
+        toggle_revisions([create_revision as u64, mod_revision as u64], revision, version as u64);
+    [history, revision, sub, version as u64, value_bytes as u64, created, lease as u64, modified]
 }
 
-fn unpack([_, revision, sub, created, modified, version, lease, value_bytes]: Record) -> Version {
-    let usual_mod_revision = if version == 0 { 0 } else { revision };
+/// Turns the usual `create_revision` of a first version, and the usual `mod_revision`, into zero,
+/// or back.
+fn toggle_revisions([created, modified]: [u64; 2], revision: u64, version: u64) -> [u64; 2] {
+    match version {
+        0 => [created, modified],
+        1 => [created ^ revision, modified ^ revision],
+        _ => [created, modified ^ revision],
+    }
+}
+
+#[inline]
+fn unpack([_, revision, sub, version, value_bytes, created, lease, modified]: Record) -> Version {
+    let [created, modified] = toggle_revisions([created, modified], revision, version);
     Version {
         position: Position { revision: revision as i64, sub: sub as u32 },
         attributes: Attributes {
             create_revision: created as i64,
-            mod_revision: (modified ^ usual_mod_revision) as i64,
+            mod_revision: modified as i64,
             version: version as i64,
             lease: lease as i64,
             value_bytes: value_bytes as usize,

@@ -17,13 +17,6 @@ pub struct KeyList {
 }
 
 impl KeyList {
-    /// A list of one key.
-    pub fn of(key: &[u8]) -> Self {
-        let mut list = KeyList::default();
-        list.push(key);
-        list
-    }
-
     /// The number of keys.
     pub fn len(&self) -> usize {
         self.leaves.split_last().map_or(0, |(last, full)| full.len() * LEAF_KEYS + last.len())
@@ -40,17 +33,12 @@ impl KeyList {
         if count.is_multiple_of(LEAF_KEYS) {
             self.leaves.push(Leaf::default());
         }
-        self.leaves[count / LEAF_KEYS].insert(count % LEAF_KEYS, key, &[]);
+        self.leaves[count / LEAF_KEYS].insert(count % LEAF_KEYS, key, &[], false);
     }
 
     /// The key at a position, which must exist.
     pub fn key(&self, at: usize) -> Vec<u8> {
         self.leaves[at / LEAF_KEYS].key(at % LEAF_KEYS)
-    }
-
-    /// All keys.
-    pub fn iter(&self) -> impl Iterator<Item = Vec<u8>> {
-        (0..self.len()).map(|at| self.key(at))
     }
 
     /// The number of keys that meet a condition, all of which must precede the others.

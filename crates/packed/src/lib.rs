@@ -20,6 +20,7 @@ mod table;
 mod table_leaf;
 #[cfg(test)]
 mod tests;
+mod varint;
 
 #[doc(hidden)]
 pub use {
@@ -27,4 +28,5 @@ pub use {
     key_list::KeyList,
     prefix_map::{Cursor, PrefixMap},
     table::{Finder, Table},
+    varint::{read_varints, write_varint},
 };

@@ -8,6 +8,9 @@ use crate::arrays::{reserve, resize_range, search, shrink};
 /// Bounds how much a leaf grows when a key arrives that lacks its prefix.
 const MAX_PREFIX_BYTES: usize = if cfg!(test) { 5 } else { 256 };
 
+/// This bit is added to the length of a tombstone's value.
+const TOMBSTONE: u8 = 0x80;
+
 #[derive(Default)]
 pub struct Leaf {
     prefix_bytes: usize,
@@ -45,7 +48,16 @@ impl Leaf {
     pub fn entry(&self, at: usize) -> (&[u8], &[u8]) {
         let entry = &self.bytes[self.start(at)..self.ends[at] as usize];
         let (value_bytes, entry) = entry.split_last().expect("an entry ends with a length");
-        entry.split_at(entry.len() - usize::from(*value_bytes))
+        entry.split_at(entry.len() - usize::from(value_bytes & !TOMBSTONE))
+    }
+
+    #[inline]
+    pub fn is_tombstone(&self, at: usize) -> bool {
+        self.bytes[self.ends[at] as usize - 1] & TOMBSTONE != 0
+    }
+
+    pub fn has_live(&self) -> bool {
+        (0..self.len()).rev().any(|at| !self.is_tombstone(at))
     }
 
     pub fn key(&self, at: usize) -> Vec<u8> {
@@ -62,7 +74,7 @@ impl Leaf {
         }
     }
 
-    pub fn insert(&mut self, at: usize, key: &[u8], value: &[u8]) {
+    pub fn insert(&mut self, at: usize, key: &[u8], value: &[u8], is_tombstone: bool) {
         if self.ends.is_empty() {
             *self = self.copy(0..0, key);
         } else if !key.starts_with(self.prefix()) {
@@ -70,17 +82,18 @@ impl Leaf {
         }
         reserve(&mut self.ends, 1);
         self.ends.insert(at, self.start(at) as u32);
-        self.replace(at, key, value);
+        self.replace(at, key, value, is_tombstone);
     }
 
     /// Writes an entry again. Its key must have the prefix.
-    pub fn replace(&mut self, at: usize, key: &[u8], value: &[u8]) {
+    pub fn replace(&mut self, at: usize, key: &[u8], value: &[u8], is_tombstone: bool) {
         let suffix = &key[self.prefix_bytes..];
         let entry = self.resize(at, suffix.len() + value.len() + 1);
         let (stored_suffix, rest) = entry.split_at_mut(suffix.len());
         stored_suffix.copy_from_slice(suffix);
         rest[..value.len()].copy_from_slice(value);
-        rest[value.len()] = u8::try_from(value.len()).expect("a value has at most 255 bytes");
+        assert!(value.len() < TOMBSTONE.into(), "a value has at most 127 bytes");
+        rest[value.len()] = value.len() as u8 | if is_tombstone { TOMBSTONE } else { 0 };
     }
 
     pub fn remove(&mut self, at: usize) {

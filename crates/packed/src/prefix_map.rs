@@ -1,6 +1,9 @@
 //! An ordered map from byte strings to short values.
+//!
+//! An entry is *live* or a *tombstone*. It becomes a tombstone in place, which takes no memory, and a
+//! cursor can pass over any number of tombstones in logarithmic time.
 
-use std::collections::{BTreeMap, btree_map};
+use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use smallvec::SmallVec;
@@ -15,12 +18,14 @@ const MAX_BYTES: usize = if cfg!(test) { 100 } else { 16 << 10 };
 type LowerBound = SmallVec<[u8; 24]>;
 
 /// Keys take little more than what distinguishes them from their neighbors. A value has at most
-/// 255 bytes.
+/// 127 bytes.
 #[derive(Default)]
 pub struct PrefixMap {
     /// By a lower bound of their keys. The first has the empty bound, and only it may be empty.
     leaves: BTreeMap<LowerBound, Leaf>,
-    count: usize,
+    /// The bounds of the leaves that have a live entry.
+    live_leaves: BTreeSet<LowerBound>,
+    live_count: usize,
 }
 
 fn up_to(key: &[u8]) -> (Bound<&[u8]>, Bound<&[u8]>) {
@@ -31,15 +36,23 @@ fn is_oversized(leaf: &Leaf) -> bool {
     leaf.len() > MAX_ENTRIES || (leaf.len() > 1 && leaf.size_bytes() > MAX_BYTES)
 }
 
-impl PrefixMap {
-    /// The number of keys.
-    pub fn len(&self) -> usize {
-        self.count
+fn note_liveness(
+    live_leaves: &mut BTreeSet<LowerBound>,
+    bound: &LowerBound,
+    leaf: &Leaf,
+    had_live: bool,
+) {
+    match (had_live, leaf.has_live()) {
+        (false, true) => _ = live_leaves.insert(bound.clone()),
+        (true, false) => _ = live_leaves.remove(bound),
+        (false, false) | (true, true) => {}
     }
+}
 
-    /// Whether it has no keys.
-    pub fn is_empty(&self) -> bool {
-        self.count == 0
+impl PrefixMap {
+    /// The number of live keys.
+    pub fn live_count(&self) -> usize {
+        self.live_count
     }
 
     /// The value of a key.
@@ -48,24 +61,34 @@ impl PrefixMap {
         Some(leaf.entry(leaf.search(key).ok()?).1)
     }
 
-    /// Sets the value of a key.
+    /// Sets the value of a live key.
     pub fn insert(&mut self, key: &[u8], value: &[u8]) {
-        self.update(key, |_| value);
+        self.update(key, |_| (value, false));
     }
 
-    /// Sets a key to the value that `change` derives from its present one.
-    pub fn update<V: AsRef<[u8]>>(&mut self, key: &[u8], change: impl FnOnce(Option<&[u8]>) -> V) {
+    /// Sets a key to the value that `change` derives from its present one. `change` also says
+    /// whether the entry is a tombstone.
+    pub fn update<V: AsRef<[u8]>>(
+        &mut self,
+        key: &[u8],
+        change: impl FnOnce(Option<&[u8]>) -> (V, bool),
+    ) {
         if self.leaves.is_empty() {
             self.leaves.insert(LowerBound::new(), Leaf::default());
         }
         let found = self.leaves.range_mut::<[u8], _>(up_to(key)).next_back();
         let (bound, leaf) = found.expect("the first bound is empty");
-        match leaf.search(key) {
-            Ok(at) => leaf.replace(at, key, change(Some(leaf.entry(at).1)).as_ref()),
-            Err(at) => {
-                leaf.insert(at, key, change(None).as_ref());
-                self.count += 1;
-            }
+        let found = leaf.search(key);
+        let was_live = found.is_ok_and(|at| !leaf.is_tombstone(at));
+        let had_live = was_live || leaf.has_live();
+        let (value, is_tombstone) = change(found.ok().map(|at| leaf.entry(at).1));
+        match found {
+            Ok(at) => leaf.replace(at, key, value.as_ref(), is_tombstone),
+            Err(at) => leaf.insert(at, key, value.as_ref(), is_tombstone),
+        }
+        self.live_count = self.live_count + usize::from(!is_tombstone) - usize::from(was_live);
+        if is_tombstone || !had_live {
+            note_liveness(&mut self.live_leaves, bound, leaf, had_live);
         }
         if is_oversized(leaf) {
             let bound = bound.clone();
@@ -77,6 +100,8 @@ impl PrefixMap {
     /// Replaces the leaf at a bound, and splits it if it is too large.
     fn store(&mut self, bound: LowerBound, leaf: Leaf) {
         if !is_oversized(&leaf) {
+            let had_live = self.live_leaves.contains(&bound);
+            note_liveness(&mut self.live_leaves, &bound, &leaf, had_live);
             self.leaves.insert(bound, leaf);
             return;
         }
@@ -87,39 +112,52 @@ impl PrefixMap {
         self.store(LowerBound::from_slice(separator), leaf.part(middle..leaf.len()));
     }
 
-    /// Removes a key, and returns what `read` makes of its value.
-    pub fn remove<T>(&mut self, key: &[u8], read: impl FnOnce(&[u8]) -> T) -> Option<T> {
+    /// Removes an entry, if it is there.
+    pub fn remove(&mut self, key: &[u8]) {
         let mut earlier = self.leaves.range_mut::<[u8], _>(up_to(key));
-        let (bound, leaf) = earlier.next_back()?;
-        let at = leaf.search(key).ok()?;
-        let value = read(leaf.entry(at).1);
+        let Some((bound, leaf)) = earlier.next_back() else { return };
+        let Ok(at) = leaf.search(key) else { return };
+        let was_live = !leaf.is_tombstone(at);
         leaf.remove(at);
-        self.count -= 1;
+        if was_live {
+            self.live_count -= 1;
+            note_liveness(&mut self.live_leaves, bound, leaf, true);
+        }
         if leaf.len() < MAX_ENTRIES / 4
             && leaf.size_bytes() < MAX_BYTES / 4
             && let Some((previous_bound, previous)) = earlier.next_back()
         {
             let mut joined = std::mem::take(previous);
-            (0..leaf.len())
-                .for_each(|at| joined.insert(joined.len(), &leaf.key(at), leaf.entry(at).1));
+            (0..leaf.len()).for_each(|at| {
+                joined.insert(joined.len(), &leaf.key(at), leaf.entry(at).1, leaf.is_tombstone(at))
+            });
             let [bound, previous_bound] = [bound, previous_bound].map(LowerBound::clone);
             self.leaves.remove(&bound);
+            self.live_leaves.remove(&bound);
             self.store(previous_bound, joined);
         }
-        Some(value)
     }
 
     /// A cursor at the first key that is not less than `from`.
     pub fn cursor(&self, from: &[u8]) -> Cursor<'_> {
         let leaf = self.leaves.range::<[u8], _>(up_to(from)).next_back().map(|(_, leaf)| leaf);
         let mut cursor = Cursor {
+            map: self,
+            skips_tombstones: false,
             leaf,
             at: leaf.map_or(0, |leaf| leaf.search(from).unwrap_or_else(|at| at)),
             later: self.leaves.range::<[u8], _>((Excluded(from), Unbounded)),
             key: leaf.map_or(&[][..], Leaf::prefix).into(),
             value: &[],
         };
-        cursor.skip(0);
+        cursor.settle();
+        cursor
+    }
+
+    /// The same for the live keys alone.
+    pub fn live_cursor(&self, from: &[u8]) -> Cursor<'_> {
+        let mut cursor = Cursor { skips_tombstones: true, ..self.cursor(from) };
+        cursor.settle();
         cursor
     }
 
@@ -130,8 +168,9 @@ impl PrefixMap {
 }
 
 /// Goes through a map in order. It is no iterator, because it assembles each key in its own buffer.
-#[derive(Default)]
 pub struct Cursor<'a> {
+    map: &'a PrefixMap,
+    skips_tombstones: bool,
     leaf: Option<&'a Leaf>,
     at: usize,
     later: btree_map::Range<'a, LowerBound, Leaf>,
@@ -154,18 +193,38 @@ impl<'a> Cursor<'a> {
 
     /// Moves forward by so many keys.
     pub fn skip(&mut self, count: usize) {
-        self.at += count;
+        for _ in 0..count {
+            self.at += 1;
+            self.settle();
+        }
+    }
+
+    /// Moves to the first wanted entry at or after the present position.
+    fn settle(&mut self) {
         while let Some(leaf) = self.leaf {
-            if self.at < leaf.len() {
+            if self.at >= leaf.len() {
+                self.at = 0;
+                self.leaf = self.next_leaf();
+                self.leaf.map_or(&[][..], Leaf::prefix).clone_into(&mut self.key);
+            } else if self.skips_tombstones && leaf.is_tombstone(self.at) {
+                self.at += 1;
+            } else {
                 let (suffix, value) = leaf.entry(self.at);
                 self.key.truncate(leaf.prefix().len());
                 self.key.extend_from_slice(suffix);
                 self.value = value;
                 return;
             }
-            self.at -= leaf.len();
-            self.leaf = self.later.next().map(|(_, leaf)| leaf);
-            self.leaf.map_or(&[][..], Leaf::prefix).clone_into(&mut self.key);
         }
+    }
+
+    fn next_leaf(&mut self) -> Option<&'a Leaf> {
+        let (bound, leaf) = self.later.next()?;
+        if !self.skips_tombstones || leaf.has_live() {
+            return Some(leaf);
+        }
+        let live_bound = self.map.live_leaves.range::<LowerBound, _>(bound..).next()?;
+        self.later = self.map.leaves.range::<LowerBound, _>(live_bound..);
+        self.later.next().map(|(_, leaf)| leaf)
     }
 }

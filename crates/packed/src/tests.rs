@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-use crate::{Interner, KeyList, PrefixMap, Table};
+use crate::{Interner, KeyList, PrefixMap, Table, read_varints, write_varint};
 
 /// One of few numbers, which differ in any of their bytes.
 fn number(random: &mut SmallRng) -> u64 {
@@ -77,9 +77,13 @@ fn a_prefix_map_behaves_like_an_ordered_map() {
     for step in 0..12_000 {
         let key = string(random);
         assert_eq!(map.get(&key), model.get(&key).map(Vec::as_slice));
-        let mut cursor = map.cursor(&key);
+        let has_tombstones = random.random();
+        let mut cursor = if has_tombstones { map.cursor(&key) } else { map.live_cursor(&key) };
         let stride = random.random_range(1..12);
-        let mut expected = model.range(key.clone()..).step_by(stride);
+        let mut expected = model
+            .range(key.clone()..)
+            .filter(|it| has_tombstones || it.1.is_empty())
+            .step_by(stride);
         for _ in 0..3 {
             let entry = cursor.key().map(|key| (key, cursor.value()));
             assert_eq!(entry, expected.next().map(|(key, value)| (&key[..], &value[..])));
@@ -87,14 +91,17 @@ fn a_prefix_map_behaves_like_an_ordered_map() {
         }
         if grows(random, step) {
             let value = vec![step as u8; step % 4];
-            map.insert(&key, &value);
+            map.update(&key, |_| (&value, !value.is_empty()));
             model.insert(key, value);
         } else {
-            assert_eq!(map.remove(&key, <[u8]>::to_vec), model.remove(&key));
+            map.remove(&key);
+            model.remove(&key);
         }
-        assert_eq!(map.len(), model.len());
+        if step % 50 == 0 {
+            assert_eq!(map.live_count(), model.values().filter(|it| it.is_empty()).count());
+        }
     }
-    model.keys().for_each(|key| map.remove(key, |_| ()).unwrap());
+    model.keys().for_each(|key| map.remove(key));
     assert_eq!(map.leaf_count(), 1);
 }
 
@@ -105,7 +112,7 @@ fn a_key_list_returns_what_was_pushed() {
     keys.sort();
     let mut list = KeyList::default();
     keys.iter().for_each(|key| list.push(key));
-    assert_eq!(Vec::from_iter(list.iter()), keys);
+    assert_eq!(Vec::from_iter((0..list.len()).map(|at| list.key(at))), keys);
     for key in &keys {
         assert_eq!(list.partition_point(|it| it < &key[..]), keys.partition_point(|it| it < key));
     }
@@ -130,4 +137,15 @@ fn an_interner_keeps_each_string_once_and_only_while_it_is_referenced() {
         }
     }
     assert_eq!(interner.count(), 0);
+}
+
+#[test]
+fn only_the_shortest_encoding_of_a_number_is_read() {
+    let mut bytes = Vec::new();
+    [0, 127, 128, u64::MAX].into_iter().for_each(|it| write_varint(it, |byte| bytes.push(byte)));
+    assert_eq!(read_varints(&bytes), Some([0, 127, 128, u64::MAX, 0]));
+    for invalid in [&bytes[..], &[0x80], &[0x80, 0], &[0xff; 11], &[&[0xff; 9][..], &[2]].concat()]
+    {
+        assert_eq!(read_varints::<3>(invalid), None);
+    }
 }

@@ -5,25 +5,29 @@
 //! few numbers. A record has the head and the tail, and refers to the name, which is stored once for
 //! all versions. Any key comes back exactly, so a wrong guess at its shape only costs memory.
 
-use packed::Interner;
+use packed::{Interner, read_varints, write_varint};
 
 use super::Place;
 
-/// The head, the key's length with the name's number, the tail, and the place.
+/// The head, the name's number, the key's length, the tail, and the place.
 pub type Record = [u64; FIELDS];
 /// The first bytes of a key, padded with zeros. Keys with different heads are in their order.
 pub type Head = [u64; HEAD_FIELDS];
 
-pub const FIELDS: usize = 11;
+pub const FIELDS: usize = 13;
 pub const HEAD_FIELDS: usize = 3;
 const NAME: usize = 3;
-const TAIL: usize = 4;
-pub const SEGMENT: usize = 8;
-const OFFSET: usize = 9;
-const SINCE_AND_BYTES: usize = 10;
+const LENGTH: usize = 4;
+const TAIL: usize = 5;
+pub const SEGMENT: usize = 10;
+const OFFSET: usize = 11;
+const SINCE_AND_BYTES: usize = 12;
+
+/// In a history row these are integers of variable length, and in other keys single bytes.
+type Tail = [u64; TAIL_FIELDS];
+const TAIL_FIELDS: usize = SEGMENT - TAIL;
 
 const HEAD_BYTES: usize = 14;
-const TAIL_BYTES: usize = (SEGMENT - TAIL) * 8;
 /// The first bytes of the row keys of leases, history and times.
 const LEASE_ROW: u8 = 0xf6;
 const HISTORY_ROW: u8 = 0xf7;
@@ -33,7 +37,7 @@ const TIME_ROW: u8 = 0xfa;
 pub struct PackedKey<'a> {
     pub head: Head,
     name: &'a [u8],
-    tail: [u64; TAIL_BYTES / 8],
+    tail: Tail,
     length: u16,
 }
 
@@ -49,6 +53,16 @@ fn padded<const N: usize>(bytes: &[u8]) -> [u8; N] {
 pub fn head_of(key: &[u8]) -> Head {
     let head: [u8; HEAD_BYTES] = padded(key);
     [head[0].into(), u64::from_be_bytes(padded(&head[1..])), u64::from_be_bytes(padded(&head[9..]))]
+}
+
+/// The tail of a put repeats its revision, doubled by the encoding. This cancels that, so that it
+/// takes no space, or restores it.
+fn toggle_revision(head: &[u64], mut tail: Tail) -> Tail {
+    let is_put = head[0] == u64::from(HISTORY_ROW) && head[2] as u32 == 0;
+    if is_put {
+        tail[1] ^= head[1] << 1;
+    }
+    tail
 }
 
 impl<'a> PackedKey<'a> {
@@ -69,11 +83,15 @@ impl<'a> PackedKey<'a> {
             }
             _ => 0,
         };
-        let parts = rest.split_at_checked(name_bytes).filter(|(_, tail)| tail.len() <= TAIL_BYTES);
-        let (name, tail) = parts.unwrap_or((rest, &[]));
-        let tail: [u8; TAIL_BYTES] = padded(tail);
-        let tail = std::array::from_fn(|at| u64::from_le_bytes(padded(&tail[8 * at..])));
-        PackedKey { head: head_of(key), name, tail, length: key.len() as u16 }
+        let read_tail = |tail: &[u8]| match key[0] {
+            HISTORY_ROW => read_varints(tail),
+            _ => (tail.len() <= TAIL_FIELDS).then(|| padded(tail).map(u64::from)),
+        };
+        let parts = rest.split_at_checked(name_bytes);
+        let parts = parts.and_then(|(name, tail)| Some((name, read_tail(tail)?)));
+        let (name, tail) = parts.unwrap_or((rest, Tail::default()));
+        let head = head_of(key);
+        PackedKey { head, name, tail: toggle_revision(&head, tail), length: key.len() as u16 }
     }
 
     /// Whether a record with the same head is for this key.
@@ -88,28 +106,34 @@ impl<'a> PackedKey<'a> {
         let name = if self.name.is_empty() { 0 } else { 1 + u64::from(names.acquire(self.name)) };
         let mut record = [0; FIELDS];
         record[..NAME].copy_from_slice(&self.head);
-        record[NAME] = name << u16::BITS | u64::from(self.length);
+        record[NAME] = name;
+        record[LENGTH] = self.length.into();
         record[TAIL..SEGMENT].copy_from_slice(&self.tail);
         with_place(record, place)
     }
 }
 
 pub fn name_id(record: &Record) -> Option<u32> {
-    (record[NAME] >> u16::BITS).checked_sub(1).map(|id| id as u32)
+    record[NAME].checked_sub(1).map(|id| id as u32)
 }
 
 pub fn key_length(record: &Record) -> usize {
-    (record[NAME] as u16).into()
+    record[LENGTH] as usize
 }
 
 pub fn key_of(record: &Record, names: &Interner) -> Vec<u8> {
     let name = name_id(record).map_or(&[][..], |id| names.get(id));
-    let mut key = Vec::with_capacity(HEAD_BYTES + name.len() + TAIL_BYTES);
+    let mut key = Vec::with_capacity(key_length(record).max(HEAD_BYTES) + TAIL_FIELDS);
     key.push(record[0] as u8);
     record[1..NAME].iter().for_each(|field| key.extend(field.to_be_bytes()));
     key.truncate(HEAD_BYTES);
     key.extend_from_slice(name);
-    record[TAIL..SEGMENT].iter().for_each(|field| key.extend(field.to_le_bytes()));
+    for field in toggle_revision(record, std::array::from_fn(|at| record[TAIL + at])) {
+        match key[0] {
+            HISTORY_ROW => write_varint(field, |byte| key.push(byte)),
+            _ => key.push(field as u8),
+        }
+    }
     key.truncate(key_length(record));
     key
 }

@@ -25,13 +25,16 @@ fn draw_change<'a>(random: &mut SmallRng, key: &'a [u8]) -> Change<'a> {
 fn draw_key(random: &mut SmallRng) -> Vec<u8> {
     if random.random_ratio(1, 3) {
         let name = vec![random.random_range(0..2); [0, 3, 200, 1010][random.random_range(0..4)]];
-        let tail = vec![random.random_range(0..2); [0, 1, 32, 33][random.random_range(0..4)]];
+        let tail = Vec::from_iter(
+            (0..random.random_range(0..8)).map(|_| [0, 1, 0x81][random.random_range(0..3)]),
+        );
         let mut row = history_row(random.random_range(240..270), &name, &tail);
         row.truncate(if random.random_ratio(1, 4) {
             random.random_range(1..20)
         } else {
             row.len()
         });
+        row[0] = if random.random_ratio(1, 5) { 0xfa } else { row[0] };
         return row;
     }
     let begin: &[u8] = [&b""[..], b"/a/common/beginning", b"\0\0\0"][random.random_range(0..3)];
@@ -152,7 +155,7 @@ fn the_versions_of_a_key_share_its_name_in_all_spaces() {
         let key = &history_row(
             revision,
             &vec![b'k'; [59, 300][revision as usize % 2]],
-            &revision.to_le_bytes(),
+            &[2, revision as u8 % 128, 2, 0, 100],
         );
         let put = Change::Put { space: revision as u32 % 3, key, value: &[] };
         commit(&mut index, put, Place::new(1, 0, 99));

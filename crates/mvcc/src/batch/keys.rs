@@ -4,10 +4,10 @@ use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
 
-use super::Batch;
+use super::{Batch, MAX_EVENT_BYTES};
 use crate::command::Output;
 use crate::key_range::Span;
-use crate::query::key_value;
+use crate::query::{ITEM_BYTES, key_value};
 use crate::rows::{Attributes, Change, Position, Rows, Version};
 use crate::txn::Plan;
 use crate::validation::require;
@@ -81,17 +81,19 @@ impl<R: Rows> Batch<'_, R> {
     /// Deletes keys with one row, and returns their number.
     pub(super) fn delete(&mut self, span: Span, lease: Option<i64>) -> Result<i64, Error> {
         let at = self.next;
-        let keys = self.machine.index.delete(span, lease, at);
-        for key in keys.iter() {
+        let count = self.machine.index.delete(span, lease, at);
+        if count == 0 {
+            return Ok(0);
+        }
+        self.changes.events.take_if(|_| count * ITEM_BYTES > MAX_EVENT_BYTES);
+        let mut keys = self.machine.index.deleted_from(span, at, &[]);
+        while self.changes.events.is_some()
+            && let Some(key) = keys.next()
+        {
             self.emit(|query, with_previous| query.delete_event(&key, at.revision, with_previous))?;
-            if self.changes.events.is_none() {
-                break;
-            }
         }
-        if !keys.is_empty() {
-            let Span { key, end } = span;
-            self.append(Change::Delete { key, end, lease }.write(at, Bytes::new()));
-        }
-        Ok(keys.len() as i64)
+        let Span { key, end } = span;
+        self.append(Change::Delete { key, end, lease }.write(at, Bytes::new()));
+        Ok(count as i64)
     }
 }
