@@ -56,6 +56,9 @@ impl V3 {
     async fn resume_schedule(&self, retention: Duration) {
         let context = self.context();
         let started = Instant::now();
+        while self.replica().state().is_being_replaced() {
+            sleep(RESUME_INTERVAL).await;
+        }
         let Some(newest) = self.times_from(i64::MAX, None).marks.pop() else { return };
         let start_ms = believed_start_ms(context.environment.unix_ms(), newest.time_ms, retention);
         let schedule = Compactor::periodic(retention);
@@ -99,7 +102,9 @@ impl V3 {
         self.replica().leader() == Some(self.member.id)
     }
 
+    /// There are none while a snapshot replaces the state.
     fn times_from(&self, revision: i64, time_ms: Option<i64>) -> TimesResponse {
-        self.reader(usize::MAX).times(TimesRequest { revision, time_ms })
+        let reader = self.replica().state().try_v3();
+        reader.map(|reader| reader.times(TimesRequest { revision, time_ms })).unwrap_or_default()
     }
 }

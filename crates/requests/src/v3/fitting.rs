@@ -54,6 +54,13 @@ impl V3 {
         let bytes = proposal.size_bytes() as u64;
         while self.exceeds_quota(proposal) {
             let status = self.status();
+            // Each deleted key that a compaction has kept counts as two versions.
+            if self.replica().unblocks_compaction(proposal)
+                && status.reclaimed == status.compacted
+                && status.versions > status.keys + 1
+            {
+                break;
+            }
             let is_hopeless = status.versions <= status.keys || Some(bytes) > self.quota_bytes();
             if is_hopeless || Instant::now() >= deadline {
                 return Err(Error::NoSpace);

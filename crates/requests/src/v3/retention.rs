@@ -53,6 +53,8 @@ pub struct Fitter {
     short_since: Option<Duration>,
     /// The compactions that have not ended the current shortage.
     steps: usize,
+    /// How much of the quota was in use when there was last no history to discard.
+    live_quota: u64,
 }
 
 impl Fitter {
@@ -66,13 +68,15 @@ impl Fitter {
         if history.is_reclaiming {
             return None;
         }
+        let is_bare = history.old_versions == 0 || self.steps >= DIVISORS.len();
+        self.live_quota = fill.quota.min(if is_bare { 1000 } else { self.live_quota });
         let Some(why) = self.shortage(history, fill).filter(|_| history.old_versions > 0) else {
             self.short_since = None;
             self.steps = 0;
             return None;
         };
         // The quota's count is exact, so it needs no time to settle.
-        if fill.quota < QUOTA_PERMILLE && now < *self.short_since.get_or_insert(now) + SETTLING_TIME
+        if !self.is_quota_short(fill) && now < *self.short_since.get_or_insert(now) + SETTLING_TIME
         {
             return None;
         }
@@ -85,6 +89,11 @@ impl Fitter {
         (revision <= history.revision).then_some(Step { revision, why })
     }
 
+    /// History may always take half of what the live data leaves.
+    fn is_quota_short(&self, fill: Fill) -> bool {
+        fill.quota >= QUOTA_PERMILLE.max(self.live_quota.midpoint(1000))
+    }
+
     fn shortage(&self, history: History, fill: Fill) -> Option<&'static str> {
         // Space that a step has freed may be reused without ever showing as free. So unless writes
         // are rejected, the next step waits until the history is back or the use has risen.
@@ -95,7 +104,7 @@ impl Fitter {
             })
         };
         let is_tight = fill.memory_stage >= MemoryStage::Tight;
-        if fill.quota >= QUOTA_PERMILLE {
+        if self.is_quota_short(fill) {
             Some("the quota is nearly reached")
         } else if fill.memory >= 10 * MemoryStage::Low.percent()
             && (is_tight || has_grown(|it| it.memory))
@@ -159,6 +168,18 @@ mod tests {
         assert_eq!(compactions(quota), [101, 188]);
         let full = Fill { is_disk_full: true, ..Fill::default() };
         assert_eq!(compactions(|_, _| full), [101, 188, 341, 456, 628, 714, 801]);
+    }
+
+    #[test]
+    fn much_live_data_still_leaves_room_for_history() {
+        let mut fitter = Fitter::default();
+        let first_step = (0..140).find(|&old_versions| {
+            let history =
+                History { revision: 9 + old_versions as i64, old_versions, ..History::default() };
+            let fill = Fill { quota: 860 + old_versions, ..Fill::default() };
+            fitter.tick(Duration::ZERO, history, fill).is_some()
+        });
+        assert_eq!(first_step, Some(70));
     }
 
     #[test]
