@@ -86,4 +86,10 @@ impl MemoryGauge {
     pub fn cache_bytes(&self, wanted_bytes: usize) -> usize {
         (self.limit_bytes().unwrap_or(u64::MAX) / 64).min(wanted_bytes as u64) as usize
     }
+
+    /// The same for data in passing, of which there may be several copies. Those must fit between two
+    /// stages, or a leader that sends a snapshot would count as full.
+    pub fn buffer_bytes(&self, usual_bytes: usize) -> usize {
+        (self.cache_bytes(4 * usual_bytes) / 4).max(usual_bytes.min(256 << 10))
+    }
 }

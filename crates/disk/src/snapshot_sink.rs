@@ -74,9 +74,10 @@ impl SnapshotSink {
         while let Some(writes) = self.take_frame().map_err(refused)? {
             self.commit(writes, Durability::Later)?;
         }
-        let before = self.received_bytes / SYNC_BYTES;
+        let sync_bytes = self.staged.disk.memory().buffer_bytes(SYNC_BYTES as usize) as u64;
+        let before = self.received_bytes / sync_bytes;
         self.received_bytes += piece.len() as u64;
-        let is_due = self.received_bytes / SYNC_BYTES > before;
+        let is_due = self.received_bytes / sync_bytes > before;
         self.commit(Writes::default(), if is_due { Durability::Now } else { Durability::Later })
     }
 

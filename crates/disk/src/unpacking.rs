@@ -5,6 +5,9 @@ use super::error::StoreError;
 use super::snapshot_content::read_block;
 use super::writes::{Space, Writes};
 
+/// Rows take memory until they are written, and the new state may need nearly all of it.
+const MAX_UNSYNCED_BYTES: usize = 4 << 20;
+
 impl Disk {
     /// Moves the rows of a packed state into the `target` state. Each block goes in the commit that
     /// adds its rows, so another call continues after a crash.
@@ -12,6 +15,7 @@ impl Disk {
     pub fn unpack(&self, packed: u32, target: u32) -> Result<(), StoreError> {
         let packed = Space::State(packed);
         let damaged = |why| StoreError::Broken { path: "snapshot".into(), why };
+        let mut unsynced_bytes = 0;
         for number in self.log().keys(packed.number()) {
             // On a tight disk, the rows need the space of the earlier blocks.
             while !self.has_space_for(self.cleaning_bytes()) && self.log().tidy().map_err(broken)? {
@@ -23,6 +27,11 @@ impl Disk {
             }
             writes.remove(packed, number);
             self.commit(writes, Durability::Later)?;
+            unsynced_bytes += block.len();
+            if unsynced_bytes >= self.memory().buffer_bytes(MAX_UNSYNCED_BYTES) {
+                self.commit(Writes::default(), Durability::Now)?;
+                unsynced_bytes = 0;
+            }
         }
         self.has_space_for(0);
         Ok(())

@@ -160,7 +160,9 @@ impl<'a> Transfer<'a> {
     async fn send_rest(&mut self) -> Result<Vote, Interruption> {
         // Earlier releases drop a piece that overtakes another.
         let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };
-        let piece_bytes = self.total_bytes.div_ceil(MIN_PIECES).min(CHUNK_BYTES as u64);
+        let window_bytes = self.sender.state.disk().memory().buffer_bytes(max_window * CHUNK_BYTES);
+        let piece_bytes =
+            self.total_bytes.div_ceil(MIN_PIECES).min((window_bytes / max_window) as u64);
         let (mut in_flight, mut window, mut next) = (FuturesOrdered::new(), 0, None);
         in_flight.push_back(self.send(self.total_bytes, Bytes::new()));
         while let Some((end, took, reply)) = in_flight.next().await {
