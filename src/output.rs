@@ -153,6 +153,7 @@ impl Output {
 
 /// Writes what waits in all logs, as far as they take it in time.
 pub fn flush() {
+    requests::clients::audit::write_counts();
     let all = lock(&ALL).clone();
     for output in all {
         output.wait(EXIT_TIMEOUT);
@@ -200,17 +201,22 @@ impl RotatedFile {
         let file = File::options().create(true).append(true).mode(0o600).open(path)?;
         Ok(RotatedFile { path: path.into(), file })
     }
-}
 
-impl Write for RotatedFile {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+    /// The file that has the name now.
+    pub(crate) fn current(&mut self) -> &File {
         let identity = |file: io::Result<fs::Metadata>| file.ok().map(|it| (it.dev(), it.ino()));
         if identity(fs::metadata(&self.path)) != identity(self.file.metadata())
             && let Ok(reopened) = RotatedFile::open(&self.path)
         {
             *self = reopened;
         }
-        self.file.write(bytes)
+        &self.file
+    }
+}
+
+impl Write for RotatedFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.current().write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

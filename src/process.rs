@@ -1,5 +1,6 @@
 //! What the programs have in common: arguments, the log, signals, exit codes.
 
+mod audit_file;
 mod logging;
 mod panics;
 mod tracing_events;

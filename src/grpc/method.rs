@@ -86,7 +86,7 @@ pub fn unary<Q: Request, R: Response>(
 ) -> Method {
     let handler: Box<Handler> = Box::new(move |call, requests| {
         Box::pin(async move {
-            let request = receive(call.format, requests).await?;
+            let request = receive(&call, requests).await?;
             Ok(Responses::One(Box::new(handle(call, request).await?)))
         })
     });
@@ -108,7 +108,7 @@ pub fn server_stream<Q: Request, R: Response>(
 ) -> Method {
     let handler: Box<Handler> = Box::new(move |call, requests| {
         Box::pin(async move {
-            let request = receive(call.format, requests).await?;
+            let request = receive(&call, requests).await?;
             handle(call, request).await.map(many)
         })
     });
@@ -156,11 +156,12 @@ fn many<R: Response>(responses: Messages<R>) -> Responses {
 }
 
 /// The only request of a call.
-async fn receive<Q: Request>(format: Format, requests: Requests) -> Result<Q, Error> {
+async fn receive<Q: Request>(call: &Call, requests: Requests) -> Result<Q, Error> {
+    let format = call.format;
     let bytes = only(requests).await?;
     // The gateway has counted its body.
     clients::note_bytes(if format == Format::Protobuf { bytes.len() } else { 0 });
-    decode(format, bytes).await.inspect(|request: &Q| subjects::note(request))
+    decode(format, bytes).await.inspect(|request: &Q| subjects::note(call, request))
 }
 
 async fn only(requests: Requests) -> Result<Bytes, Error> {

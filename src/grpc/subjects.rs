@@ -3,14 +3,20 @@
 use std::any::Any;
 
 use etcd_proto as pb;
-use etcd_proto::TxnRequest;
 use etcd_proto::request_op::Request;
+use etcd_proto::response_op::Response;
+use etcd_proto::{TxnRequest, TxnResponse};
 use requests::clients::audit::Action::{Delete, Write};
-use requests::clients::audit::Entry;
-use requests::clients::{note_key, update_audit};
+use requests::clients::audit::{Effect, Entry};
+use requests::clients::{note_key, note_login_attempt, update_audit};
+
+use super::call::Call;
+
+/// Stands for a name that no user has, which may be a secret in the wrong place.
+const UNKNOWN_USER: &str = "unknown user";
 
 /// Records the keys of a request, or whatever else it changes.
-pub fn note(request: &dyn Any) {
+pub fn note(call: &Call, request: &dyn Any) {
     let change = |action, key: &[u8], end: &[u8]| {
         note_key(key);
         update_audit(|entry| entry.add(action, key, end));
@@ -25,7 +31,7 @@ pub fn note(request: &dyn Any) {
     } else if let Some(txn) = request.downcast_ref::<TxnRequest>() {
         note_key(first_key(txn).unwrap_or_default());
         if requests::clients::audit::is_on() && !mvcc::is_read_only(txn) {
-            update_audit(|entry| add_txn(entry, txn, None));
+            update_audit(|entry| add_txn(entry, txn, Effect::Planned));
         }
     } else if let Some(delete) = request.downcast_ref::<pb::DeleteRangeRequest>() {
         change(Delete, &delete.key, &delete.range_end);
@@ -41,10 +47,37 @@ pub fn note(request: &dyn Any) {
         change(Delete, &leader.key, &[]);
     } else if let Some(pb::AuthenticateRequest { name, .. }) = request.downcast_ref() {
         // The line is dropped if the login succeeds.
-        update_audit(|entry| entry.set_target(format!("user {name}")));
+        let is_known = is_user(call, name);
+        if is_known {
+            note_login_attempt(name);
+        }
+        update_audit(|entry| {
+            entry.set_target(if is_known { format!("user {name}") } else { UNKNOWN_USER.into() })
+        });
     } else if let Some(target) = target(request) {
-        update_audit(|entry| entry.set_target(target));
+        update_audit(|entry| match user_of(request) {
+            Some(name) if !is_user(call, name) => {
+                entry.set_target(UNKNOWN_USER.into());
+                entry.target_if_done = Some(target);
+            }
+            Some(_) | None => entry.set_target(target),
+        });
     }
+}
+
+fn is_user(call: &Call, name: &str) -> bool {
+    call.users().is_some_and(|users| users.0.contains_key(name))
+        || call.v3().auth().account(name).is_ok()
+}
+
+/// The user that a request changes.
+fn user_of(request: &dyn Any) -> Option<&String> {
+    let added = request.downcast_ref().map(|it: &pb::AuthUserAddRequest| &it.name);
+    added
+        .or(request.downcast_ref().map(|it: &pb::AuthUserDeleteRequest| &it.name))
+        .or(request.downcast_ref().map(|it: &pb::AuthUserChangePasswordRequest| &it.name))
+        .or(request.downcast_ref().map(|it: &pb::AuthUserGrantRoleRequest| &it.user))
+        .or(request.downcast_ref().map(|it: &pb::AuthUserRevokeRoleRequest| &it.name))
 }
 
 fn contender(name: &[u8], lease: i64) -> Vec<u8> {
@@ -61,20 +94,47 @@ fn first_key(txn: &TxnRequest) -> Option<&[u8]> {
     txn.compare.first().map(|compare| &compare.key[..]).or_else(of_operation)
 }
 
-/// Both branches of a nested transaction belong to the outer branch.
-fn add_txn(entry: &mut Entry, txn: &TxnRequest, outer: Option<bool>) {
-    for (branch, operations) in [(true, &txn.success), (false, &txn.failure)] {
-        let branch = outer.or(Some(branch));
-        for request in operations.iter().flat_map(|operation| &operation.request) {
-            match request {
-                Request::RequestRange(_) => {}
-                Request::RequestPut(put) => entry.add_in_branch(branch, Write, &put.key, &[]),
-                Request::RequestDeleteRange(delete) => {
-                    entry.add_in_branch(branch, Delete, &delete.key, &delete.range_end);
-                }
-                Request::RequestTxn(nested) => add_txn(entry, nested, branch),
-            }
+fn add_txn(entry: &mut Entry, txn: &TxnRequest, effect: Effect) {
+    txn.success.iter().chain(&txn.failure).for_each(|it| add_operation(entry, it, effect));
+}
+
+fn add_operation(entry: &mut Entry, operation: &pb::RequestOp, effect: Effect) {
+    match &operation.request {
+        Some(Request::RequestRange(_)) | None => {}
+        Some(Request::RequestPut(put)) => entry.add_with(effect, Write, &put.key, &[]),
+        Some(Request::RequestDeleteRange(it)) => {
+            entry.add_with(effect, Delete, &it.key, &it.range_end)
         }
+        Some(Request::RequestTxn(nested)) => add_txn(entry, nested, effect),
+    }
+}
+
+/// Replaces the planned keys of a transaction with what it did.
+pub fn note_effects(entry: &mut Entry, txn: &TxnRequest, response: &TxnResponse) {
+    entry.drop_plan();
+    entry.changed = Some(false);
+    add_effects(entry, txn, response);
+}
+
+fn add_effects(entry: &mut Entry, txn: &TxnRequest, response: &TxnResponse) {
+    let taken = if response.succeeded { &txn.success } else { &txn.failure };
+    for (operation, result) in taken.iter().zip(&response.responses) {
+        let has_changed = match (&operation.request, &result.response) {
+            (Some(Request::RequestTxn(nested)), Some(Response::ResponseTxn(result))) => {
+                add_effects(entry, nested, result);
+                let other = if result.succeeded { &nested.failure } else { &nested.success };
+                other.iter().for_each(|it| add_operation(entry, it, Effect::Unchanged));
+                continue;
+            }
+            (_, Some(Response::ResponseDeleteRange(result))) => {
+                *entry.deleted.get_or_insert(0) += result.deleted;
+                result.deleted > 0
+            }
+            (_, result) => matches!(result, Some(Response::ResponsePut(_))),
+        };
+        entry.changed = entry.changed.max(Some(has_changed));
+        let effect = if has_changed { Effect::AsRequested } else { Effect::Unchanged };
+        add_operation(entry, operation, effect);
     }
 }
 

@@ -66,6 +66,7 @@ impl MemoryWatch {
                 context.headroom.note_reports(&self.gather(&mut peers));
             }
             self.warn(&mut warned);
+            self.disk.iter().for_each(requests::clients::audit::note_store);
             sleep(INTERVAL).await;
         }
     }

@@ -224,6 +224,8 @@ impl Security {
                 self.share_names();
                 applied.await;
                 log::info!("{node}: {count} users in {}", path.display());
+                let target = format!("{count} users in {}", path.display());
+                requests::clients::audit::record_own("ReloadUsers", target, "done");
             }
             Err(error) => log::error!("{node}: keeping the previous users: {error}"),
         }

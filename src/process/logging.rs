@@ -10,9 +10,10 @@ use env_logger::{Target, WriteStyle};
 use requests::clients::audit;
 use serde_json::json;
 
+use super::audit_file::AuditFile;
 use super::{fail, log_tracing_events};
 use crate::config::EXIT_BAD_CONFIG;
-use crate::output::{Output, RotatedFile};
+use crate::output::Output;
 
 /// Quiets the libraries. openraft calls it an error when a change of members must be finished by
 /// another leader, which then does so. Its warning that a follower has lost entries stays.
@@ -133,12 +134,11 @@ pub fn start_audit_log(flag: Option<&Path>) {
 }
 
 fn open_audit_log(path: &Path) -> io::Result<()> {
-    let writer: Box<dyn Write + Send> = match path == Path::new("-") {
-        true => Box::new(io::stdout()),
-        false => Box::new(RotatedFile::open(path)?),
+    let (writer, path) = match path == Path::new("-") {
+        true => (AuditFile::Stdout, Path::new("/dev/stdout")),
+        false => (AuditFile::open(path)?, path),
     };
     let marker = |count| format!("{{\"time\":\"{}\",\"lostLines\":{count}}}\n", now());
-    let output = Output::start("audit", writer, Box::new(marker))?;
-    audit::start(Box::new(move |line| output.push(line)));
-    Ok(())
+    let output = Output::start("audit", Box::new(writer), Box::new(marker))?;
+    audit::start(path.into(), Box::new(move |line| output.push(line)))
 }

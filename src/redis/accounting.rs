@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use requests::clients::audit::{self, Action};
 use requests::clients::{self, Ended, RedisState, Session, slow_log};
 use requests::context::context;
-use resp::{KEY_PREFIX, Request};
+use resp::{KEY_PREFIX, KeyChange, Observer, Request};
 
 use crate::kv::Key;
 use crate::raft::lock;
@@ -19,17 +19,20 @@ pub struct Subject {
     register: Option<Key>,
     /// `None` if it only reads, or has its line in the audit log already.
     action: Cell<Option<Action>>,
+    observer: Option<Observer>,
 }
 
 impl Subject {
-    pub fn of(request: &Request) -> Subject {
+    pub fn of(request: &mut Request) -> Subject {
         let action = if request.is_deletion() { Action::Delete } else { Action::Write };
         let (name, register) = (request.name(), request.key().cloned());
-        Subject { name, register, action: (!request.is_read_only()).then_some(action).into() }
+        let action = (!request.is_read_only()).then_some(action);
+        let observer = (action.is_some() && audit::is_on()).then(|| request.observe());
+        Subject { name, register, action: action.into(), observer }
     }
 
     pub fn of_read(name: &'static str, register: Option<&Key>) -> Subject {
-        Subject { name, register: register.cloned(), action: None.into() }
+        Subject { name, register: register.cloned(), action: None.into(), observer: None }
     }
 
     pub fn may_write(&self) -> bool {
@@ -51,8 +54,17 @@ impl Subject {
         if let Some(action) = self.action.take().filter(|_| audit::is_on())
             && let Some((database, key)) = self.key()
         {
+            // A script may write and then return an error.
+            let has_reply = matches!(outcome, Outcome::Done | Outcome::Refused);
+            let change = self.observer.as_ref().filter(|_| has_reply).and_then(Observer::get);
+            let action = match change {
+                Some(KeyChange::Written) => Action::Write,
+                Some(KeyChange::Deleted) => Action::Delete,
+                Some(KeyChange::Unchanged) | None => action,
+            };
             clients::update_audit(|entry| {
                 entry.add(action, &key, &[]);
+                entry.changed = change.map(|it| it != KeyChange::Unchanged);
                 if database != 0 {
                     entry.set_target(format!("database {database}"));
                 }
@@ -110,11 +122,12 @@ impl Accounting {
         (state.last_command, state.active_at) = (subject.name, ended);
     }
 
-    pub fn record_failed_login(&self, user: Option<&[u8]>) {
+    /// `user` must be a known user, because any other name may be a secret.
+    pub fn record_failed_login(&self, user: Option<&str>) {
+        user.into_iter().for_each(clients::note_login_attempt);
         clients::update_audit(|entry| {
             entry.login_failed = true;
-            user.iter()
-                .for_each(|it| entry.set_target(format!("user {}", String::from_utf8_lossy(it))));
+            user.iter().for_each(|name| entry.set_target(format!("user {name}")));
         });
         clients::end_request(Ended {
             api: "redis",

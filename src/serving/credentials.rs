@@ -31,6 +31,9 @@ fn find_by_name<'a>(users: &'a Users, credentials: &str) -> Option<(&'a String, 
     let encoded = scheme.eq_ignore_ascii_case("basic").then_some(encoded.trim())?;
     let decoded = STANDARD.decode(encoded).ok()?;
     let (name, token) = str::from_utf8(&decoded).ok()?.split_once(':')?;
+    if users.0.contains_key(name) {
+        requests::clients::note_login_attempt(name);
+    }
     // A token that was read from a file may end with a line break.
     users.by_name(name, token).or_else(|| users.by_name(name, token.trim_end()))?;
     users.0.get_key_value(name)

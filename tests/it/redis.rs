@@ -54,7 +54,7 @@ pub fn listener(cluster: &Cluster, node: usize) -> String {
     format!("{}:{}", cluster.address, FIRST_PORT + node)
 }
 
-fn open(client: &Client) -> Connection {
+pub fn open(client: &Client) -> Connection {
     let mut connection = None;
     wait_until("the node listens", || {
         connection = client.get_connection().ok();
@@ -63,7 +63,7 @@ fn open(client: &Client) -> Connection {
     connection.expect("it is open")
 }
 
-fn connect(cluster: &Cluster, node: usize) -> Connection {
+pub fn connect(cluster: &Cluster, node: usize) -> Connection {
     open(&Client::open(format!("redis://{}/?protocol=resp3", listener(cluster, node))).unwrap())
 }
 
@@ -79,7 +79,7 @@ fn query<T: FromRedisValue>(connection: &mut Connection, line: &str) -> RedisRes
 }
 
 /// The reply as text, or the code of its error.
-fn ask(connection: &mut Connection, line: &str) -> String {
+pub fn ask(connection: &mut Connection, line: &str) -> String {
     match query::<Option<String>>(connection, line) {
         Ok(reply) => reply.unwrap_or("nil".into()),
         Err(error) => error.code().unwrap_or("closed").to_owned(),

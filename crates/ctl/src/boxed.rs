@@ -11,7 +11,7 @@ use client::{Endpoint, Security, Watcher};
 use config::Cluster;
 use futures::future::LocalBoxFuture;
 
-use crate::backup::{ArchiveHealth, EtcdSource, Merge, Retention};
+use crate::backup::{ArchiveHealth, EtcdSource, Merge, RestoreOptions, Retention};
 use crate::dump::Format;
 use crate::error::ControlError;
 use crate::import::Import;
@@ -53,7 +53,7 @@ boxed! {
     export_etcd(nodes: &'a [Endpoint], path: &'a Path)
         -> Result<i64, ControlError> = crate::export_etcd;
     restore_at(path: &'a Path, are_lines: bool, at: Option<When>, nodes: &'a [Endpoint],
-        merge: Option<Merge>, bump: Option<u64>) -> Counted = crate::backup::restore_at;
+        options: RestoreOptions) -> Counted = crate::backup::restore_at;
     follow(nodes: &'a [Endpoint], path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::backup::follow;
     abort_restore(nodes: &'a [Endpoint]) -> Done = crate::abort_restore;

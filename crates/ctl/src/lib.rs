@@ -23,6 +23,7 @@
 mod backup;
 #[doc(hidden)]
 pub mod boxed;
+mod certificates;
 mod chaos;
 mod clients;
 mod destination;
@@ -44,6 +45,7 @@ mod recover;
 mod rescan;
 #[doc(hidden)]
 pub mod rollout;
+mod room;
 mod scrub;
 pub mod single;
 mod status;
@@ -56,11 +58,13 @@ mod v3_keys;
 mod watch;
 
 #[doc(hidden)]
-pub use backup::{ArchiveHealth, Retention, export_etcd, verify_archive};
+pub use backup::{ArchiveHealth, RestoreOptions, Retention, export_etcd, verify_archive};
 pub use backup::{
     EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
     restore_with_bump, verify as verify_backup,
 };
+#[doc(hidden)]
+pub use certificates::reload_certificates;
 pub use chaos::ChaosControl;
 #[doc(hidden)]
 pub use clients::{CLIENTS_PATH, disconnect_clients, merge_clients, show_clients, sort_clients};

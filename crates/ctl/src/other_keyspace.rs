@@ -3,11 +3,13 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use etcd_proto::RangeRequest;
 use futures::future::select_ok;
+use kv::Key;
 
 use client::v3::{Client, prefix_range};
-use client::{Connection, Endpoint, Operator};
+use client::{Connection, Endpoint, Operator, Pages};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -56,6 +58,48 @@ pub async fn hint_at_v2(endpoints: &[Endpoint], key: &str) -> Option<String> {
         }))
     })
     .await
+}
+
+/// Says that no v3 key has one of these names or prefixes, and how to undo a change of a v2 or Redis
+/// key that has.
+pub(crate) async fn explain_no_match(
+    endpoints: &[Endpoint],
+    names: &[Bytes],
+    is_prefix: bool,
+) -> String {
+    let found = ask(endpoints, async |url| {
+        let mut connection = Connection::new(url, TIMEOUT);
+        for name in names {
+            let v2 = str::from_utf8(name).ok().map(|it| it.trim_start_matches('/'));
+            let redis = resp::escape_key(name).ok();
+            for (kind, name) in [("v2", v2), ("Redis", redis.as_ref().map(Key::as_str))] {
+                let Some(name) = name else { continue };
+                if has_v2_key(&mut connection, name, is_prefix).await? {
+                    return Some(Some(format!(
+                        ", but a {kind} key does. Those have no history; take it from a backup \
+                         with `gryadkactl restore FILE --merge replace --prefix {name:?} --dry-run`"
+                    )));
+                }
+            }
+        }
+        Some(None)
+    });
+    format!("no v3 key matches{}", found.await.unwrap_or_default())
+}
+
+/// `None` if the node does not tell.
+async fn has_v2_key(connection: &mut Connection, name: &str, is_prefix: bool) -> Option<bool> {
+    if !name.is_empty() && connection.entry(name).await.ok()?.is_some() {
+        return Some(true);
+    }
+    let parent = name.rsplit_once('/').map_or("", |(parent, _)| parent);
+    let mut pages = Pages::of(parent).with_values(false).with_hidden(true);
+    while is_prefix && let Ok(Some(page)) = connection.next_page(&mut pages).await {
+        if page.iter().any(|entry| entry.key.starts_with(name)) {
+            return Some(true);
+        }
+    }
+    Some(false)
 }
 
 /// The hint of the first node that responds. `look` returns `None` if its node does not.

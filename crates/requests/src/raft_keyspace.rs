@@ -185,7 +185,7 @@ impl Keyspace for ReplicaKeyspace {
         admission: Admission,
     ) -> Reply<'_, u64> {
         self.restore(run, RestoreBatch::V3(import), admission, |output| match output {
-            MachineOutput::V3(Ok(output)) => Ok(output.imported + output.nested_successes()),
+            MachineOutput::V3(Ok(output)) => Ok(output.imported),
             MachineOutput::V3(Err(error)) => Err(Refusal::Failed(error.to_string())),
             other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
         })

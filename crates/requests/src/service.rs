@@ -5,6 +5,9 @@ mod importing;
 mod nodes;
 mod probing;
 
+#[doc(hidden)]
+pub use self::importing::ImportMode;
+
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::Arc;

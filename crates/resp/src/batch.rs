@@ -8,6 +8,7 @@ use kv::Key;
 
 use crate::draft::{Draft, Effect, Lifetime, State, Write};
 use crate::limits::MAX_REPLY_BYTES;
+use crate::observer::{KeyChange, Observer};
 use crate::origin::{Origin, Origins};
 use crate::planted::Bug;
 use crate::reply::Reply;
@@ -26,7 +27,15 @@ struct Shared {
     trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
     /// The states on which an evaluation left a value without a TTL, each with that value's origin.
     stored: Mutex<Vec<(State, Option<Origin>)>>,
+    observed: Mutex<Vec<Observed>>,
     found_bytes: AtomicUsize,
+}
+
+/// What the observers were told by the evaluation on one state.
+#[derive(Debug)]
+struct Observed {
+    state: State,
+    changes: Vec<Option<KeyChange>>,
 }
 
 /// The reply to a request that was withdrawn.
@@ -55,6 +64,7 @@ impl Batch {
             requests,
             trials: Mutex::default(),
             stored: Mutex::default(),
+            observed: Mutex::default(),
             found_bytes: 0.into(),
         }))
     }
@@ -125,6 +135,10 @@ impl Batch {
 
     /// The replies of the change that found `before`, or `None` if its scripts were too long.
     pub(crate) fn replies_at(&self, before: &State) -> Option<Vec<Reply>> {
+        // The attempt that was chosen need not be the latest one.
+        if let Some(chosen) = self.observed().drain(..).rfind(|it| is_same(&it.state, before)) {
+            self.observers().zip(chosen.changes).for_each(|(it, change)| it.set(change));
+        }
         let trial = self.trials().drain(..).find(|(tried, _)| is_same(tried, before));
         match trial.map(|(_, evaluation)| evaluation) {
             evaluation if self.has_script() => Some(evaluation?.ok()?.replies),
@@ -188,6 +202,14 @@ impl Batch {
 
     fn stored(&self) -> MutexGuard<'_, Vec<(State, Option<Origin>)>> {
         self.0.stored.lock().expect("a panic ends the process")
+    }
+
+    fn observers(&self) -> impl Iterator<Item = &Observer> {
+        self.requests().iter().flat_map(Request::members).filter_map(|it| it.observer.as_ref())
+    }
+
+    fn observed(&self) -> MutexGuard<'_, Vec<Observed>> {
+        self.0.observed.lock().expect("a panic ends the process")
     }
 
     /// How many requests the current change may have run.
@@ -255,6 +277,10 @@ impl Batch {
             }
             replies.push(reply);
         }
+        let changes = Vec::from_iter(self.observers().map(Observer::get));
+        if !changes.is_empty() {
+            self.observed().push(Observed { state: state.clone(), changes });
+        }
         let origin = draft.origin;
         let write = draft.into_write(state);
         if let Some(Write::Set(_, Lifetime::Permanent)) = write {
@@ -298,7 +324,8 @@ fn run_member(
     lua: Option<&mut Interpreter>,
 ) -> Result<Reply, TooLong> {
     let watched = request.watched.filter(|_| !Bug::IgnoresWatch.is_planted());
-    match lua.filter(|_| request.runs_lua()) {
+    let writes = draft.writes;
+    let reply = match lua.filter(|_| request.runs_lua()) {
         _ if watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),
         None => run(request, draft, None),
         Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),
@@ -308,7 +335,15 @@ fn run_member(
             Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, draft, lua),
             reply => reply,
         },
+    };
+    if let Some(observer) = &request.observer {
+        observer.set(Some(match draft.value() {
+            _ if draft.writes == writes => KeyChange::Unchanged,
+            Some(_) => KeyChange::Written,
+            None => KeyChange::Deleted,
+        }));
     }
+    reply
 }
 
 fn run_scripts(

@@ -137,6 +137,8 @@ pub(crate) struct Draft {
     kept_ms: Option<u64>,
     /// `None` once the draft is changed.
     version: Option<Version>,
+    /// How often the value or the expiry was set.
+    pub writes: u64,
     deletions: u64,
     /// How often `SET` has stored another value.
     replacements: u64,
@@ -157,6 +159,7 @@ impl Draft {
             expiry,
             kept_ms,
             version: Some(state.version()),
+            writes: 0,
             deletions: 0,
             replacements: 0,
             has_expired: false,
@@ -207,6 +210,7 @@ impl Draft {
             self.origin = self.writer;
         }
         self.version = None;
+        self.writes += 1;
     }
 
     /// Returns the deleted value.

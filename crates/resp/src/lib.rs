@@ -19,6 +19,7 @@ mod handshake;
 mod inspection;
 mod key;
 mod limits;
+mod observer;
 mod origin;
 mod parser;
 #[doc(hidden)]
@@ -43,6 +44,8 @@ pub use handshake::{Login, REDIS_VERSION, Sentinel};
 pub use inspection::{ClientFilter, Inspection};
 pub use key::{KEY_PREFIX, escape_key, locate_key, unescape_key};
 pub use limits::{Budget, MAX_REPLY_BYTES, MAX_REQUEST_BYTES};
+#[doc(hidden)]
+pub use observer::{KeyChange, Observer};
 pub use parser::{Parser, ProtocolError};
 pub use planted::Bug;
 pub use queues::Queues;

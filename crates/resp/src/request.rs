@@ -12,6 +12,7 @@ use crate::draft::{Effect, Version};
 use crate::limits::{
     MAX_GROUP_SCRIPTS, MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS, WORD_OVERHEAD_BYTES,
 };
+use crate::observer::Observer;
 use crate::origin::{Origin, Sender};
 use crate::reply::Reply;
 use crate::script::cache::Script;
@@ -78,6 +79,7 @@ pub struct Request {
     condition: Option<Condition>,
     /// Present for a write that a pipeline has started.
     pub(crate) sender: Option<Sender>,
+    pub(crate) observer: Option<Observer>,
     /// The rest of its group.
     followers: Vec<Request>,
     follower_bytes: usize,
@@ -105,6 +107,7 @@ impl Request {
             watched: None,
             condition: None,
             sender: None,
+            observer: None,
             followers: Vec::new(),
             follower_bytes: 0,
         }
@@ -118,6 +121,12 @@ impl Request {
         condition: impl Fn(Effect) -> Verdict + Send + Sync + RefUnwindSafe + 'static,
     ) {
         self.condition = Some(Condition(Arc::new(condition)));
+    }
+
+    /// Has it report what it does to its key.
+    #[doc(hidden)]
+    pub fn observe(&mut self) -> Observer {
+        self.observer.get_or_insert_default().clone()
     }
 
     /// Its effect if it gives a value of this origin the first TTL.

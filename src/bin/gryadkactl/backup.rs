@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use gryadka::client::Endpoint;
 use gryadka::ctl::{
-    ControlError, FileKind, Merge, When, boxed, how_to_go_on, is_stream, say, verify_archive,
-    verify_backup, warn,
+    ControlError, FileKind, Merge, RestoreOptions, When, boxed, how_to_go_on, is_stream, say,
+    verify_archive, verify_backup, warn,
 };
 use structopt::StructOpt;
 
@@ -88,9 +88,8 @@ pub struct ExportEtcd {
     gryadkactl restore --cluster new.json archive --at '2026-12-30 14:05'
     gryadkactl restore --cluster cluster.json monday.backup --merge keep
         restores only keys that are missing from the cluster
-    zstdcat monday.backup | grep '^{\"key\":\"shop/' |
-      gryadkactl restore --cluster cluster.json --lines - --merge replace
-        restores only the keys under shop/
+    gryadkactl restore monday.backup --merge replace --prefix shop/ --dry-run
+        shows what restoring only the keys under shop/ would change
 
 EXIT CODES:
     0  all keys were restored
@@ -108,6 +107,18 @@ pub struct Restore {
     /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
     merge: Option<Merge>,
+    /// Merge only the keys that start with PREFIX, in every keyspace; may be repeated
+    #[structopt(long, value_name = "PREFIX", number_of_values = 1, requires = "merge")]
+    prefix: Vec<String>,
+    /// Let --merge replace overwrite keys that have a TTL or a lease now, although they may be locks
+    #[structopt(long, requires = "merge")]
+    replace_expiring: bool,
+    /// Write even if the v3 keys seem not to fit the quota, the memory or the disk
+    #[structopt(long)]
+    ignore_limits: bool,
+    /// Show what would change, and write nothing
+    #[structopt(long)]
+    dry_run: bool,
     /// Read plain JSON lines without checksums: lines from a backup, or lines such as {"key":
     /// "color", "value": "green"}
     #[structopt(long)]
@@ -198,14 +209,29 @@ pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
 }
 
 /// Writes all keys back, and ends the process.
-pub fn run_restore(Restore { nodes, etcd, merge, lines, bump_index, at, file }: Restore) -> ! {
+pub fn run_restore(restore: Restore) -> ! {
+    let Restore { nodes, etcd, merge, lines, at, file, dry_run, .. } = restore;
+    let options = RestoreOptions {
+        merge,
+        bump: restore.bump_index,
+        prefixes: restore.prefix,
+        replaces_expiring: restore.replace_expiring,
+        ignores_limits: restore.ignore_limits,
+        is_dry_run: dry_run,
+    };
     let endpoints = nodes.or_only(etcd);
     let done = async {
-        let written = boxed::restore_at(&file, lines, at, &endpoints, merge, bump_index).await?;
-        say(&format!("{written} keys written"));
+        if options.replaces_expiring && merge != Some(Merge::Replace) {
+            return Err(ControlError::Arguments("--replace-expiring needs --merge replace".into()));
+        }
+        let written = boxed::restore_at(&file, lines, at, &endpoints, options).await?;
+        if !dry_run {
+            say(&format!("{written} keys written"));
+        }
         Ok(())
     };
-    let interrupted = format!("interrupted; {}", how_to_go_on(merge));
+    let state = if dry_run { "nothing was written" } else { how_to_go_on(merge) };
+    let interrupted = format!("interrupted; {state}");
     super::run(done, ControlError::exit_status, &interrupted)
 }
 

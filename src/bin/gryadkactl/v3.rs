@@ -94,7 +94,7 @@ pub enum Command {
     },
     Lock(coordination::Lock),
     Elect(coordination::Elect),
-    /// Discard the history before a revision
+    /// Discard the history before a revision, which ends undo for it
     Compact {
         #[structopt(flatten)]
         options: Options,
@@ -134,6 +134,7 @@ pub enum Command {
     /// leases alone, and keys that change while it runs. If it is interrupted, run it again with
     /// the revision that it was reverting to.
     #[structopt(after_help = "EXAMPLES:
+    gryadkactl v3 revert /shop/price --to 41
     gryadkactl v3 revert --prefix /shop/ --to '10m ago'
     gryadkactl v3 revert --prefix /shop/ --to 41 --deleted-only --yes
     gryadkactl v3 revert --pattern '/registry/*/shop/*' --from archive --to 14:05
@@ -141,17 +142,22 @@ pub enum Command {
 
 EXIT CODES:
     0  the keys are reverted, or the changes are shown
-    1  incomplete: the message says how to go on
-    2  invalid arguments, a compacted revision, or a damaged source; nothing was
-       written
+    1  incomplete, or the keys do not fit: the message says how to go on
+    2  invalid arguments, an unknown KEY, a compacted revision, or a damaged
+       source; nothing was written
     4  some keys changed meanwhile, and are listed; all others are reverted
     5  incomplete, and the outcome of the last writes is unknown")]
+    #[structopt(usage = "gryadkactl v3 revert [FLAGS] [OPTIONS] --prefix <PREFIX>... --to <WHEN>
+    gryadkactl v3 revert [FLAGS] [OPTIONS] <KEY> --to <WHEN>")]
     Revert {
         #[structopt(flatten)]
         target: Target,
+        /// Revert only this key
+        #[structopt(name = "KEY", parse(from_os_str = bytes), conflicts_with_all = &["prefix", "pattern"])]
+        key: Option<Bytes>,
         /// Revert the keys that start with PREFIX; may be repeated
         #[structopt(long, value_name = "PREFIX", number_of_values = 1, parse(from_os_str = bytes))]
-        #[structopt(required_unless = "pattern")]
+        #[structopt(required_unless_one = &["pattern", "KEY"])]
         prefix: Vec<Bytes>,
         /// Revert the keys that match PATTERN, in which * stands for any text; may be repeated
         #[structopt(long, value_name = "PATTERN", number_of_values = 1, parse(from_os_str = bytes))]
@@ -165,6 +171,9 @@ EXIT CODES:
         /// Only bring back deleted keys, and leave all existing keys alone
         #[structopt(long)]
         deleted_only: bool,
+        /// Write even if the keys seem not to fit the quota, the memory or the disk
+        #[structopt(long)]
+        ignore_limits: bool,
         /// Make the changes
         #[structopt(long)]
         yes: bool,
@@ -255,10 +264,27 @@ pub fn run(command: Command) -> ! {
             let list = super::in_background(move || query.of_archive(&path, format));
             super::run(list, KeyError::exit_status, READING)
         }
-        Command::Revert { target, prefix, pattern, to, from, deleted_only, yes } => {
+        Command::Revert {
+            target,
+            key,
+            prefix,
+            pattern,
+            to,
+            from,
+            deleted_only,
+            ignore_limits,
+            yes,
+        } => {
             let selection = Selection { prefixes: prefix, patterns: pattern };
-            let revert =
-                Revert { selection, to, from, is_deleted_only: deleted_only, is_confirmed: yes };
+            let revert = Revert {
+                key,
+                selection,
+                ignores_limits: ignore_limits,
+                to,
+                from,
+                is_deleted_only: deleted_only,
+                is_confirmed: yes,
+            };
             let interrupted = if yes { REVERTING } else { READING };
             Options { target, write: None }.run(interrupted, |keys| boxed::v3_revert(keys, revert))
         }

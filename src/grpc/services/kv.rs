@@ -7,12 +7,12 @@ use etcd_proto::{
 };
 use requests::clients::amend_audit;
 use requests::memory::Reserved;
-use requests::v3::v3_error;
 
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
 use crate::grpc::codec::WithMemory;
 use crate::grpc::range::Range;
+use crate::grpc::subjects;
 
 pub async fn range_reserved(call: Call, request: RangeRequest) -> Result<WithMemory<Range>, Error> {
     call.authorize(Read, &request.key, &request.range_end)?;
@@ -35,7 +35,10 @@ pub async fn delete_range_reserved(
 ) -> Result<WithMemory<DeleteRangeResponse>, Error> {
     call.authorize(Write, &request.key, &request.range_end)?;
     let response = call.v3().delete_range_reserved(request).await?;
-    amend_audit(|entry| entry.deleted = Some(response.value.deleted));
+    amend_audit(|entry| {
+        entry.deleted = Some(response.value.deleted);
+        entry.changed = Some(response.value.deleted > 0);
+    });
     Ok(WithMemory(response))
 }
 
@@ -44,8 +47,12 @@ pub async fn txn_reserved(
     request: TxnRequest,
 ) -> Result<WithMemory<TxnResponse>, Error> {
     call.authorize_txn(&request).await?;
+    let mut audited = None;
+    amend_audit(|entry| audited = entry.has_plan().then(|| request.clone()));
     let response = call.v3().txn_reserved(request).await?;
-    amend_audit(|entry| entry.take_branch(response.value.succeeded));
+    if let Some(txn) = audited {
+        amend_audit(|entry| subjects::note_effects(entry, &txn, &response.value));
+    }
     Ok(WithMemory(response))
 }
 
@@ -74,5 +81,5 @@ pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> 
 
 /// It needs no quorum, because the caller has had the revisions that it asks about from this member.
 pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse, Error> {
-    Ok(call.v3().replica().state().try_v3().map_err(v3_error)?.times(request))
+    call.v3().times(request)
 }

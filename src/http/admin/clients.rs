@@ -75,16 +75,17 @@ pub async fn disconnect(
     if user.is_none() && address.is_none() {
         return Err(ApiError::Malformed("give a user, an address or both".into()));
     }
-    let names =
-        [user.as_ref().map(|it| format!("user {it}")), address.map(|it| format!("address {it}"))];
-    let target = Vec::from_iter(names.into_iter().flatten()).join(", ");
-    clients::update_audit(|entry| entry.set_target(format!("connections of {target}")));
     let own = clients::holder().connection;
     let selected = context().clients.sessions().into_iter().filter(|session| {
         session.id != own
             && address.is_none_or(|address| address.to_canonical() == session.peer.ip())
             && (user.is_none() || session.account().user == user)
     });
-    Ok(HttpResponse::Ok()
-        .json(json!({ "closed": selected.filter(|session| session.end()).count() })))
+    let closed = selected.filter(|session| session.end()).count();
+    // A name that no connection has may be a secret.
+    let user = user.map(|it| if closed > 0 { format!("user {it}") } else { "a user".into() });
+    let names = user.into_iter().chain(address.map(|it| format!("address {it}")));
+    let target = Vec::from_iter(names).join(", ");
+    clients::update_audit(|entry| entry.set_target(format!("connections of {target}")));
+    Ok(HttpResponse::Ok().json(json!({ "closed": closed })))
 }

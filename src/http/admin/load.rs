@@ -4,14 +4,16 @@ use std::num::NonZeroU32;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use mvcc::{AuthChange, AuthData, Import, Lease, Proposal};
+use requests::service::ImportMode;
 use serde::Deserialize;
 
+use super::load_keys;
 use crate::backup::{Batch, Entry, Item, Loaded};
-use crate::http::api::{v2, v2_answer};
+use crate::http::api::v2;
 use crate::http::request::authorization::Authorization;
 use crate::http::{ApiError, ClientState, Protocol};
 use crate::identity::RestoreMark;
-use crate::kv::v2::{ErrorCode, Failure, MAX_TTL_SECONDS, Operation, Write};
+use crate::kv::v2::{Failure, MAX_TTL_SECONDS, Operation, Write};
 use crate::kv::{Consistency, Refusal};
 use crate::raft::{AUTH_LEVEL, MachineOutput, OVERSIZE_LEVEL, RestoreBatch};
 use crate::serving::body;
@@ -28,6 +30,15 @@ struct Options {
     /// Makes the releases reject the request that would compact in a merge.
     #[serde(default, rename = "merge")]
     _merge: bool,
+    preserve: Option<Preserve>,
+}
+
+/// See [`ImportMode`].
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Preserve {
+    Expiring,
+    History,
 }
 
 /// A batch, sorted by how it is written.
@@ -85,7 +96,11 @@ pub async fn batch(
         }
         stage_users(&state, mark, auth).await?;
     }
-    let loaded = work.write(&state, mark).await;
+    let mode = ImportMode {
+        keeps_expiring: !options.keep && options.preserve == Some(Preserve::Expiring),
+        keeps_history: options.preserve == Some(Preserve::History),
+    };
+    let loaded = work.write(&state, mark, mode).await;
     Ok(HttpResponse::Ok().json(loaded.map_err(|error| Refusal::Unknown(error.to_string()))?))
 }
 
@@ -116,24 +131,23 @@ impl Work {
         }
     }
 
-    async fn write(self, state: &ClientState, run: RestoreMark) -> Result<Loaded, ApiError> {
-        let mut loaded = Loaded { written: self.keys.len() as u64, skipped: self.skipped };
+    async fn write(
+        self,
+        state: &ClientState,
+        run: RestoreMark,
+        mode: ImportMode,
+    ) -> Result<Loaded, ApiError> {
+        let mut loaded = Loaded { written: 0, skipped: self.skipped };
         if !self.directories.is_empty() {
             write_directories(state, run, self.directories).await?;
         }
-        if !self.keys.is_empty() {
-            for error in state.service.load(run, self.keys).await? {
-                loaded.written -= 1;
-                let why = match error.code {
-                    ErrorCode::NodeExists if error.found_index.is_some() => continue,
-                    ErrorCode::NodeExists | ErrorCode::NotAFile => "a directory has its name",
-                    code => v2_answer::message(code as u16),
-                };
-                loaded.skipped.push(format!("{:?}: {why}", error.cause.trim_start_matches('/')));
-            }
+        if mode.keeps_expiring {
+            load_keys::replace_permanent(state, run, self.keys, &mut loaded).await?;
+        } else if !self.keys.is_empty() {
+            load_keys::write(state, run, self.keys, &mut loaded).await?;
         }
         if let Some(import) = self.v3 {
-            loaded.written += state.service.import(run, import).await?;
+            loaded.written += state.service.import(run, import, mode).await?;
         }
         Ok(loaded)
     }

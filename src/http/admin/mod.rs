@@ -8,6 +8,7 @@ pub(super) mod clients;
 pub mod configuration;
 pub mod copies;
 pub mod load;
+mod load_keys;
 pub mod page;
 pub mod restore;
 mod root_user;

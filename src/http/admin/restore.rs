@@ -56,9 +56,10 @@ pub async fn status(
     status["unfinished"] = json!(backup_of(mark));
     status["awaited"] = json!(state.with_awaited(mark) == RestoreMark::AWAITED);
     status["mark"] = json!(mark);
+    status["canPreserve"] = json!(true);
     if let Some(v3) = state.service.v3() {
         let can_skip = state.upgrader().known_level() >= LEVEL_6;
-        status["merges"] = json!({ "revision": v3.status().revision, "canSkip": can_skip });
+        status["merges"] = json!({ "revision": v3.status().revision, "compacted": v3.status().compacted, "canSkip": can_skip });
     }
     if let Some(v3) = state.service.v3().filter(|_| state.upgrader().known_level() >= AUTH_LEVEL) {
         status["authentication"] = json!(match request.conn_data::<Authorization>() {

@@ -205,7 +205,9 @@ impl Client {
             Some(users) => match Login::by_token(&users.borrow(), name, &credentials.password) {
                 Some(login) => clients::identify(self.login.insert(login).name()),
                 None => {
-                    self.accounting.record_failed_login(name);
+                    let name = name.and_then(|name| str::from_utf8(name).ok());
+                    let known = name.filter(|name| users.borrow().0.contains_key(*name));
+                    self.accounting.record_failed_login(known);
                     return Reply::error(WRONG_PASSWORD);
                 }
             },

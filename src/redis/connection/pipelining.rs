@@ -24,13 +24,14 @@ impl Client {
     /// Takes a command, a script or a transaction.
     pub(super) async fn enqueue(&mut self, mut request: Request) -> io::Result<()> {
         if let Err(denial) = self.authorize(&mut request) {
-            let reply = self.conclude(&Subject::of(&request), Instant::now(), Ok(denial));
+            let reply = self.conclude(&Subject::of(&mut request), Instant::now(), Ok(denial));
             return self.enqueue_reply(reply).await;
         }
         if !self.pipeline.takes(&request) {
             self.start_group().await?;
         }
-        let tag = Tag { subject: Some(Subject::of(&request)), protocol: self.session.protocol() };
+        let tag =
+            Tag { subject: Some(Subject::of(&mut request)), protocol: self.session.protocol() };
         self.pipeline.add(request, tag);
         Ok(())
     }

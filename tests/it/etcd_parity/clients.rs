@@ -156,3 +156,27 @@ fn a_log_that_nobody_reads_stalls_nothing_and_counts_its_lost_lines() {
     drop(holder.stdin.take());
     holder.wait().unwrap();
 }
+
+#[test]
+fn a_rescue_that_exceeds_the_quota_writes_nothing() {
+    let site = Site::new();
+    let _member = site.start(1, "--quota-backend-bytes=1000000");
+    let operate = |line: &str| {
+        site.shell(&format!(
+            "{} {line} --endpoints {}",
+            program("gryadkactl").display(),
+            site.url(1)
+        ))
+    };
+    for key in ["/a", "/b"] {
+        site.call(1, "kv/put", &json!({ "key": b64(key), "value": b64(&"v".repeat(300_000)) }));
+    }
+    operate("backup saved").unwrap();
+    operate("v3 del --prefix --yes /").unwrap();
+    for line in ["v3 revert --prefix / --to 3 --yes", "restore saved"] {
+        let error = operate(line).unwrap_err();
+        assert!(error.contains("left in its quota") && error.contains("ends undo"), "{error}");
+    }
+    assert_eq!(site.call(1, "kv/put", &json!({ "key": b64("k") }))["header"]["revision"], "5");
+    operate("v3 revert /a --to 3 --yes").unwrap();
+}

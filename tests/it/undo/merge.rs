@@ -2,7 +2,10 @@
 
 use std::fs;
 
-use super::{command, contents, has, keys, put, run};
+use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest};
+
+use super::{call, command, contents, exits, has, keys, on_user, put, run};
+use crate::redis::{ask, connect, prepare};
 use crate::support::{Cluster, Protocol, get, start, wait_for_end};
 
 #[test]
@@ -44,4 +47,71 @@ fn a_merge_keeps_the_history_and_the_watches_and_uses_no_revision_twice() {
     let event = wait(index.unwrap() + 1).json();
     assert!(event["node"]["modifiedIndex"].as_u64() > Some(1_000_000_000), "{event}");
     assert_eq!(wait(5000).json()["errorCode"], 401);
+}
+
+#[test]
+fn a_merge_of_a_prefix_is_previewed_and_leaves_keys_with_a_ttl_alone() {
+    let line = |key| format!("{{\"key\":\"{key}\",\"value\":\"saved\"}}\n");
+    let lines = ["shop/gone", "shop/lock", "shop/price", "other"].map(line).concat();
+    let ours = [Protocol::Raft, Protocol::Caspaxos].map(|it| Cluster::start(it, 1));
+    for cluster in ours.into_iter().chain([Cluster::etcd(1)]) {
+        fs::write(cluster.dir.path().join("lines"), &lines).unwrap();
+        for write in ["shop/lock held --ttl 1h", "shop/price bad", "other newer"] {
+            run(&cluster, &format!("put {write}"));
+        }
+        let values = || {
+            ["shop/lock", "shop/price", "other"]
+                .map(|it| run(&cluster, &format!("get {it}")))
+                .concat()
+        };
+        let merge = "restore --lines lines --merge replace --prefix shop/";
+        let preview =
+            "create\tv2\tshop/gone\nhas TTL\tv2\tshop/lock\nchange\tv2\tshop/price\nwould";
+        has(&run(&cluster, &format!("{merge} --dry-run")), preview);
+        assert_eq!(values(), "held\nbad\nnewer\n");
+        has(&run(&cluster, merge), "2 keys written\nnote: 1 keys were left alone");
+        assert_eq!(values(), "held\nsaved\nnewer\n");
+        run(&cluster, &format!("{merge} --replace-expiring"));
+        assert_eq!(values(), "saved\nsaved\nnewer\n");
+        has(&exits(&cluster, &format!("{merge}x"), 2), "no key in the backup matches");
+    }
+}
+
+#[test]
+fn a_merge_selects_redis_keys_by_their_own_names_and_leaves_their_locks_alone() {
+    let cluster = prepare(1, &[], |_, _| {}).started();
+    let mut client = connect(&cluster, 0);
+    for (value, then) in [("A", "backup saved"), ("B", "restore saved --merge replace --prefix a/")]
+    {
+        for key in ["a/1 _", "b _", "a/lock _ EX 3600"] {
+            assert_eq!(ask(&mut client, &format!("SET {}", key.replace('_', value))), "OK");
+        }
+        run(&cluster, then);
+    }
+    assert_eq!(["GET a/1", "GET b", "GET a/lock"].map(|it| ask(&mut client, it)), ["A", "B", "B"]);
+}
+
+#[test]
+fn an_emptied_cluster_gets_its_users_and_locks_back_and_keeps_its_history() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    on_user(&cluster, "add", "ann");
+    for (key, id) in [("lock/b", 1), ("lock/a", 2)] {
+        put(&cluster, key, "", call(&cluster, LeaseGrantRequest { id, ttl: 3600 }).id);
+    }
+    run(&cluster, "backup saved");
+    let today = put(&cluster, "today", "only copy", 0);
+    run(&cluster, "v3 del today");
+    for restore in ["restore saved", "restore saved --merge replace"] {
+        for id in [1, 2] {
+            call(&cluster, LeaseRevokeRequest { id });
+        }
+        assert!(on_user(&cluster, "delete", "ann")["header"].is_object());
+        has(&run(&cluster, &format!("{restore} --dry-run")), "would create 2,");
+        assert_eq!(contents(&cluster), "");
+        has(&run(&cluster, restore), "2 keys written");
+        let [waiter, holder] = &keys(&cluster, 0)[..] else { panic!("{restore}") };
+        assert!(holder.create_revision < waiter.create_revision && holder.lease == 1);
+        assert!(on_user(&cluster, "get", "ann")["header"].is_object());
+        assert_eq!(keys(&cluster, today)[2].value, "only copy");
+    }
 }

@@ -1,8 +1,12 @@
 //! Undo: merges, the times of revisions, `v3 history`, `v3 revert`, and archives.
 
 mod archive;
+mod audit;
 mod campaign;
+mod copies;
+mod histories;
 mod merge;
+mod recovery;
 mod revert;
 
 use std::process::Command;
@@ -45,6 +49,15 @@ fn try_call<Q: Unary>(url: &str, request: Q, timeout: Duration) -> Result<Q::Res
 
 fn call<Q: Unary>(cluster: &Cluster, request: Q) -> Q::Response {
     try_call(&cluster.url(0), request, TIMEOUT).unwrap()
+}
+
+/// Makes a request about a user through the JSON gateway.
+fn on_user(cluster: &Cluster, action: &str, name: &str) -> serde_json::Value {
+    let url = format!("{}/v3/auth/user/{action}", cluster.url(0));
+    let body = serde_json::json!({ "name": name }).to_string();
+    crate::support::request_with("POST", &url, &[], Some(("application/json", body.as_bytes())))
+        .unwrap()
+        .json()
 }
 
 /// Returns the revision.

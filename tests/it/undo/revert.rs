@@ -106,6 +106,17 @@ fn a_real_etcd_is_reverted_from_its_history_and_its_snapshot() {
     let mut revert = command(&etcd, &format!("{REVERT} --from bad.db --yes"));
     let output = revert.env("GRYADKA_TOKEN", "root:secret").output().unwrap();
     assert!(output.status.success(), "{output:?}");
+    for line in [
+        "user add ann:secret",
+        "role add a",
+        "role grant-permission a read /a/ --prefix",
+        "user grant-role ann a",
+    ] {
+        etcdctl(&format!("--user root:secret {line}"));
+    }
+    let mut history = command(&etcd, "v3 history /a/deleted");
+    let output = history.env("GRYADKA_TOKEN", "ann:secret").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
     etcdctl("--user root:secret auth disable");
     assert_eq!(contents(&etcd), BAD);
 }
@@ -137,4 +148,21 @@ fn a_key_that_changes_during_a_revert_is_left_alone_and_listed() {
     assert!(text.ends_with(&format!("conflict\t{}\n99 keys reverted\n", name(7))));
     let values = keys(&cluster, 0).into_iter().map(|pair| pair.value);
     assert!(values.eq((0..100).map(|number| if number == 7 { "newer" } else { "old" })));
+}
+
+#[test]
+fn one_key_is_reverted_by_its_name_and_a_key_of_another_keyspace_is_pointed_out() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let good = put(&cluster, "a*", "good", 0);
+    for key in ["a*", "a*b", "ab"] {
+        put(&cluster, key, "bad", 0);
+    }
+    run(&cluster, &format!("v3 revert a* --to {good} --yes"));
+    assert_eq!(contents(&cluster), "a*=good a*b=bad ab=bad");
+    has(&run(&cluster, &format!("v3 revert a* --to {good}")), "nothing to revert");
+    has(&run(&cluster, "v3 revert --prefix z --to 2"), "no v3 key matches\n");
+    run(&cluster, "put greeting hello");
+    has(&exits(&cluster, "v3 revert greeting --to 2", 2), "a v2 key does");
+    has(&run(&cluster, "v3 revert --prefix gree --to 2"), "a v2 key does");
+    has(&run(&cluster, "v3 history greeting"), "a v2 key does");
 }

@@ -38,6 +38,20 @@ impl Connection {
         self.put(key, value, vec![("prevExist", "false".into()), parameter(ttl)]).await
     }
 
+    /// Like [`Connection::set_with_ttl`], but only if the key is as expected.
+    #[doc(hidden)]
+    pub async fn swap_with_ttl(
+        &mut self,
+        key: &str,
+        expected: Expected<'_>,
+        value: &[u8],
+        ttl: Duration,
+    ) -> Result<Written, ClientError> {
+        let mut parameters = expected.parameters();
+        parameters.push(parameter(ttl));
+        self.put(key, value, parameters).await
+    }
+
     /// Restarts the TTL of a key if it exists and is as expected. Its value stays, and
     /// watchers are not notified.
     pub async fn refresh(

@@ -1,12 +1,18 @@
 //! Restores in batches, each of which costs a Raft cluster one log entry.
 
-use super::input::Input;
+use super::input::{Input, unspooled};
 use super::plan::Plan;
-use super::run::Run;
+use super::present::{Lookup, Present};
+use super::run::{Preserve, Run};
 use super::writes::{Merge, Progress, how_to_go_on};
 use crate::ControlError;
+use crate::v3_data::sorter::Sorter;
 use ::backup::{Batch, Entry, Item, Loaded};
+use etcd_proto::KeyValue;
 use kv::Key;
+
+/// As an ordinary write, each key with a lease takes a commit of its own.
+const LEASED_KEYS_PER_BATCH: usize = 32;
 
 /// Sends entries in order, one batch at a time.
 pub struct Loader<'a> {
@@ -14,6 +20,8 @@ pub struct Loader<'a> {
     keep: bool,
     /// The advice that ends an error message.
     pub how_to_go_on: &'static str,
+    /// Finds the keys with a TTL, for a server that cannot leave them alone by itself.
+    pub lookup: Option<Lookup>,
     batch: Batch,
     progress: Progress,
 }
@@ -24,6 +32,7 @@ impl<'a> Loader<'a> {
             run,
             keep: merge == Some(Merge::Keep),
             how_to_go_on: how_to_go_on(merge),
+            lookup: None,
             batch: Batch::default(),
             progress: Progress::new(keys),
         }
@@ -40,6 +49,7 @@ impl<'a> Loader<'a> {
         self.push_directories(plan).await?;
         for entry in input.entries()? {
             match entry? {
+                entry if !plan.selects(&entry) => {}
                 Entry::Node(mut item) if item.value.is_some() => {
                     item.ttl = plan.ttl_of(&item);
                     self.push(Entry::Node(item)).await?;
@@ -77,16 +87,29 @@ impl<'a> Loader<'a> {
 
     /// Leases start as late as possible, because nobody can renew them while clients are held off.
     async fn push_leased(&mut self, input: &mut Input, plan: &Plan) -> Result<(), ControlError> {
-        let mut leases = plan.leases.clone();
+        // The contenders for a lock keep their order, even if they get new revisions.
+        let mut by_creation = Sorter::default();
         for entry in input.entries()? {
             if let Entry::KeyValue(pair) = entry?
                 && pair.lease != 0
             {
-                if let Some((id, ttl_seconds)) = leases.remove_entry(&pair.lease) {
-                    self.push(Entry::Lease { id, ttl_seconds }).await?;
-                }
-                self.push(Entry::KeyValue(pair)).await?;
+                let key = [&pair.create_revision.to_be_bytes(), &pair.key[..]].concat().into();
+                by_creation.push(KeyValue { key, ..pair }).map_err(unspooled)?;
             }
+        }
+        let mut leases = plan.leases.clone();
+        for (number, pair) in by_creation.finish().map_err(unspooled)?.enumerate() {
+            let mut pair = pair.map_err(unspooled)?;
+            pair.key = pair.key.slice(size_of::<i64>()..);
+            if self.run.preserve == Some(Preserve::History)
+                && number.is_multiple_of(LEASED_KEYS_PER_BATCH)
+            {
+                self.flush().await?;
+            }
+            if let Some((id, ttl_seconds)) = leases.remove_entry(&pair.lease) {
+                self.push(Entry::Lease { id, ttl_seconds }).await?;
+            }
+            self.push(Entry::KeyValue(pair)).await?;
         }
         for (id, ttl_seconds) in leases {
             self.push(Entry::Lease { id, ttl_seconds }).await?;
@@ -106,15 +129,33 @@ impl<'a> Loader<'a> {
     }
 
     async fn send(&mut self, batch: Batch) -> Result<(), ControlError> {
+        let entries = batch.into_entries();
+        let Some(lookup) = &mut self.lookup else { return self.post(entries, self.keep).await };
+        let found = lookup.find(&entries).await?;
+        let mut absent = Vec::new();
+        let mut permanent = Vec::new();
+        for (entry, present) in entries.into_iter().zip(found) {
+            match present {
+                Present::Absent if entry.is_key() => absent.push(entry),
+                Present::Absent | Present::Permanent { .. } => permanent.push(entry),
+                Present::Expiring => self.progress.advance(1, 0),
+            }
+        }
+        self.post(permanent, false).await?;
+        // A lock that was free a moment ago may be held by now.
+        self.post(absent, true).await
+    }
+
+    async fn post(&mut self, entries: Vec<Entry>, keep: bool) -> Result<(), ControlError> {
         let (mut lines, mut keys) = (Vec::new(), 0);
-        for entry in batch.into_entries() {
+        for entry in entries {
             keys += u64::from(entry.is_key());
             entry.write_line(&mut lines);
         }
         if lines.is_empty() {
             return Ok(());
         }
-        let response = self.run.load(self.keep, lines.into()).await.map_err(|it| it.to_string());
+        let response = self.run.load(keep, lines.into()).await.map_err(|it| it.to_string());
         let loaded =
             response.and_then(|it| serde_json::from_value(it).map_err(|it| it.to_string()));
         let Loaded { written, skipped } =

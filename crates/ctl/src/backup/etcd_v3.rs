@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::input::{Ceiling, Input};
 use super::output::{COMPRESSION, Unfinished, unwritten};
-use super::restoring::restore_input;
+use super::restoring::{RestoreOptions, restore_input};
 use super::writes::Merge;
 use crate::ControlError;
 use crate::output::warn;
@@ -159,7 +159,13 @@ impl EtcdSource {
         let input = Input { name, file, are_lines: false };
         let (revision, count) = (
             copied.revision,
-            restore_input(input, endpoints, merge, Some(bump), Ceiling::default()).await?,
+            restore_input(
+                input,
+                endpoints,
+                RestoreOptions::new(merge, Some(bump)),
+                Ceiling::default(),
+            )
+            .await?,
         );
         self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
             ControlError::Refused(format!(

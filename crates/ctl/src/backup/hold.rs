@@ -9,6 +9,7 @@ use super::run::{ROUTE, Run};
 use super::users::Authentication;
 use super::writes::{START_TIMEOUT, Target};
 use crate::output::say;
+use crate::status::endpoint::describe;
 use crate::upgrade::{ask, retry};
 use crate::{ControlError, require_one_cluster};
 use client::{Endpoint, Operator, OperatorError};
@@ -44,8 +45,11 @@ pub struct Status {
     mark: Option<RestoreMark>,
     /// `None` if the server has no v3 keys, or its release would compact them in a merge.
     pub merges: Option<Merges>,
+    /// Whether a node takes the `preserve` parameter with a batch.
+    #[serde(default, rename = "canPreserve")]
+    pub can_preserve: bool,
     /// Whether no key was found before `next`.
-    empty: bool,
+    pub empty: bool,
     next: Option<String>,
 }
 
@@ -54,6 +58,8 @@ pub struct Status {
 #[serde(rename_all = "camelCase")]
 pub struct Merges {
     pub revision: i64,
+    /// Earlier releases do not report it.
+    pub compacted: Option<i64>,
     /// Whether it can skip revisions without a compaction.
     pub can_skip: bool,
 }
@@ -64,15 +70,31 @@ impl Status {
         Run::new(target, self.mark, self.unfinished)
     }
 
-    /// Asks the other Raft nodes about merges. During an upgrade, only some tell.
+    /// Asks the other nodes about merges. During an upgrade, only some tell.
     pub async fn find_merges(&mut self, target: &Target<'_>) {
         for endpoint in target.endpoints {
-            if self.merges.is_none() && self.authentication.is_some() {
-                let node = Operator::new(endpoint.url()).with_pin(&target.pin);
-                let status = node.get(ROUTE, START_TIMEOUT).await.ok();
-                self.merges = status.and_then(|it| Status::parse(it).ok()?.merges);
+            let node = Operator::new(endpoint.url()).with_pin(&target.pin);
+            if !self.can_preserve
+                && let Ok(Ok(other)) = node.get(ROUTE, START_TIMEOUT).await.map(Status::parse)
+            {
+                self.merges = other.merges.or(self.merges);
+                self.can_preserve = other.can_preserve;
+                if let Some(Merges { compacted: compacted @ None, .. }) = &mut self.merges {
+                    *compacted =
+                        describe(&node).await.ok().and_then(|it| it.v3?.compacted_revision);
+                }
             }
         }
+    }
+
+    /// Whether an earlier v3 revision can be read. A restore that retains revisions compacts with
+    /// each batch, and one that keeps the history never does, so a resumed one continues in kind.
+    pub fn has_history(&self) -> bool {
+        self.merges.is_some_and(|it| it.revision > it.compacted.unwrap_or(0).max(1))
+    }
+
+    pub fn holds_clients(&self) -> bool {
+        self.awaited || self.unfinished.is_some()
     }
 
     /// Finishes the search for a key, which takes many requests after a large delete.

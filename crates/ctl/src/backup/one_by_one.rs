@@ -1,7 +1,7 @@
 //! Restores through the v2 keys API: to etcd, at feature level 1, or without the admin role.
 
 use std::cell::RefCell;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 
@@ -13,16 +13,19 @@ use super::writes::{
 };
 use crate::ControlError;
 use ::backup;
-use client::{Entry, Operator, OperatorError, Written};
+use client::{ClientError, Connection, Entry, Expected, Operator, OperatorError, Written};
 
 /// How many keys are written concurrently.
 const WRITERS: usize = 32;
+/// How often a key is tried that clients change between its read and its write.
+const MAX_ATTEMPTS: usize = 32;
 
 pub async fn write(
     target: &Target<'_>,
     input: &mut Input,
     plan: &Plan,
     merge: Option<Merge>,
+    keeps_expiring: bool,
 ) -> Result<Progress, ControlError> {
     directories::create(&mut target.connect(0), plan, merge).await?;
     let (entries, progress) = (RefCell::new(input.entries()?), Progress::new(plan.keys));
@@ -30,8 +33,22 @@ pub async fn write(
     let writers = (0..WRITERS).map(async |number: usize| {
         let mut connection = target.connect(number);
         while let Some(entry) = next() {
-            let backup::Entry::Node(item) = entry? else { continue };
+            let Some(backup::Entry::Node(item)) = Some(entry?).filter(|it| plan.selects(it)) else {
+                continue;
+            };
             let (key, Some(value)) = (item.key.as_str(), &item.value) else { continue };
+            if keeps_expiring {
+                let ttl = plan.ttl_of(&item);
+                let replace = async || replace_permanent(&mut connection, key, value, ttl).await;
+                match retrying(replace).await {
+                    Ok(Replaced::Yes) => progress.advance(1, 1),
+                    Ok(Replaced::HasTtl) => progress.advance(1, 0),
+                    Ok(Replaced::Skipped(why)) => progress.skip(&format!("{key:?}: {why}")),
+                    Err(error) if is_misfit(&error) => progress.skip(&format!("{key:?}: {error}")),
+                    Err(error) => return Err(stopped(key, &error, merge)),
+                }
+                continue;
+            }
             let write = async || match (merge == Some(Merge::Replace), plan.ttl_of(&item)) {
                 (true, None) => connection.set(key, value).await,
                 (true, Some(ttl)) => connection.set_with_ttl(key, value, ttl).await,
@@ -62,6 +79,41 @@ pub async fn write(
     try_join_all(writers).await?;
     directories::reapply_ttls(&mut target.connect(0), plan, merge).await?;
     Ok(progress)
+}
+
+enum Replaced {
+    Yes,
+    HasTtl,
+    Skipped(&'static str),
+}
+
+/// The write is conditional on what was read, so a lock that is taken in between stays too.
+async fn replace_permanent(
+    connection: &mut Connection,
+    key: &str,
+    value: &[u8],
+    ttl: Option<Duration>,
+) -> Result<Replaced, ClientError> {
+    for _ in 0..MAX_ATTEMPTS {
+        let found = connection.entry(key).await?;
+        let is_directory = found.as_ref().is_some_and(|it| it.is_directory);
+        let expected = match found.filter(|_| !is_directory) {
+            Some(found) if found.ttl.is_some() => return Ok(Replaced::HasTtl),
+            found => found.map(|it| Expected::Index(it.modified_index)),
+        };
+        let written = match (expected, ttl) {
+            (None, None) => connection.create(key, value).await?,
+            (None, Some(ttl)) => connection.create_with_ttl(key, value, ttl).await?,
+            (Some(index), None) => connection.compare_and_swap(key, index, value).await?,
+            (Some(index), Some(ttl)) => connection.swap_with_ttl(key, index, value, ttl).await?,
+        };
+        match written {
+            Written::Done { .. } => return Ok(Replaced::Yes),
+            _ if is_directory => return Ok(Replaced::Skipped("a directory has its name")),
+            Written::Conflict(_) | Written::NotFound { .. } => {}
+        }
+    }
+    Ok(Replaced::Skipped("clients keep changing it"))
 }
 
 pub async fn is_empty(Target { endpoints, pin }: &Target<'_>) -> Result<bool, ControlError> {

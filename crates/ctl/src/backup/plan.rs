@@ -7,6 +7,7 @@ use super::input::Input;
 use super::users::Users;
 use crate::ControlError;
 use crate::output::warn;
+use crate::room::Growth;
 use crate::upgrade::{Server, identify};
 use ::backup::{Entry, Item, Origin};
 use client::{ClusterPin, Endpoint};
@@ -31,7 +32,11 @@ pub struct Plan {
     /// The v3 leases with their TTLs in seconds.
     pub leases: BTreeMap<i64, i64>,
     pub users: Users,
-    v3_keys: u64,
+    /// What the v3 keys add as ordinary writes.
+    pub growth: Growth,
+    /// If there are any, only the keys that start with one of them are restored.
+    prefixes: Vec<String>,
+    pub v3_keys: u64,
     leased_keys: u64,
     expiring: u64,
     overlong: u64,
@@ -40,14 +45,22 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn read(input: &mut Input) -> Result<Plan, ControlError> {
-        let (mut plan, mut entries) = (Plan::default(), input.entries()?);
+    pub fn read(input: &mut Input, prefixes: &[String]) -> Result<Plan, ControlError> {
+        let mut plan = Plan { prefixes: prefixes.to_vec(), ..Plan::default() };
+        let mut entries = input.entries()?;
         // Corruption is reported first, because it may be the cause.
         let mut consistent = Ok(());
         for entry in &mut entries {
             consistent = consistent.and(plan.add(entry?));
         }
         consistent?;
+        if plan.is_partial() && plan.keys == 0 && plan.directories.is_empty() {
+            return Err(ControlError::Arguments("no key in the backup matches --prefix".into()));
+        }
+        if plan.is_partial() && plan.v3_keys == 0 {
+            plan.revision = 0;
+            plan.leases.clear();
+        }
         plan.origin = entries.into_origin();
         let mut entries = input.entries()?;
         while !plan.directories.is_empty()
@@ -63,7 +76,39 @@ impl Plan {
         Ok(plan)
     }
 
+    pub fn is_partial(&self) -> bool {
+        !self.prefixes.is_empty()
+    }
+
+    /// Whether an entry is to be restored. A Redis key matches by its own name and by its v2 name.
+    pub fn selects(&self, entry: &Entry) -> bool {
+        let matches = |key: &[u8]| self.prefixes.iter().any(|it| key.starts_with(it.as_bytes()));
+        match entry {
+            _ if !self.is_partial() => true,
+            Entry::Node(Item { key, value, .. }) => {
+                let path = format!("/{}{}", key.as_str(), if value.is_none() { "/" } else { "" });
+                matches(path.as_bytes())
+                    || matches(&path.as_bytes()[1..])
+                    || resp::locate_key(key.as_str()).is_some_and(|(_, key)| matches(&key))
+            }
+            Entry::KeyValue(pair) => matches(&pair.key),
+            _ => true,
+        }
+    }
+
+    /// Whether it has users or leases, which only a cluster that holds clients off takes.
+    pub fn needs_hold(&self) -> bool {
+        !self.leases.is_empty() || self.users.entries().next().is_some()
+    }
+
     fn add(&mut self, entry: Entry) -> Result<(), ControlError> {
+        if !self.selects(&entry) {
+            // A selected key must not outlive the directory that it was in.
+            if let Entry::Node(Item { key, value: None, ttl: ttl @ Some(_), .. }) = entry {
+                self.flattened.insert(key.as_str().into(), ttl);
+            }
+            return Ok(());
+        }
         self.keys += u64::from(entry.is_key());
         match &entry {
             Entry::Node(item) => {
@@ -85,6 +130,7 @@ impl Plan {
             }
             Entry::KeyValue(pair) => {
                 self.v3_keys += 1;
+                self.growth.add(pair);
                 self.leased_keys += u64::from(pair.lease != 0);
                 self.revision = self.revision.max(pair.mod_revision);
             }
@@ -97,7 +143,8 @@ impl Plan {
         if self.v3_keys > 0 {
             return Err(ControlError::Refused(format!(
                 "the backup has {} v3 keys, which need a gryadka Raft cluster at feature level 2 \
-                 and the admin role. No key was written. Select the other keys with --lines",
+                 and the admin role. No key was written. Select the other keys with --lines. To \
+                 write v3 keys to etcd, use `gryadkactl v3 revert --from`",
                 self.v3_keys
             )));
         }
@@ -144,9 +191,9 @@ impl Plan {
                 )));
             }
             Server::BaseLevel | Server::Caspaxos => {
-                self.flattened = std::mem::take(&mut self.directories);
-                let expiring = self.flattened.values().flatten().count() as u64;
-                let empty = self.flattened.len() as u64 - expiring;
+                let expiring = self.directories.values().flatten().count() as u64;
+                let empty = self.directories.len() as u64 - expiring;
+                self.flattened.append(&mut self.directories);
                 let why = "this cluster has no explicit directories";
                 report(empty, &format!("empty directories are left out: {why}"));
                 report(expiring, &format!("directory TTLs move to the keys inside, if any: {why}"));

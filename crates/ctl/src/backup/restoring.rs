@@ -6,9 +6,13 @@ use super::archive::Archive;
 use super::batched::Loader;
 use super::hold::{self, Ids, Merges, Status};
 use super::input::{Ceiling, Input};
+use super::method::Method;
 use super::plan::Plan;
+use super::present::Lookup;
+use super::preview::Preview;
+use super::run::Preserve;
 use super::users::Authentication;
-use super::writes::{Merge, START_TIMEOUT, Target};
+use super::writes::{Merge, Progress, START_TIMEOUT, Target};
 use super::{directories, one_by_one};
 use crate::output::warn;
 use crate::upgrade::raise_index_floor;
@@ -17,6 +21,26 @@ use crate::{ControlError, require_one_cluster};
 use ::backup::Origin;
 use client::{Endpoint, Operator};
 use kv::DEFAULT_INDEX_BUMP;
+
+/// What a restore writes, and how.
+#[doc(hidden)]
+#[derive(Default)]
+pub struct RestoreOptions {
+    pub merge: Option<Merge>,
+    pub bump: Option<u64>,
+    /// If there are any, a merge takes only the keys that start with one of them.
+    pub prefixes: Vec<String>,
+    /// Whether a merge also replaces keys that have a TTL or a lease now.
+    pub replaces_expiring: bool,
+    pub ignores_limits: bool,
+    pub is_dry_run: bool,
+}
+
+impl RestoreOptions {
+    pub(super) fn new(merge: Option<Merge>, bump: Option<u64>) -> RestoreOptions {
+        RestoreOptions { merge, bump, ..RestoreOptions::default() }
+    }
+}
 
 /// Writes all keys of a backup to a cluster, which must be empty unless it says what
 /// becomes of keys that are there. Nothing is written when the backup is damaged. With
@@ -28,7 +52,7 @@ pub async fn restore(
     endpoints: &[Endpoint],
     merge: Option<Merge>,
 ) -> Result<u64, ControlError> {
-    restore_at(path, are_lines, None, endpoints, merge, None).await
+    restore_at(path, are_lines, None, endpoints, RestoreOptions::new(merge, None)).await
 }
 
 /// As [`restore`]. Indices continue `bump` above the highest of the backup; 0 leaves them alone.
@@ -39,7 +63,7 @@ pub async fn restore_with_bump(
     merge: Option<Merge>,
     bump: u64,
 ) -> Result<u64, ControlError> {
-    restore_at(path, are_lines, None, endpoints, merge, Some(bump)).await
+    restore_at(path, are_lines, None, endpoints, RestoreOptions::new(merge, Some(bump))).await
 }
 
 /// As [`restore_with_bump`]. An archive is restored as of `at`, by default as of its end.
@@ -48,8 +72,7 @@ pub async fn restore_at(
     are_lines: bool,
     at: Option<When>,
     endpoints: &[Endpoint],
-    merge: Option<Merge>,
-    bump: Option<u64>,
+    options: RestoreOptions,
 ) -> Result<u64, ControlError> {
     let path = path.to_owned();
     // A pipe may block, which must not keep Ctrl-C from being noticed.
@@ -65,24 +88,22 @@ pub async fn restore_at(
         ))),
     });
     let (input, ceiling) = opened.await.expect("opening does not panic")?;
-    restore_input(input, endpoints, merge, bump, ceiling).await
+    restore_input(input, endpoints, options, ceiling).await
 }
 
 pub async fn restore_input(
     mut input: Input,
     endpoints: &[Endpoint],
-    merge: Option<Merge>,
-    bump: Option<u64>,
+    options: RestoreOptions,
     ceiling: Ceiling,
 ) -> Result<u64, ControlError> {
-    let mut plan = Plan::read(&mut input)?;
+    let mut plan = Plan::read(&mut input, &options.prefixes)?;
     plan.origin.highest_index = plan.origin.highest_index.max(ceiling.index);
     if plan.revision > 0 {
         plan.revision = plan.revision.max(ceiling.revision);
     }
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
     let target = Target { endpoints, pin };
-    let ids = Ids::of(plan.origin.digest);
     let status = hold::status(&target).await?;
     if let Err(Some(why)) = &status {
         warn(format!("warning: clients are not held off during this restore: {why}"));
@@ -91,60 +112,152 @@ pub async fn restore_input(
     if let Some(status) = &mut status {
         status.find_merges(&target).await;
     }
-    let method = Method::choose(&target, status.as_ref(), ids, merge).await?;
-    match method {
-        Method::OneByOne => plan.without_v3()?,
-        Method::Online => plan.for_online_merge(),
-        Method::Hold | Method::ResumeCheck | Method::Resume => {}
+    let method = Method::choose(&target, status.as_ref(), &plan, options.merge).await?;
+    let mut restore = Restore { target, status, method, plan, options };
+    restore.fit_plan().await?;
+    restore.check_room().await?;
+    restore.run(&mut input).await
+}
+
+/// A restore whose method is chosen.
+struct Restore<'a> {
+    target: Target<'a>,
+    /// `None` if the target takes no batches.
+    status: Option<Status>,
+    method: Method,
+    plan: Plan,
+    options: RestoreOptions,
+}
+
+impl Restore<'_> {
+    fn keeps_expiring(&self) -> bool {
+        !self.method.holds_clients()
+            && self.options.merge != Some(Merge::Keep)
+            && (self.options.merge.is_some() || self.method == Method::Online)
+            && !self.options.replaces_expiring
     }
-    let authentication = status.as_ref().and_then(|status| status.authentication);
-    let is_merge = merge.is_some() && matches!(method, Method::Online | Method::OneByOne);
-    plan.users.fit(authentication, is_merge)?;
-    plan.fit(endpoints, &target.pin).await?;
-    // A cluster that holds clients off serves no reads, and had no keys when it began to.
-    if status.as_ref().is_none_or(|status| !status.awaited && status.unfinished.is_none()) {
-        directories::check(&mut target.connect(0), &mut plan).await?;
+
+    /// Whether v3 keys are ordinary writes, which leave the history alone.
+    fn keeps_history(&self) -> bool {
+        self.method == Method::Online
+            || self.status.as_ref().is_some_and(|it| it.can_preserve && it.has_history())
     }
-    let origin = &plan.origin;
-    // Lines do not name their cluster. Merging them is how part of a backup is put back.
-    let is_same = (input.are_lines && merge.is_some()) || is_same_cluster(origin, endpoints).await;
-    let merges_v3 = method == Method::Online && plan.revision > 0;
-    if let Some(status) = status.as_ref().filter(|_| merges_v3) {
-        plan.revision = merge_floor(plan.revision, status.merges, is_same, bump)?;
-    }
-    let bump = bump.unwrap_or(DEFAULT_INDEX_BUMP);
-    // The same cluster needs it too: its data directories may have been put back.
-    if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
-        let floor = origin.highest_index.saturating_add(bump);
-        raise_index_floor(endpoints, &target.pin, floor, is_same).await?;
-    }
-    if plan.revision > 0 {
-        plan.revision = plan.revision.saturating_add_unsigned(bump);
-    }
-    let progress = match status {
-        None => one_by_one::write(&target, &mut input, &plan, merge).await?,
-        Some(status) => {
-            let mut run = status.run(&target);
-            run.merges_v3 = merges_v3;
-            match method {
-                Method::Hold | Method::ResumeCheck => run = hold::begin(&target, run, ids).await?,
-                Method::Resume => run.start(Some(ids.writing)).await?,
-                Method::Online | Method::OneByOne => run.start(None).await?,
-            }
-            let progress = Loader::new(&mut run, plan.keys, merge).write(&mut input, &plan).await?;
-            run.ends_own_access =
-                plan.users.is_enabled() && authentication == Some(Authentication::Disabled);
-            run.finish().await?;
-            progress
+
+    /// Reduces the plan to what the target takes.
+    async fn fit_plan(&mut self) -> Result<(), ControlError> {
+        let Restore { target, status, method, plan, options } = self;
+        match method {
+            Method::OneByOne => plan.without_v3()?,
+            Method::Online => plan.for_online_merge(),
+            Method::Hold | Method::ResumeCheck | Method::Resume => {}
         }
-    };
-    let written = progress.finish()?;
-    match (plan.keys.saturating_sub(written), merge) {
-        (0, _) => {}
-        (kept, Some(Merge::Keep)) => warn(format!("note: {kept} existing keys were kept")),
-        (lost, _) => warn(format!("warning: the leases of {lost} keys expired during the restore")),
+        let authentication = status.as_ref().and_then(|status| status.authentication);
+        plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
+        plan.fit(target.endpoints, &target.pin).await?;
+        // A cluster that holds clients off serves no reads, and had no keys when it began to.
+        if !status.as_ref().is_some_and(Status::holds_clients) {
+            directories::check(&mut target.connect(0), plan).await?;
+        }
+        Ok(())
     }
-    Ok(written)
+
+    /// Fails if all v3 keys are to be written, and do not fit beside the history.
+    async fn check_room(&self) -> Result<(), ControlError> {
+        let writes_all = match self.method {
+            Method::Online => {
+                self.options.merge != Some(Merge::Keep)
+                    || self.status.as_ref().is_some_and(|it| it.empty)
+            }
+            Method::Hold => self.keeps_history(),
+            Method::ResumeCheck | Method::Resume | Method::OneByOne => false,
+        };
+        if writes_all
+            && !self.options.ignores_limits
+            && let Some(shortage) = self.plan.growth.find_shortage(self.target.endpoints).await
+        {
+            return Err(ControlError::Refused(format!(
+                "{shortage}. No key was written. Raise the limit, or pass `restore` the option \
+                 --ignore-limits. A compaction frees space too, but ends undo for the history \
+                 that it discards"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn run(mut self, input: &mut Input) -> Result<u64, ControlError> {
+        let RestoreOptions { merge, bump, .. } = self.options;
+        let Target { endpoints, pin } = &self.target;
+        let origin = &self.plan.origin;
+        // Lines do not name their cluster. Merging them is how part of a backup is put back.
+        let is_same =
+            (input.are_lines && merge.is_some()) || is_same_cluster(origin, endpoints).await;
+        let merges_v3 = self.keeps_history() && self.plan.revision > 0;
+        if let Some(status) = self.status.as_ref().filter(|_| merges_v3) {
+            self.plan.revision = merge_floor(self.plan.revision, status.merges, is_same, bump)?;
+        }
+        if merges_v3 && (merge.is_none() || self.method.holds_clients()) {
+            warn("note: the cluster's v3 history stays, so the v3 keys get new revisions");
+        }
+        if self.options.is_dry_run {
+            let lookup = self.lookup_if(!self.method.holds_clients()).await?;
+            Preview::new(lookup, merge, self.keeps_expiring()).print(input, &self.plan).await?;
+            return Ok(0);
+        }
+        let bump = bump.unwrap_or(DEFAULT_INDEX_BUMP);
+        // The same cluster needs it too: its data directories may have been put back.
+        if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
+            let floor = origin.highest_index.saturating_add(bump);
+            raise_index_floor(endpoints, pin, floor, is_same).await?;
+        }
+        if self.plan.revision > 0 {
+            self.plan.revision = self.plan.revision.saturating_add_unsigned(bump);
+        }
+        let written = self.write(input, merges_v3).await?.finish()?;
+        match self.plan.keys.saturating_sub(written) {
+            0 => {}
+            kept if merge == Some(Merge::Keep) => {
+                warn(format!("note: {kept} existing keys were kept"))
+            }
+            kept if self.keeps_expiring() => warn(format!(
+                "note: {kept} keys were left alone, because they have a TTL or a lease now and may \
+                 be locks; `restore --replace-expiring` overwrites them"
+            )),
+            lost => warn(format!("warning: the leases of {lost} keys expired during the restore")),
+        }
+        Ok(written)
+    }
+
+    async fn write(&self, input: &mut Input, merges_v3: bool) -> Result<Progress, ControlError> {
+        let Restore { target, plan, options, .. } = self;
+        let Some(status) = &self.status else {
+            return one_by_one::write(target, input, plan, options.merge, self.keeps_expiring())
+                .await;
+        };
+        let lookup = self.lookup_if(self.keeps_expiring() && !status.can_preserve).await?;
+        let ids = Ids::of(plan.origin.digest);
+        let mut run = status.run(target);
+        run.merges_v3 = merges_v3;
+        run.preserve = match self.method.holds_clients() {
+            true => self.keeps_history().then_some(Preserve::History),
+            false => (self.keeps_expiring() && status.can_preserve).then_some(Preserve::Expiring),
+        };
+        match self.method {
+            Method::Hold | Method::ResumeCheck => run = hold::begin(target, run, ids).await?,
+            Method::Resume => run.start(Some(ids.writing)).await?,
+            Method::Online | Method::OneByOne => run.start(None).await?,
+        }
+        let mut loader = Loader::new(&mut run, plan.keys, options.merge);
+        loader.lookup = lookup;
+        let progress = loader.write(input, plan).await?;
+        run.ends_own_access =
+            plan.users.is_enabled() && status.authentication == Some(Authentication::Disabled);
+        run.finish().await?;
+        Ok(progress)
+    }
+
+    async fn lookup_if(&self, is_needed: bool) -> Result<Option<Lookup>, ControlError> {
+        Ok(if is_needed { Some(Lookup::new(&self.target).await?) } else { None })
+    }
 }
 
 /// The revision of a backup, or 0 if a merge need not continue above it. The cluster's own earlier
@@ -171,68 +284,6 @@ fn merge_floor(
         warn("warning: revisions are not raised above the backup's; that needs feature level 6");
     }
     Ok(revision)
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum Method {
-    /// Batches into an empty cluster, which holds clients off.
-    Hold,
-    /// The same after an interruption before the cluster was known to be empty.
-    ResumeCheck,
-    /// The same after a later interruption.
-    Resume,
-    /// Batches into a cluster that keeps serving the keys it has.
-    Online,
-    /// The target takes no batches.
-    OneByOne,
-}
-
-impl Method {
-    async fn choose(
-        target: &Target<'_>,
-        status: Option<&Status>,
-        ids: Ids,
-        merge: Option<Merge>,
-    ) -> Result<Method, ControlError> {
-        const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge \
-                                 keep or --merge replace";
-        let has_history = |it: &Status| !it.awaited && it.merges.is_some_and(|it| it.revision > 1);
-        let why = match status {
-            Some(Status { unfinished: Some(it), .. }) if *it == ids.checking => {
-                return Ok(Method::ResumeCheck);
-            }
-            Some(Status { unfinished: Some(it), .. }) if *it == ids.writing => {
-                return Ok(Method::Resume);
-            }
-            Some(Status { unfinished: Some(_), .. }) => {
-                "the restore of another backup is unfinished; complete it, or run `gryadkactl \
-                 abort-restore`"
-            }
-            Some(status) => match status.finds_no_key(target).await? {
-                // A mistake may have deleted every key. A hold would discard their history.
-                true if merge.is_some() && has_history(status) => return Ok(Method::Online),
-                true => {
-                    if has_history(status) {
-                        warn(
-                            "warning: without --merge, a restore discards the cluster's v3 history",
-                        );
-                    }
-                    return Ok(Method::Hold);
-                }
-                false if status.awaited => {
-                    "clients wrote to the cluster before it awaited a restore; wipe it and start \
-                     every node with --await-restore, or run `gryadkactl abort-restore` and merge"
-                }
-                false if merge.is_some() => return Ok(Method::Online),
-                false => NOT_EMPTY,
-            },
-            None if merge.is_some() || one_by_one::is_empty(target).await? => {
-                return Ok(Method::OneByOne);
-            }
-            None => NOT_EMPTY,
-        };
-        Err(ControlError::Refused(why.into()))
-    }
 }
 
 /// Whether the backup was taken from the target cluster.

@@ -34,6 +34,16 @@ pub struct Run {
     pub ends_own_access: bool,
     /// Whether it merges v3 data, for which earlier releases would compact.
     pub merges_v3: bool,
+    pub preserve: Option<Preserve>,
+}
+
+/// What the nodes must leave intact. Earlier releases reject a batch that asks for it.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Preserve {
+    /// The keys that have a TTL or a lease.
+    Expiring,
+    /// The v3 history of a cluster that holds clients off.
+    History,
 }
 
 impl Run {
@@ -47,6 +57,7 @@ impl Run {
             backup,
             ends_own_access: false,
             merges_v3: false,
+            preserve: None,
         }
     }
 
@@ -112,7 +123,12 @@ impl Run {
                 (None, None) => String::new(),
             };
             let merge = if self.merges_v3 { "&merge=true" } else { "" };
-            let route = format!("{ROUTE}/keys?keep={keep}{identity}{merge}");
+            let preserve = match self.preserve {
+                Some(Preserve::Expiring) => "&preserve=expiring",
+                Some(Preserve::History) => "&preserve=history",
+                None => "",
+            };
+            let route = format!("{ROUTE}/keys?keep={keep}{identity}{merge}{preserve}");
             let result = match self.node().await {
                 Ok(node) => node.post_bytes(&route, lines.clone(), REQUEST_TIMEOUT).await,
                 Err(error) => Err(error),
@@ -191,7 +207,7 @@ impl Run {
             Err(OperatorError::Silent { .. }) => true,
             // During a rolling upgrade, some nodes do not know runs or merges.
             Err(OperatorError::Refused { status: 400, message, .. }) => {
-                message.contains("`run`") || message.contains("`merge`")
+                ["`run`", "`merge`", "`preserve`"].iter().any(|name| message.contains(name))
             }
             Err(OperatorError::Refused { status, .. }) => matches!(status, 408 | 429 | 503 | 504),
             Ok(_) => false,

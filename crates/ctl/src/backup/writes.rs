@@ -24,7 +24,7 @@ pub const START_TIMEOUT: Duration = Duration::from_secs(5);
 pub enum Merge {
     /// It stays as it is.
     Keep,
-    /// It gets the value of the backup.
+    /// It gets the value of the backup, unless it has a TTL or a lease.
     Replace,
 }
 

@@ -29,6 +29,7 @@ const VALUES_PER_PAGE: u64 = 200;
 #[doc(hidden)]
 pub struct V3Keys {
     nodes: Nodes,
+    endpoints: Vec<Endpoint>,
     format: KeyFormat,
 }
 
@@ -39,7 +40,11 @@ impl V3Keys {
         timeout: Duration,
         format: KeyFormat,
     ) -> Result<V3Keys, KeyError> {
-        Ok(V3Keys { nodes: Nodes::new(endpoints, timeout).await?, format })
+        Ok(V3Keys {
+            nodes: Nodes::new(endpoints, timeout).await?,
+            endpoints: endpoints.to_vec(),
+            format,
+        })
     }
 
     /// The revision at a point in the history, found with the permission for keys that start with
@@ -50,12 +55,12 @@ impl V3Keys {
 
     /// Lists past changes.
     pub async fn history(mut self, query: HistoryQuery) -> Result<(), KeyError> {
-        query.of_cluster(&mut self.nodes, self.format).await
+        query.of_cluster(&mut self.nodes, &self.endpoints, self.format).await
     }
 
     /// Puts keys back as they were.
     pub async fn revert(mut self, revert: Revert) -> Result<(), KeyError> {
-        revert.run(&mut self.nodes).await
+        revert.run(&mut self.nodes, &self.endpoints).await
     }
 
     /// Prints each leader of an election.

@@ -5,30 +5,34 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::times::TimesRequest;
-use etcd_proto::{KeyValue, WatchResponse};
+use etcd_proto::{KeyValue, RangeRequest, WatchResponse};
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
 use super::format::text;
 use crate::backup::Archive;
+use crate::other_keyspace::explain_no_match;
 use crate::output::{is_output_closed, say, warn};
 use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, event_of, state_after};
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::{self, TimeCursor};
 use crate::v3_data::when::{Time, When};
 use crate::{KeyError, KeyFormat};
-use client::v3::prefix_range;
+use client::Endpoint;
+use client::v3::{Code, Status, prefix_range};
 
 /// How much of a value a line shows.
 const SHOWN_BYTES: usize = 60;
 /// How often a silent watch is asked whether it has sent everything.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
+/// An old etcd says so even while it is catching up, so it gets time to send its events first.
+const ETCD_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 #[doc(hidden)]
 pub struct HistoryQuery {
     pub key: Bytes,
     pub is_prefix: bool,
-    /// The first revision, or the time after which changes are listed.
+    /// The first revision, or the time from which changes are listed.
     pub since: Option<When>,
     pub until: When,
     /// How many more changes may be printed.
@@ -42,12 +46,15 @@ struct Cursor {
     /// Whether the nodes keep times. Those also report a watch's progress reliably.
     has_times: bool,
     has_printed: bool,
+    /// Whether it watches all keys, so that the event of the last revision shows the end.
+    sees_all: bool,
 }
 
 impl HistoryQuery {
     /// Lists the changes in an archive. It blocks.
     pub fn of_archive(mut self, directory: &Path, format: KeyFormat) -> Result<(), KeyError> {
         let archive = Archive::open(directory)?;
+        let limit = self.count;
         let times =
             self.since.into_iter().chain([self.until]).filter(|it| matches!(it, When::Time(_)));
         times.for_each(|when| archive.explain(when));
@@ -61,7 +68,11 @@ impl HistoryQuery {
                     When::Revision(bound) => revision > bound,
                     When::Time(bound) => time > bound,
                 };
-                let is_due = |since| since == When::Revision(revision) || is_after(since);
+                let is_due = |since| {
+                    since == When::Revision(revision)
+                        || since == When::Time(time)
+                        || is_after(since)
+                };
                 if self.since.is_none_or(is_due) && !is_after(self.until) {
                     self.print(change, Some(time), format);
                 }
@@ -70,12 +81,18 @@ impl HistoryQuery {
                 break;
             }
         }
+        if self.count == limit && !self.is_done() {
+            warn(
+                "note: no change matches; an archive has the changes of v3 keys only, not of v2 or Redis keys",
+            );
+        }
         Ok(())
     }
 
     pub(super) async fn of_cluster(
         mut self,
         nodes: &mut Nodes,
+        endpoints: &[Endpoint],
         format: KeyFormat,
     ) -> Result<(), KeyError> {
         let mut cursor = self.start(nodes).await?;
@@ -104,7 +121,22 @@ impl HistoryQuery {
                 }
             }
         }
+        if !cursor.has_printed && !self.is_done() {
+            self.explain_empty_list(nodes, endpoints).await;
+        }
         Ok(())
+    }
+
+    async fn explain_empty_list(&self, nodes: &mut Nodes, endpoints: &[Endpoint]) {
+        let (key, range_end) =
+            if self.is_prefix { prefix_range(&self.key) } else { (self.key.clone(), Bytes::new()) };
+        let range = RangeRequest { key, range_end, limit: 1, keys_only: true, ..<_>::default() };
+        if nodes.read(&range).await.is_ok_and(|found| found.kvs.is_empty()) {
+            let names = std::slice::from_ref(&self.key);
+            warn(format!("note: {}", explain_no_match(endpoints, names, self.is_prefix).await));
+        } else {
+            warn("note: nothing changed in these revisions");
+        }
     }
 
     async fn start(&self, nodes: &mut Nodes) -> Result<Cursor, KeyError> {
@@ -114,7 +146,7 @@ impl HistoryQuery {
             None => 0,
             Some(When::Current) => current + 1,
             Some(When::Revision(revision)) => revision,
-            Some(When::Time(time)) => match times::find(nodes, &key, time).await? {
+            Some(When::Time(time)) => match times::find(nodes, &key, Time(time.0 - 1)).await? {
                 Ok(revision) => {
                     time.report(revision);
                     revision + 1
@@ -126,8 +158,15 @@ impl HistoryQuery {
         let times = nodes.attempt(async |client| times::ask(client, TimesRequest::default()).await);
         let has_times = times.await.map_err(|status| nodes.failure(&status))?.is_some();
         let last = if until == 0 { current } else { until.min(current) };
+        let (key, range_end) = prefix_range("");
+        let all = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
+        let is_denied = |status: Status| status.code() == Code::PermissionDenied;
+        let sees_all = !has_times && !nodes.try_read(&all).await.is_err_and(is_denied);
+        if !has_times && !sees_all {
+            warn("note: this user cannot read all keys, so an old etcd may end the list early");
+        }
         // Revision 1 is that of an empty cluster.
-        Ok(Cursor { next: next.max(2), last, has_times, has_printed: false })
+        Ok(Cursor { next: next.max(2), last, has_times, has_printed: false, sees_all })
     }
 
     /// Returns once it has listed the last revision.
@@ -137,19 +176,18 @@ impl HistoryQuery {
         cursor: &mut Cursor,
         format: KeyFormat,
     ) -> Result<(), WatchEnd> {
-        let range = match (cursor.has_times, self.is_prefix) {
-            // Only the event of the last revision shows the end, whichever key it has.
-            (false, _) => prefix_range(""),
-            (true, true) => prefix_range(&self.key),
-            (true, false) => (self.key.clone(), Bytes::new()),
+        let range = match (cursor.sees_all, self.is_prefix) {
+            (true, _) => prefix_range(""),
+            (false, true) => prefix_range(&self.key),
+            (false, false) => (self.key.clone(), Bytes::new()),
         };
         let (client, mut times) = (nodes.client().await?, TimeCursor::default());
         let mut changes = Changes::open(&client, range, cursor.next, false).await?;
         while cursor.next <= cursor.last && !self.is_done() {
-            let response = timeout(EVENT_TIMEOUT, next(&mut changes, cursor.has_times)).await;
+            let response = timeout(EVENT_TIMEOUT, next(&mut changes, cursor)).await;
             let WatchResponse { header, events, created, .. } =
                 response.map_err(|_| WatchEnd::stalled())??;
-            let mut listed = header.filter(|_| cursor.has_times && !created).map(|it| it.revision);
+            let mut listed = header.filter(|_| !cursor.sees_all && !created).map(|it| it.revision);
             // All times are looked up first, so that a failure leaves no revision half printed.
             let mut timed = Vec::new();
             for event in events {
@@ -178,7 +216,7 @@ impl HistoryQuery {
             return false;
         }
         self.count -= 1;
-        let time = time.map(|time| time.to_string());
+        let time = time.map(Time::exact);
         let start = format!("{mod_revision}\t{}", time.as_deref().unwrap_or("-"));
         match version {
             _ if format == KeyFormat::Json => {
@@ -197,11 +235,12 @@ impl HistoryQuery {
     }
 }
 
-async fn next(changes: &mut Changes, asks_for_progress: bool) -> Result<WatchResponse, WatchEnd> {
+async fn next(changes: &mut Changes, cursor: &Cursor) -> Result<WatchResponse, WatchEnd> {
+    let interval = if cursor.has_times { PROGRESS_INTERVAL } else { ETCD_PROGRESS_INTERVAL };
     loop {
-        match timeout(PROGRESS_INTERVAL, changes.next()).await {
+        match timeout(interval, changes.next()).await {
             Ok(response) => return response,
-            Err(_) if asks_for_progress => changes.request_progress().await?,
+            Err(_) if !cursor.sees_all => changes.request_progress().await?,
             Err(_) => {}
         }
     }

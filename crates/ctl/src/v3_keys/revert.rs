@@ -8,15 +8,19 @@ mod writing;
 
 use std::path::PathBuf;
 
+use bytes::Bytes;
+use client::Endpoint;
 use etcd_proto::{Error, KeyValue};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
-use self::steps::Plan;
+use self::steps::{Counts, Plan};
 use crate::KeyError;
 use crate::backup::{PastKeys, read_keys};
-use crate::output::say;
+use crate::other_keyspace::explain_no_match;
+use crate::output::{say, warn};
 use crate::v3_data::nodes::{Nodes, etcd_error};
 use crate::v3_data::pager::Pager;
+use crate::v3_data::preview;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::Keys;
 use crate::v3_data::spool::{Spool, explain};
@@ -27,7 +31,9 @@ const ADVICE: &str = ". For an earlier state, pass --from with an archive, a bac
 
 #[doc(hidden)]
 pub struct Revert {
-    /// At least one prefix or pattern.
+    /// The only key to revert.
+    pub key: Option<Bytes>,
+    /// At least one prefix or pattern, unless there is a key.
     pub selection: Selection,
     /// Only a backup or a snapshot needs none.
     pub to: Option<When>,
@@ -35,18 +41,28 @@ pub struct Revert {
     pub from: Option<PathBuf>,
     /// Whether keys that exist now are left alone.
     pub is_deleted_only: bool,
+    pub ignores_limits: bool,
     /// Whether it writes.
     pub is_confirmed: bool,
 }
 
 impl Revert {
-    pub(super) async fn run(self, nodes: &mut Nodes) -> Result<(), KeyError> {
-        let present = nodes.revision(&self.selection.ranges()[0].0).await?;
+    pub(super) async fn run(
+        mut self,
+        nodes: &mut Nodes,
+        endpoints: &[Endpoint],
+    ) -> Result<(), KeyError> {
+        self.selection.patterns.extend(self.key.as_deref().map(literal_pattern));
+        let present = nodes.revision(&self.ranges()[0].0).await?;
         let (past, keys) = self.read_past(nodes, present).await?;
         let mut plan = Plan::new(keys, self.is_deleted_only);
         let again = "; run the command again";
         self.read(nodes, present, again, &mut |pair| plan.compare(pair)).await?;
         let (steps, counts) = plan.finish().map_err(unspooled)?;
+        if counts.matches == 0 {
+            return self.report_no_match(endpoints, past).await;
+        }
+        self.check_room(endpoints, &counts).await?;
         if counts.leased > 0 {
             say(&format!("skipped {} keys that have or had a lease", counts.leased));
         }
@@ -67,6 +83,46 @@ impl Revert {
         Ok(())
     }
 
+    /// The ranges that hold the selected keys. A single key needs no permission for any other.
+    fn ranges(&self) -> Vec<(Bytes, Bytes)> {
+        match &self.key {
+            Some(key) => vec![(key.clone(), [key, &b"\0"[..]].concat().into())],
+            None => self.selection.ranges(),
+        }
+    }
+
+    /// It is an error only for a named key, because a prefix may well be empty.
+    async fn report_no_match(&self, endpoints: &[Endpoint], past: i64) -> Result<(), KeyError> {
+        // The range of all keys starts with a zero byte.
+        let name = |(start, _): (Bytes, Bytes)| if start == "\0" { Bytes::new() } else { start };
+        let names = Vec::from_iter(self.ranges().into_iter().map(name));
+        let why = explain_no_match(endpoints, &names, self.key.is_none()).await;
+        let why = format!("now and at revision {past}, {why}");
+        if self.key.is_some() {
+            return Err(KeyError::Arguments(why));
+        }
+        say(&why);
+        Ok(())
+    }
+
+    /// A revert that ran out of room halfway would stop the writes of all clients.
+    async fn check_room(&self, endpoints: &[Endpoint], counts: &Counts) -> Result<(), KeyError> {
+        if self.ignores_limits || counts.total() == counts.deletions {
+            return Ok(());
+        }
+        let Some(shortage) = counts.growth.find_shortage(endpoints).await else { return Ok(()) };
+        let why = format!(
+            "{shortage}. Raise the limit, select fewer keys, or pass \
+             --ignore-limits. A compaction ends undo for the history that it discards, which \
+             may have the only copy of these keys"
+        );
+        if self.is_confirmed {
+            return Err(KeyError::Failed(why));
+        }
+        warn(format!("warning: {why}"));
+        Ok(())
+    }
+
     /// The selected keys as they should be, and their revision.
     async fn read_past(&self, nodes: &mut Nodes, present: i64) -> Result<(i64, Keys), KeyError> {
         if let Some(path) = self.from.clone() {
@@ -76,7 +132,7 @@ impl Revert {
                 read.await.expect("reading does not panic")?;
             // Only the cluster can tell whether it was idle, or the archive has fallen behind.
             if let Some(When::Time(time)) = to.filter(|_| may_be_early && revision != present)
-                && !matches!(find(nodes, &self.selection.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
+                && !matches!(find(nodes, &self.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
             {
                 return Err(KeyError::Arguments(format!(
                     "the archive ends before {time}, and may lack writes from before that time; to \
@@ -85,7 +141,7 @@ impl Revert {
             }
             return Ok((revision, keys));
         }
-        let (key, to) = (&self.selection.ranges()[0].0, self.to.unwrap_or(When::Current));
+        let (key, to) = (&self.ranges()[0].0, self.to.unwrap_or(When::Current));
         let revision = match resolve(nodes, key, to, ADVICE).await? {
             revision if revision > present && to == When::Revision(revision) => {
                 let why =
@@ -95,6 +151,9 @@ impl Revert {
             0 => present,
             revision => revision.min(present),
         };
+        if matches!(to, When::Time(_)) {
+            preview::of_cluster(nodes, revision, present).await;
+        }
         let mut spool = Spool::new().map_err(unspooled)?;
         self.read(nodes, revision, ADVICE, &mut |pair| spool.push(pair)).await?;
         Ok((revision, Box::new(spool.into_keys().map_err(unspooled)?)))
@@ -112,7 +171,7 @@ impl Revert {
         let style = ProgressStyle::with_template("{spinner} {pos} keys read").expect("a constant");
         let progress =
             ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear);
-        for mut pager in self.selection.ranges().into_iter().map(Pager::new) {
+        for mut pager in self.ranges().into_iter().map(Pager::new) {
             while let Some(request) = pager.request(revision) {
                 let page = match nodes.try_read(&request).await {
                     Err(status) if etcd_error(&status) == Error::Compacted => {
@@ -131,6 +190,12 @@ impl Revert {
         }
         Ok(())
     }
+}
+
+/// The pattern that matches only this key.
+fn literal_pattern(key: &[u8]) -> Bytes {
+    let escape = |byte: &u8| b"*?[\\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
+    key.iter().flat_map(escape).collect()
 }
 
 fn unspooled(error: std::io::Error) -> KeyError {

@@ -2,14 +2,20 @@
 //!
 //! An [`Entry`] has no place for a value, a password or a token.
 
-use std::sync::OnceLock;
-use std::time::SystemTime;
+use std::io;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, SystemTime};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Serialize;
 
 use super::registry::Account;
+use super::repeats::{Kind, Repeats};
+use crate::headroom::disk_reserve_bytes;
 
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::clients::audit";
@@ -17,20 +23,96 @@ const LOG_TARGET: &str = "gryadka::clients::audit";
 const MAX_KEYS: usize = 1024;
 const MAX_KEY_BYTES: usize = 4096;
 const MAX_TARGET_BYTES: usize = 512;
+/// How often the counts of repeated rejections are written.
+const COUNT_PERIOD: Duration = Duration::from_secs(5);
 
 type Output = Box<dyn Fn(&[u8]) + Send + Sync>;
 
-/// Like the ordinary log, it belongs to the process.
-static OUTPUT: OnceLock<Output> = OnceLock::new();
+struct Log {
+    output: Output,
+    path: PathBuf,
+    repeats: Mutex<Repeats>,
+    shares_disk: OnceLock<bool>,
+    store_reserve_bytes: AtomicU64,
+}
 
-/// Sets where the lines go, which must not block. Only the first call counts.
-pub fn start(output: Output) {
-    OUTPUT.get_or_init(|| output);
+impl Log {
+    /// The counts are also written after a panic.
+    fn repeats(&self) -> MutexGuard<'_, Repeats> {
+        self.repeats.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Like the ordinary log, it belongs to the process.
+static LOG: OnceLock<Log> = OnceLock::new();
+
+/// Sends the lines to `output`, which writes to `path` and must not block. Only the first call counts.
+pub fn start(path: PathBuf, output: Output) -> io::Result<()> {
+    LOG.get_or_init(|| Log {
+        output,
+        path,
+        repeats: Mutex::default(),
+        shares_disk: OnceLock::new(),
+        store_reserve_bytes: 0.into(),
+    });
+    let count = || loop {
+        std::thread::sleep(COUNT_PERIOD);
+        write_counts();
+    };
+    std::thread::Builder::new().name("audit-counts".into()).spawn(count).map(drop)
+}
+
+/// Writes a line for each kind of rejection that was counted instead of listed.
+pub fn write_counts() {
+    let counts = LOG.get().map(|log| log.repeats().end_period());
+    for (kind, repeated) in counts.into_iter().flatten() {
+        write_line(&Count { time: now().to_string(), kind, keys: [], revision: None, repeated });
+    }
+}
+
+/// Records how much free space the store needs, if it is on the same disk as the log.
+pub fn note_store(disk: &disk::Disk) {
+    if let Some(log) = LOG.get()
+        && *log.shares_disk.get_or_init(|| disk.log().shares_disk_with(&log.path))
+    {
+        log.store_reserve_bytes.store(disk_reserve_bytes(disk), Relaxed);
+    }
+}
+
+/// The free space below which a store on the log's disk rejects writes.
+pub fn store_reserve_bytes() -> Option<u64> {
+    Some(LOG.get()?.store_reserve_bytes.load(Relaxed)).filter(|bytes| *bytes > 0)
+}
+
+/// Writes the line for a change that the node has made without a request.
+pub fn record_own(operation: &str, target: String, outcome: &str) {
+    if is_on() {
+        let mut entry = Entry::default();
+        entry.set_target(target);
+        let time = now().to_string();
+        write_line(&Line {
+            time,
+            user: None,
+            address: None,
+            api: "node",
+            operation,
+            entry: &entry,
+            outcome,
+        });
+    }
+}
+
+fn write_line(line: &impl Serialize) {
+    let line = serde_json::to_string(line).expect("it has only text and numbers");
+    match LOG.get() {
+        Some(log) => (log.output)((line + "\n").as_bytes()),
+        None => log::debug!(target: LOG_TARGET, "{line}"),
+    }
 }
 
 /// Without a file of its own, the lines go to the ordinary log at the debug level.
 pub fn is_on() -> bool {
-    OUTPUT.get().is_some() || log::log_enabled!(target: LOG_TARGET, log::Level::Debug)
+    LOG.get().is_some() || log::log_enabled!(target: LOG_TARGET, log::Level::Debug)
 }
 
 fn now() -> humantime::Rfc3339Timestamp {
@@ -55,9 +137,20 @@ struct Change {
     /// Whether both are in base64, because one of them is not UTF-8.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     base64: bool,
-    /// The outcome of a transaction's comparisons under which it happens.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    unchanged: bool,
     #[serde(skip)]
-    branch: Option<bool>,
+    is_planned: bool,
+}
+
+/// What is known about the effect on a key.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Effect {
+    /// The line's outcome tells.
+    AsRequested,
+    /// The key stays listed only if the request never learns its result.
+    Planned,
+    Unchanged,
 }
 
 /// What is known about a request that gets a line.
@@ -67,24 +160,43 @@ pub struct Entry {
     /// The user, role, member or lease that it is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     target: Option<String>,
+    /// Replaces the target if the request succeeds, which proves that it names a user.
+    #[serde(skip)]
+    pub target_if_done: Option<String>,
     keys: Vec<Change>,
     /// Whether keys were left out or cut short.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     truncated: bool,
     pub revision: Option<i64>,
-    /// How many keys a v3 delete has removed.
+    /// How many keys a v3 delete or transaction has removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted: Option<i64>,
     /// Whether it was refused because its credentials are wrong.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub login_failed: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) login_user: Option<String>,
+    /// Whether a key has changed, for requests that can be done without that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changed: Option<bool>,
+}
+
+/// Stands for rejections that have no lines of their own.
+#[derive(Serialize)]
+struct Count {
+    time: String,
+    #[serde(flatten)]
+    kind: Kind,
+    keys: [Change; 0],
+    revision: Option<i64>,
+    repeated: u64,
 }
 
 #[derive(Serialize)]
 struct Line<'a> {
     time: String,
     user: Option<&'a str>,
-    address: std::net::IpAddr,
+    address: Option<IpAddr>,
     api: &'a str,
     operation: &'a str,
     #[serde(flatten)]
@@ -100,11 +212,10 @@ impl Entry {
 
     /// Adds a key, or a range if `end` is not empty.
     pub fn add(&mut self, action: Action, key: &[u8], end: &[u8]) {
-        self.add_in_branch(None, action, key, end);
+        self.add_with(Effect::AsRequested, action, key, end);
     }
 
-    /// The same for a branch of a transaction.
-    pub fn add_in_branch(&mut self, branch: Option<bool>, action: Action, key: &[u8], end: &[u8]) {
+    pub fn add_with(&mut self, effect: Effect, action: Action, key: &[u8], end: &[u8]) {
         self.truncated |= self.keys.len() == MAX_KEYS || key.len().max(end.len()) > MAX_KEY_BYTES;
         if self.keys.len() == MAX_KEYS {
             return;
@@ -115,24 +226,59 @@ impl Entry {
             if base64 { STANDARD.encode(bytes) } else { String::from_utf8_lossy(bytes).into() }
         };
         let range_end = (!end.is_empty()).then(|| text(end));
-        self.keys.push(Change { action, key: text(key), range_end, base64, branch });
+        self.keys.push(Change {
+            action,
+            key: text(key),
+            range_end,
+            base64,
+            unchanged: effect == Effect::Unchanged,
+            is_planned: effect == Effect::Planned,
+        });
     }
 
-    /// Keeps the keys of the branch that a transaction has taken.
-    pub fn take_branch(&mut self, has_succeeded: bool) {
-        self.keys.retain(|change| change.branch != Some(!has_succeeded));
+    pub fn has_plan(&self) -> bool {
+        self.keys.iter().any(|change| change.is_planned)
     }
 
-    pub(super) fn write(&self, client: &Account, api: &str, operation: &str, outcome: &str) {
-        let (time, user, address) = (now().to_string(), client.user.as_deref(), client.address);
-        let line = Line { time, user, address, api, operation, entry: self, outcome };
-        let mut line = serde_json::to_string(&line).expect("it has only text and numbers");
-        match OUTPUT.get() {
-            Some(output) => {
-                line.push('\n');
-                output(line.as_bytes());
-            }
-            None => log::debug!(target: LOG_TARGET, "{line}"),
+    /// Removes the planned keys, so that the results can take their place.
+    pub fn drop_plan(&mut self) {
+        self.keys.retain(|change| !change.is_planned);
+        self.truncated &= !self.keys.is_empty();
+    }
+
+    /// Lists the keys that a restore is about to write.
+    pub fn plan_writes(&mut self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
+        keys.for_each(|key| self.add_with(Effect::Planned, Action::Write, key.as_ref(), &[]));
+    }
+
+    /// Replaces them with those that it has written.
+    pub fn confirm_writes(&mut self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
+        self.drop_plan();
+        keys.for_each(|key| self.add(Action::Write, key.as_ref(), &[]));
+    }
+
+    pub(super) fn write(&mut self, client: &Account, api: &str, operation: &str, outcome: &str) {
+        if let Some(target) = self.target_if_done.take().filter(|_| outcome == "done") {
+            self.set_target(target);
         }
+        let user = client.user.as_deref();
+        let address = Some(client.address);
+        let is_rejection = matches!(outcome, "refused" | "failed") && self.changed != Some(true);
+        if let Some(log) = LOG.get().filter(|_| is_rejection) {
+            let kind = Kind {
+                user: user.map(Into::into),
+                address,
+                api: api.into(),
+                operation: operation.into(),
+                login_failed: self.login_failed,
+                login_user: self.login_user.clone(),
+                outcome: outcome.into(),
+            };
+            if !log.repeats().add(kind) {
+                return;
+            }
+        }
+        let time = now().to_string();
+        write_line(&Line { time, user, address, api, operation, entry: self, outcome });
     }
 }

@@ -33,11 +33,20 @@ struct Current {
     /// Its size and that of its response, as far as they are not counted yet.
     bytes: usize,
     audit: Option<Box<audit::Entry>>,
+    /// The known user whose password the request claims to have.
+    login_user: Option<String>,
 }
 
 impl Current {
     fn new(account: Arc<Account>, session: Arc<Session>) -> RefCell<Current> {
-        RefCell::new(Current { session, account, key: SmallVec::new(), bytes: 0, audit: None })
+        RefCell::new(Current {
+            session,
+            account,
+            key: SmallVec::new(),
+            bytes: 0,
+            audit: None,
+            login_user: None,
+        })
     }
 }
 
@@ -104,6 +113,7 @@ pub fn begin_request() {
         }
         it.key.clear();
         it.audit = None;
+        it.login_user = None;
     });
 }
 
@@ -114,6 +124,14 @@ pub fn identify(user: &str) {
             it.account = it.session.log_in(user);
         }
     });
+}
+
+/// Records whom the client tries to log in as. It must be a known user: any other name may be a
+/// secret in the wrong place.
+pub fn note_login_attempt(user: &str) {
+    if audit::is_on() {
+        with(|it| it.login_user = Some(user.into()));
+    }
 }
 
 /// Records the key, or the start of the range, that the request is about.
@@ -199,9 +217,12 @@ pub fn end_request(ended: Ended<'_>) {
         usage.add(Instant::now(), 1, std::mem::take(&mut it.bytes), &it.key);
         usage.add_time(ended.took);
         it.key.clear();
-        it.audit.take().map(|entry| (entry, it.account.clone()))
+        let login_user = it.login_user.take();
+        let mut entry = it.audit.take()?;
+        entry.login_user = login_user.filter(|_| entry.login_failed);
+        Some((entry, it.account.clone()))
     });
-    if let Some((entry, account)) = audited.flatten() {
+    if let Some((mut entry, account)) = audited.flatten() {
         entry.write(&account, ended.api, ended.operation, ended.outcome);
     }
 }

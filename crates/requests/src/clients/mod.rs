@@ -15,6 +15,7 @@
 //! | `transfer` | whether a connection sends or reads its large messages slowly |
 //! | `current` | the client and the keys of the request that is being served |
 //! | `audit` | the audit log |
+//! | `repeats` | which rejections the audit log only counts; no I/O |
 //! | `slow_log`, `warnings` | the latest slow Redis commands, and log lines about limits |
 
 pub mod audit;
@@ -23,6 +24,7 @@ mod current;
 mod growth;
 mod limit;
 mod registry;
+mod repeats;
 mod report;
 mod scheduler;
 pub mod slow_log;
@@ -33,8 +35,8 @@ mod warnings;
 pub use crowd::{Crowd, Traits};
 pub use current::{
     Described, Ended, Requester, amend_audit, begin_request, current_session, current_traits,
-    end_request, fork, holder, identify, note_bytes, note_key, note_leases, note_rejection,
-    note_stream_bytes, scope, update_audit,
+    end_request, fork, holder, identify, note_bytes, note_key, note_leases, note_login_attempt,
+    note_rejection, note_stream_bytes, scope, update_audit,
 };
 pub(crate) use current::{may_grow, note_growth};
 pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed};

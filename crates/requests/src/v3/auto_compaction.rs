@@ -92,6 +92,11 @@ impl V3 {
             Err(Error::Compacted) => {}
             Err(error) => log::warn!("automatic compaction at revision {revision}: {error}"),
         }
+        if let Ok(_) | Err(Error::Timeout | Error::Stopped) = result {
+            let outcome = if result.is_ok() { "done" } else { "unknown" };
+            let target = format!("history before revision {revision}");
+            crate::clients::audit::record_own("Compact", target, outcome);
+        }
         result.is_ok()
     }
 

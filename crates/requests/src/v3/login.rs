@@ -94,7 +94,8 @@ impl Login {
         let secret = without_scheme(credentials).ok_or(Error::InvalidAuthToken)?;
         let principal = match secret.split_once(':') {
             Some((name, password)) => {
-                let account = auth.account(name).ok();
+                let account =
+                    auth.account(name).ok().inspect(|_| clients::note_login_attempt(name));
                 let account = account.filter(|it| it.epoch != self.failed_epoch.load(Relaxed));
                 let account = account.ok_or(Error::AuthFailed)?;
                 let verified = Box::pin(passwords.verify(password, &account.user.password)).await;

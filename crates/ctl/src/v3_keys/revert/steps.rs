@@ -6,6 +6,7 @@ use std::iter::Peekable;
 use etcd_proto::KeyValue;
 
 use crate::output::say;
+use crate::room::Growth;
 use crate::v3_data::sorter::{Keys, Sorter};
 use crate::v3_keys::format::text;
 
@@ -16,6 +17,9 @@ pub struct Counts {
     pub deletions: u64,
     /// Keys that differ, but are left alone because of a lease.
     pub leased: u64,
+    /// The selected keys that exist now or existed then.
+    pub matches: u64,
+    pub growth: Growth,
 }
 
 impl Counts {
@@ -90,6 +94,7 @@ impl Plan {
     }
 
     fn add(&mut self, past: Option<KeyValue>, present: Option<KeyValue>) -> io::Result<()> {
+        self.counts.matches += 1;
         let (verb, count) = match decide(past.as_ref(), present.as_ref(), self.is_deleted_only) {
             Decision::Keep => return Ok(()),
             Decision::Leased => {
@@ -103,6 +108,7 @@ impl Plan {
         *count += 1;
         let KeyValue { key, mod_revision, .. } = present.unwrap_or_default();
         let past = past.unwrap_or(KeyValue { key, ..KeyValue::default() });
+        self.counts.growth.add(&past);
         say(&format!("{verb}\t{}", text(&past.key)));
         let key = [&past.create_revision.to_be_bytes(), &past.key[..]].concat().into();
         self.steps.push(KeyValue { key, mod_revision, version: 1, ..past })

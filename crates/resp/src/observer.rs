@@ -1,0 +1,28 @@
+//! Tells the sender of a request what it did to its key, which its reply does not always show.
+
+use std::sync::{Arc, Mutex};
+
+/// What a request did to its key.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeyChange {
+    Unchanged,
+    Written,
+    Deleted,
+}
+
+/// Receives the [`KeyChange`] of one request. Clones share it.
+#[doc(hidden)]
+#[derive(Clone, Default, Debug)]
+pub struct Observer(Arc<Mutex<Option<KeyChange>>>);
+
+impl Observer {
+    /// It is final once the request has a reply other than [`WITHDRAWN`](crate::WITHDRAWN).
+    pub fn get(&self) -> Option<KeyChange> {
+        *self.0.lock().expect("a panic ends the process")
+    }
+
+    pub(crate) fn set(&self, change: Option<KeyChange>) {
+        *self.0.lock().expect("a panic ends the process") = change;
+    }
+}
