@@ -101,6 +101,7 @@ pub(crate) fn start_and_run(
         let node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
             actix::spawn(v3.clone().watch_quota());
+            actix::spawn(v3.clone().watch_untimed_revisions());
             actix::spawn(v3.compact_automatically(options.auto_compaction));
         }
         notify_systemd("READY=1");

@@ -230,3 +230,20 @@ fn values_are_converted_up_to_the_highest_limit_on_requests() {
         }
     }
 }
+
+#[test]
+fn the_first_write_after_a_conversion_is_undone_by_time() {
+    let site = Site::new(1);
+    let mut etcd = site.serve(ETCD, 1, "");
+    site.ctl(1, "put color green");
+    site.stop(&mut etcd);
+    let _server = site.serve(GRYADKA, 1, "");
+    let options = format!("--endpoints {} --timeout 2m", site.url(1));
+    let tool = crate::support::program("gryadkactl");
+    let read = format!("'{}' v3 get color --rev '0s ago' {options}", tool.display());
+    crate::support::wait_until("times have begun", || site.shell(&read));
+    let time = humantime::format_rfc3339_millis(std::time::SystemTime::now());
+    site.ctl(1, "del color");
+    site.tool(&format!("gryadkactl v3 revert --prefix color --to {time} --yes {options}"), 0);
+    assert_eq!(site.ctl(1, "get color"), "color\ngreen\n");
+}

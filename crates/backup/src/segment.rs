@@ -1,9 +1,12 @@
 //! A segment of an archive: the v3 changes of consecutive revisions.
 //!
-//! Uncompressed, it is the line `gryadka-changes 1`, a [`Segment`] as protobuf, and the XXH3 of both
-//! in eight big-endian bytes.
+//! A *part* is the line `gryadka-changes 1`, a [`Segment`] as protobuf, and the XXH3 of both in eight
+//! big-endian bytes. In format 1, an uncompressed file is one part. In format 2, it is a series of
+//! parts, each after its length in four big-endian bytes. A revision may span several parts, so
+//! neither the writer nor a reader has to hold all of it.
 
 use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
 
 use bytes::Bytes;
 use etcd_proto::KeyValue;
@@ -12,7 +15,9 @@ use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// The version of the archive's file names and segments.
-pub const ARCHIVE_FORMAT: u32 = 1;
+pub const ARCHIVE_FORMAT: u32 = 2;
+/// Far more than a writer puts into a part of format 2.
+const MAX_PART_BYTES: u32 = 1 << 30;
 const HEADING: &[u8] = b"gryadka-changes 1\n";
 
 #[derive(Clone, PartialEq, Message)]
@@ -35,6 +40,18 @@ pub struct Segment {
     /// Set if its times say only when the changes arrived, and they may be as old as this.
     #[prost(int64, optional, tag = "6")]
     pub late_since_ms: Option<i64>,
+    /// The ID in the name of its file; 0 in format 1.
+    #[prost(uint64, tag = "7")]
+    pub id: u64,
+    /// The number of parts before this one.
+    #[prost(uint64, tag = "8")]
+    pub part: u64,
+    /// Whether another part follows.
+    #[prost(bool, tag = "9")]
+    pub has_more: bool,
+    /// Whether its times are known to be the cluster's own.
+    #[prost(bool, tag = "10")]
+    pub has_cluster_times: bool,
 }
 
 impl Segment {
@@ -55,6 +72,46 @@ impl Segment {
         self.encode(&mut bytes).expect("a vector grows");
         bytes.extend(xxh3_64(&bytes).to_be_bytes());
         bytes
+    }
+
+    /// Appends it to a file of format 2.
+    pub fn write_part(&self, output: &mut dyn Write) -> io::Result<()> {
+        let bytes = self.to_bytes();
+        let length = u32::try_from(bytes.len()).ok().filter(|it| *it <= MAX_PART_BYTES);
+        output.write_all(&length.ok_or(io::ErrorKind::FileTooLarge)?.to_be_bytes())?;
+        output.write_all(&bytes)
+    }
+
+    /// Reads a file of format 2. An error is the last item.
+    pub fn read_parts(mut input: impl Read) -> impl Iterator<Item = io::Result<Segment>> {
+        let mut expected = Some(0);
+        let mut revision = i64::MIN;
+        std::iter::from_fn(move || {
+            let number = expected.take()?;
+            Some(Segment::read_part(&mut input).and_then(|part| {
+                if part.part != number || part.changes[0].mod_revision < revision {
+                    return Err(io::Error::other("its parts are out of order"));
+                }
+                if !part.has_more && input.read(&mut [0])? > 0 {
+                    return Err(io::Error::other("it has data after its end"));
+                }
+                expected = part.has_more.then_some(number + 1);
+                revision = part.last();
+                Ok(part)
+            }))
+        })
+    }
+
+    fn read_part(input: &mut dyn Read) -> io::Result<Segment> {
+        let mut length = [0; size_of::<u32>()];
+        input.read_exact(&mut length)?;
+        let length = u32::from_be_bytes(length);
+        let mut bytes = Vec::new();
+        if input.take(length.min(MAX_PART_BYTES).into()).read_to_end(&mut bytes)? != length as usize
+        {
+            return Err(io::Error::other("it is cut off"));
+        }
+        Segment::parse(bytes.into()).map_err(io::Error::other)
     }
 
     pub fn parse(bytes: Bytes) -> Result<Segment, &'static str> {

@@ -184,6 +184,14 @@ pub fn tls_generation() -> Option<u64> {
     prepared().source.as_ref().map(Tls::generation)
 }
 
+impl Security {
+    /// The certificates that were given to [`secure`].
+    #[doc(hidden)]
+    pub fn tls_of_process() -> Option<Tls> {
+        prepared().source.clone()
+    }
+}
+
 /// The bounds of an [`http_client`].
 pub struct Bounds {
     /// How many connections to a node it has at most.

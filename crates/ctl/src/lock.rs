@@ -81,6 +81,7 @@ pub(crate) fn contend(
     // Dropping it would wait for a name that is still being resolved.
     let system = std::mem::ManuallyDrop::new(actix::System::new());
     let exit = system.block_on(async {
+        actix::spawn(crate::reload_certificates());
         let mut lock = tokio::select! {
             lock = lock => lock?,
             signal = signals.next() => {

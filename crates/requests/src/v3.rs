@@ -19,15 +19,17 @@ mod renewals;
 mod reported_sizes;
 mod requests;
 mod retention;
+mod times;
 mod tokens;
 mod watches;
 mod withdrawal;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use config::EtcdOptions;
+use etcd_proto::times::TimeMark;
 use etcd_proto::{Code, Error, ResponseHeader};
 use identity::{ClusterId, OwnCluster};
 use mvcc::{Bug, Command, Output, Proposal, Reader, RequestLimits, Status};
@@ -99,6 +101,8 @@ struct Member {
     fits_history: AtomicBool,
     /// The largest write that waits for room in the quota.
     awaited_bytes: AtomicU64,
+    /// The last revision without a stored time, and since when this member has had it.
+    untimed: Mutex<Option<TimeMark>>,
 }
 
 impl V3 {
@@ -152,6 +156,7 @@ impl V3 {
             passwords: Passwords::new(admitter.context.clone(), etcd.bcrypt_cost),
             admitter,
             fits_history: AtomicBool::default(),
+            untimed: Mutex::default(),
             awaited_bytes: AtomicU64::default(),
             etcd,
         };

@@ -346,6 +346,7 @@ fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted
     // It is not dropped: that would wait for a name that is still being resolved.
     let system = actix::System::new();
     let result = system.block_on(async {
+        actix::spawn(gryadka::ctl::reload_certificates());
         tokio::select! {
             biased;
             Ok(()) = tokio::signal::ctrl_c() => Err(true),

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::support::{Cluster, Protocol, request, wait_until};
 
-fn files(cluster: &Cluster, extension: &str) -> Vec<PathBuf> {
+pub fn files(cluster: &Cluster, extension: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(cluster.dir.path().join("archive")).into_iter().flatten();
     let paths = entries.map(|entry| entry.unwrap().path());
     let mut files =
@@ -21,7 +21,7 @@ fn files(cluster: &Cluster, extension: &str) -> Vec<PathBuf> {
     files
 }
 
-fn restore(source: &Cluster, target: &Cluster, options: &str, code: i32) -> String {
+pub fn restore(source: &Cluster, target: &Cluster, options: &str, code: i32) -> String {
     let line = format!("restore {}/archive {options}", source.dir.path().display());
     exits(target, line.trim_end(), code)
 }

@@ -1,5 +1,7 @@
 //! Unary calls and streams, with credentials and a timeout.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,6 +32,7 @@ pub struct Client {
     grpc: Grpc<Transport>,
     metadata: MetadataMap,
     timeout: Duration,
+    received_bytes: Arc<AtomicU64>,
 }
 
 impl Client {
@@ -54,9 +57,16 @@ impl Client {
         let transport = Transport::connect(&origin, credentials.tls())
             .await
             .map_err(|error| Status::unavailable(format!("cannot connect: {error}")))?;
+        let received_bytes = transport.received_bytes.clone();
         let grpc =
             Grpc::with_origin(transport, origin).max_decoding_message_size(MAX_RESPONSE_BYTES);
-        Ok(Client { grpc, metadata, timeout: DEFAULT_TIMEOUT })
+        Ok(Client { grpc, metadata, timeout: DEFAULT_TIMEOUT, received_bytes })
+    }
+
+    /// How much has arrived on the connection, including parts of unfinished messages.
+    #[doc(hidden)]
+    pub fn received_bytes(&self) -> u64 {
+        self.received_bytes.load(Ordering::Relaxed)
     }
 
     /// Logs in, and sends the resulting token with later calls.

@@ -4,6 +4,7 @@
 //! only the caller knows whether repeating a request is safe.
 
 mod calls;
+mod counted;
 mod methods;
 mod transport;
 

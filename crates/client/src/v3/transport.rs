@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -18,6 +19,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, StdError};
 
+use super::counted::Counted;
 use crate::security::AUTHORITIES_VARIABLE;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,7 +31,10 @@ const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
 #[derive(Clone, Debug)]
-pub(super) struct Transport(SendRequest<Body>);
+pub(super) struct Transport {
+    sender: SendRequest<Body>,
+    pub received_bytes: Arc<AtomicU64>,
+}
 
 impl Transport {
     /// Boxed, so that HTTP/2 is compiled here and not again in each crate that connects.
@@ -63,8 +68,8 @@ impl Transport {
     async fn handshake(
         socket: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     ) -> Result<Transport, StdError> {
-        // Boxed, so that HTTP/2 is compiled once for both kinds of socket.
-        let socket: Box<dyn Socket> = Box::new(socket);
+        let received_bytes = Arc::<AtomicU64>::default();
+        let socket = Counted { socket: Box::new(socket), received_bytes: received_bytes.clone() };
         let mut builder = Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL);
         builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
@@ -72,13 +77,9 @@ impl Transport {
         let (sender, connection) = builder.handshake(TokioIo::new(socket)).await?;
         // The connection's failure reaches each request in flight.
         tokio::spawn(connection);
-        Ok(Transport(sender))
+        Ok(Transport { sender, received_bytes })
     }
 }
-
-trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
 impl Service<Request<Body>> for Transport {
     type Response = Response<Incoming>;
@@ -86,11 +87,11 @@ impl Service<Request<Body>> for Transport {
     type Future = BoxFuture<'static, Result<Self::Response, Status>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
-        self.0.poll_ready(context).map_err(broken)
+        self.sender.poll_ready(context).map_err(broken)
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let response = self.0.send_request(request);
+        let response = self.sender.send_request(request);
         Box::pin(async { response.await.map_err(broken) })
     }
 }

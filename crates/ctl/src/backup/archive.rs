@@ -1,30 +1,34 @@
 //! Reads an archive: a directory of full backups, and of segments with the v3 changes between them.
 
 pub mod catalog;
+mod choice;
 pub mod directory;
+pub mod name;
 mod output;
+mod verification;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
-use std::time::Duration;
 
-use self::catalog::{Chain, FileName};
+use self::catalog::Chain;
+use self::choice::{Choice, Chooser, NoChoice, SegmentTimes};
 use self::directory::Directory;
+use self::name::{FileName, Kind};
 use self::output::Output;
+pub use self::verification::{fingerprint, verify_archive};
 use super::input::{Ceiling, Input, reading_progress, unspooled};
 use crate::ControlError;
-use crate::output::{say, warn};
+use crate::output::warn;
+use crate::v3_data::preview;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::Sorter;
-use crate::v3_data::when::{Time, When};
+use crate::v3_data::when::{CLOCK_SKEW, Time, When};
 use ::backup::{Entry, Origin, Segment};
-
-/// How late the changes are that arrive while a follower is connected.
-const MAX_LAG: Duration = Duration::from_secs(2);
 
 pub struct Archive {
     directory: Directory,
     files: Vec<FileName>,
+    chains: Vec<Chain>,
 }
 
 /// The v3 keys of one revision.
@@ -43,10 +47,14 @@ pub struct State {
 impl Archive {
     pub fn open(path: &Path) -> Result<Archive, ControlError> {
         let directory = Directory::open(path)?;
-        Ok(Archive { files: directory.list()?, directory })
+        let mut files = directory.list()?;
+        // Such a file comes from a wrong clock, and would hide where the archive ends.
+        let future = Time::now().plus(CLOCK_SKEW);
+        files.retain(|file| file.kind != Kind::Idle || file.time <= future);
+        Ok(Archive { chains: Chain::split(&files), files, directory })
     }
 
-    /// The segments that may have changes from a point on, in order.
+    /// The parts of the segments that may have changes from a point on, in order.
     pub fn segments_since(
         &self,
         since: Option<When>,
@@ -55,20 +63,24 @@ impl Archive {
             None => true,
             Some(When::Current) => false,
             Some(When::Revision(revision)) => file.last >= revision,
-            Some(When::Time(time)) => file.time > time,
+            Some(When::Time(time)) => file.time >= time,
         };
-        let chains = Chain::split(&self.files);
-        if chains.len() > 1 {
-            warn("warning: the archive has gaps; `gryadkactl backup --verify` lists them");
+        if self.chains.len() > 1 || self.chains.iter().any(|it| it.overlap().is_some()) {
+            warn(
+                "warning: the archive has gaps or several histories; `gryadkactl backup --verify` lists them",
+            );
         }
-        let segments = chains.into_iter().flat_map(Chain::segments);
-        segments.filter(is_due).map(|name| self.directory.read_segment(name))
+        let mut seen = HashSet::new();
+        let segments = self.chains.iter().flat_map(|chain| &chain.segments).filter(is_due);
+        segments
+            .filter(move |name| seen.insert(**name))
+            .flat_map(|name| self.directory.read_segment(name))
     }
 
     /// Tells the operator how a time is understood.
     pub fn explain(&self, when: When) {
         if let (When::Time(time), Err(_)) = (when, self.resolve(when)) {
-            warn(format!("note: {} is outside the periods of the archive", time.with_zone()));
+            warn(format!("note: {} selects no single revision of the archive", time.with_zone()));
         }
     }
 
@@ -82,12 +94,16 @@ impl Archive {
 
     /// Verifies every file that it needs.
     pub fn state_at(&self, when: When, selection: &Selection) -> Result<State, ControlError> {
-        let (chain, revision) = self.resolve(when)?;
-        let is_usable = |full: &&FileName| match when {
-            When::Time(time) if revision == 0 => full.time <= time,
-            _ => full.last <= revision,
-        };
-        let mut bases = chain.fulls().rev().filter(is_usable).peekable();
+        self.read(&self.resolve(when)?, when, selection)
+    }
+
+    fn read(
+        &self,
+        choice: &Choice,
+        when: When,
+        selection: &Selection,
+    ) -> Result<State, ControlError> {
+        let mut bases = choice.bases.iter().rev().peekable();
         let mut state = loop {
             let base = bases.next().expect("a period starts with a full backup");
             match self.read_full(base, selection) {
@@ -97,26 +113,74 @@ impl Archive {
                 state => break state?,
             }
         };
-        for name in reading_progress().wrap_iter(chain.segments()) {
-            if name.last <= state.revision || state.revision >= revision {
-                continue;
-            }
-            let Segment { changes, leases, .. } = self.directory.read_segment(name)?;
-            let due = state.revision + 1..=revision;
-            let changes = changes.into_iter().filter(|it| due.contains(&it.mod_revision));
-            let mut selected = changes.filter(|it| selection.contains(&it.key));
-            selected.try_for_each(|change| state.keys.push(change)).map_err(unspooled)?;
-            state.leases.extend(leases);
-            state.revision = name.last.min(revision);
+        self.check_around(choice.chain, &state.base)?;
+        self.advance(&mut state, choice.chain, choice.revision, selection)?;
+        state.may_be_early = choice.may_be_early;
+        if matches!(when, When::Time(_)) {
+            self.preview(choice);
         }
-        state.may_be_early =
-            matches!(when, When::Time(time) if time > chain.end_time().rounded_up());
         Ok(state)
+    }
+
+    /// Applies the changes up to a revision.
+    fn advance(
+        &self,
+        state: &mut State,
+        chain: &Chain,
+        revision: i64,
+        selection: &Selection,
+    ) -> Result<(), ControlError> {
+        let cluster_id = self.cluster_of(&state.base)?;
+        let due = state.revision + 1..=revision;
+        for name in reading_progress().wrap_iter(chain.between(state.revision, revision)) {
+            for part in self.directory.read_segment(name) {
+                let part = part?;
+                if part.cluster_id != cluster_id {
+                    return Err(self.mixed(&state.base, name));
+                }
+                let changes = part.changes.into_iter().filter(|it| due.contains(&it.mod_revision));
+                let mut selected = changes.filter(|it| selection.contains(&it.key));
+                selected.try_for_each(|change| state.keys.push(change)).map_err(unspooled)?;
+                state.leases.extend(part.leases);
+            }
+        }
+        state.revision = revision;
+        Ok(())
+    }
+
+    fn preview(&self, choice: &Choice) {
+        for revision in choice.revision.max(2)..=choice.chain.last().min(choice.revision + 1) {
+            let names = choice.chain.between(revision - 1, revision);
+            let mut parts = names.flat_map(|name| self.directory.read_segment(name)).flatten();
+            let part = parts.find(|part| part.last() >= revision);
+            let change =
+                part.iter().flat_map(|it| &it.changes).find(|it| it.mod_revision == revision);
+            preview::show(
+                choice.revision,
+                revision,
+                part.as_ref().map(|it| Time(it.time_of(revision))),
+                change,
+            );
+        }
     }
 
     /// A temporary backup with the v3 keys of a point, and the rest of the full backup before it.
     pub fn to_backup(&self, when: When) -> Result<Input, ControlError> {
-        let state = self.state_at(when, &Selection::all())?;
+        let choice = self.resolve(when)?;
+        if choice.may_be_early {
+            return Err(self.directory.invalid(&format!(
+                "the archive ends before that time, and may lack earlier writes; to restore its \
+                 end, pass --at {}",
+                choice.chain.end_time().exact()
+            )));
+        } else if choice.is_base_uncertain {
+            return Err(self.directory.invalid(&format!(
+                "the last full backup before that time is missing, or a wrong clock hides which one \
+                 it is; give a revision, or restore one of the files, such as {}",
+                choice.base()
+            )));
+        }
+        let state = self.read(&choice, when, &Selection::all())?;
         let (revision, full) = (state.revision, state.base.time);
         warn(match revision {
             0 => format!("note: restoring the full backup of {full}"),
@@ -160,78 +224,44 @@ impl Archive {
         Ok(State { revision, keys, may_be_early: false, leases, base: *base })
     }
 
-    /// The period and revision of a point.
-    fn resolve(&self, when: When) -> Result<(Chain<'_>, i64), ControlError> {
-        let chains = Chain::split(&self.files);
-        let has = |(age, chain): &(usize, &Chain)| {
-            let Some(start) = chain.start() else { return false };
-            match when {
-                When::Current => *age == 0,
-                When::Revision(revision) => (start.last..=chain.last()).contains(&revision),
-                // An idle cluster adds no files, so the newest period has no known end.
-                When::Time(time) => {
-                    start.time <= time && (*age == 0 || time <= chain.end_time().rounded_up())
-                }
+    /// Chooses, and tells the operator what it chose.
+    fn resolve(&self, when: When) -> Result<Choice<'_>, ControlError> {
+        let times_of = |name: &FileName| self.times_of(name);
+        let chooser = Chooser { chains: &self.chains, times_of: &times_of, now: Time::now() };
+        let choice = chooser.choose(when).map_err(|why| {
+            if let NoChoice::Unreadable(error) = why {
+                return error;
             }
-        };
-        let found = Vec::from_iter(chains.iter().rev().enumerate().filter(has));
-        // A cluster that has started again empty must not hide the data of its predecessor.
-        let went_back = |newest: Chain| {
-            chains.len() > 1
-                && (newest.last() == 0 || chains.iter().any(|it| it.last() > newest.last()))
-        };
-        let chain = match (when, &found[..]) {
-            (When::Current, [(_, newest)]) if went_back(**newest) => {
-                Err("the cluster was replaced or went back, so choose a time".into())
-            }
-            (When::Revision(revision), [_, _, ..]) => {
-                Err(format!("several periods have a revision {revision}, so give a time"))
-            }
-            (_, [(_, chain), ..]) => Ok(**chain),
-            (When::Current, []) => Err("its latest state cannot be restored".into()),
-            (When::Revision(revision), []) => {
-                Err(format!("revision {revision} cannot be restored"))
-            }
-            (When::Time(time), []) => Err(format!("{} cannot be restored", time.with_zone())),
-        };
-        let chain = chain.map_err(|why: String| {
-            let periods = chains.iter().map(|chain| format!("\n  {chain}")).collect::<String>();
-            let periods = if chains.is_empty() { " no backup yet" } else { &periods };
+            let periods =
+                self.chains.iter().map(|chain| format!("\n  {chain}")).collect::<String>();
+            let periods = if self.chains.is_empty() { " no backup yet" } else { &periods };
             self.directory.invalid(&format!("{why}. It has:{periods}"))
         })?;
-        let revision = match when {
-            When::Current => chain.last(),
-            When::Revision(revision) => revision,
-            When::Time(time) => self.revision_at(chain, time)?,
-        };
-        let end = chain.end_time().rounded_up();
+        let revision = choice.revision;
         match when {
             _ if revision == 0 => {}
             When::Revision(_) => {}
-            When::Time(time) if time <= end => time.report(revision),
+            When::Time(time) if !choice.may_be_early => time.report(revision),
             When::Time(_) | When::Current => warn(format!(
                 "note: the archive ends with revision {revision}, at {}; it lacks any later change",
-                end.with_zone()
+                choice.chain.end_time().rounded_up().with_zone()
             )),
         }
-        Ok((chain, revision))
+        Ok(choice)
     }
 
-    fn revision_at(&self, chain: Chain, time: Time) -> Result<i64, ControlError> {
-        let first = chain.start().map_or(0, |start| start.last);
-        let Some(name) = chain.segments().find(|name| name.last > first && name.time > time) else {
-            return Ok(chain.last());
-        };
-        let Segment { times, late_since_ms, .. } = self.directory.read_segment(name)?;
-        if late_since_ms.is_some_and(|since| time.minus(MAX_LAG).0 > since) {
-            return Err(self.directory.invalid(&format!(
-                "it was not following at {}, and the cluster keeps no times; give a revision, which \
-                 `gryadkactl v3 history --from` helps to find",
-                time.with_zone()
-            )));
+    fn times_of(&self, name: &FileName) -> Result<SegmentTimes, ControlError> {
+        let mut times = SegmentTimes::default();
+        for part in self.directory.read_segment(name) {
+            let part = part?;
+            times.marks.extend(part.times);
+            times.late_since = times.late_since.or(part.late_since_ms.map(Time));
         }
-        let later = times.into_iter().find(|it| it.time_ms > time.0);
-        Ok(later.map_or(name.last, |mark| mark.revision - 1).max(name.after).max(first))
+        Ok(times)
+    }
+
+    fn cluster_of(&self, full: &FileName) -> Result<u64, ControlError> {
+        Ok(parse_id(origin(&self.directory, full)?.cluster_id))
     }
 }
 
@@ -240,47 +270,6 @@ pub fn origin(directory: &Directory, full: &FileName) -> Result<Origin, ControlE
     Ok(Input::open(&directory.path(full), false)?.entries()?.into_origin())
 }
 
-/// Reads every file, and prints the periods that can be restored and the gaps between them.
-pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
-    let mut archive = Archive::open(path)?;
-    let nothing = Selection { prefixes: Vec::new(), patterns: Vec::new() };
-    let (progress, mut intact, mut problems) = (reading_progress(), Vec::new(), 0);
-    for name in progress.wrap_iter(archive.files.iter()) {
-        let read = match name.is_full() {
-            true => progress.suspend(|| archive.read_full(name, &nothing).map(drop)),
-            false => archive.directory.read_segment(name).map(drop),
-        };
-        match read {
-            Ok(()) => intact.push(*name),
-            // A follower has removed it meanwhile.
-            Err(_) if !archive.directory.path(name).exists() => {}
-            Err(error) => {
-                progress.suspend(|| say(&error.to_string()));
-                problems += 1;
-            }
-        }
-    }
-    archive.files = intact;
-    let (chains, mut previous) = (Chain::split(&archive.files), None::<Chain>);
-    let newest = chains.last().map(|chain| chain.timeline());
-    for &chain in &chains {
-        if let Some(previous) = previous {
-            let is_missing = previous.timeline() == chain.timeline();
-            problems += usize::from(is_missing);
-            let (first, last) = (previous.last() + 1, chain.0[0].after);
-            say(&match is_missing {
-                true => format!("gap: the files of revisions {first} to {last} are missing"),
-                false => "gap: the history was compacted or replaced".into(),
-            });
-        }
-        // A compaction may have ended an earlier timeline during its first full backup.
-        problems += usize::from(chain.start().is_none() && Some(chain.timeline()) == newest);
-        say(&chain.to_string());
-        previous = Some(chain);
-    }
-    match problems {
-        0 if chains.is_empty() => Err(archive.directory.invalid("it has no backup yet")),
-        0 => Ok(()),
-        _ => Err(archive.directory.invalid("the archive is damaged or incomplete")),
-    }
+pub fn parse_id(cluster_id: Option<String>) -> u64 {
+    cluster_id.and_then(|id| u64::from_str_radix(&id, 16).ok()).unwrap_or(0)
 }

@@ -38,6 +38,12 @@ pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError
         // A response that broke off may seem to have ended.
         let saved = match sent {
             Ok(()) => backup.finish_in_background().await,
+            Err(error @ OperatorError::Refused { status: 404, .. }) => {
+                Err(ControlError::NotNow(format!(
+                    "{error}; this listener serves no backups. For etcd, use `etcdctl snapshot save` or \
+                 `gryadkactl backup --follow`"
+                )))
+            }
             Err(error) => Err(error.into()),
         };
         match saved {

@@ -3,26 +3,32 @@
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case.
 
+mod clock;
+mod draft;
+mod fulls;
 mod health;
+mod position;
 mod recording;
+mod source;
+mod stop;
 mod summary;
 
 use std::cell::Cell;
-use std::convert::Infallible;
 use std::path::Path;
 use std::time::Duration;
 
 use futures::future::try_join3;
 use tokio::time::{Instant, sleep};
 
+use self::clock::CautiousClock;
 pub use self::health::ArchiveHealth;
-use self::recording::{Position, Recording, Stop};
-use self::summary::Summary;
-use super::archive::catalog::{Chain, FileName, obsolete};
+use self::position::{Head, Position};
+use self::recording::Recording;
+use self::source::Source;
+use self::stop::Stop;
+use super::archive::catalog::{Chain, obsolete};
 use super::archive::directory::Directory;
-use super::archive::origin;
-use super::download::back_up;
-use super::etcd_snapshot;
+use super::archive::name::FileName;
 use crate::ControlError;
 use crate::error::is_denied;
 use crate::output::warn;
@@ -30,7 +36,7 @@ use crate::upgrade::{Server, identify, retry};
 use crate::v3_data::changes::header;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::when::Time;
-use client::v3::{Client, prefix_range};
+use client::v3::prefix_range;
 use client::{ClusterPin, Endpoint, OperatorError};
 
 /// For one request, including its retries at other nodes.
@@ -40,9 +46,10 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const HOUSEKEEPING: Duration = Duration::from_secs(60);
 /// How long the first full backup of an archive may keep failing.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// The pause after a failed full backup, if nothing else protects recent writes.
-const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
-const POLL: Duration = Duration::from_millis(50);
+/// How often it must have failed too, because one attempt may take longer than that.
+const MIN_FAILURES: u32 = 3;
+/// How long the disk may reject every change before the command exits.
+const DISK_PATIENCE: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy)]
 #[doc(hidden)]
@@ -60,9 +67,12 @@ struct Follower<'a> {
     /// When the last full backup began or failed, unless it has succeeded. It outlasts a session, which that
     /// backup may have ended by filling the disk.
     attempted: Cell<Option<Instant>>,
+    /// Since when the disk has rejected every change.
+    stuck: Cell<Option<Instant>>,
+    clock: CautiousClock,
 }
 
-/// Runs until the cluster rejects its credentials, or it cannot make a first backup.
+/// Runs until the cluster rejects its credentials, it cannot make a first backup, or the disk stays full.
 pub async fn follow(
     endpoints: &[Endpoint],
     path: &Path,
@@ -73,11 +83,26 @@ pub async fn follow(
         Nodes::new(endpoints, TIMEOUT).await.map_err(|it| ControlError::Refused(it.to_string()))?;
     let (directory, _lock) = Directory::open_for_writing(path)?;
     directory.remove_temporary_files()?;
-    if let Some(&newest) = Chain::split(&directory.list()?).last() {
-        health.note_complete(newest.end_time());
+    if let Some(newest) = Chain::split(&directory.list()?).last() {
+        health.note_complete(newest.end_time().min(Time::now()));
+        // A backup from the future has an unknown age, so the next one is due at once.
+        if let Some(full) = newest.fulls.last().filter(|full| full.time <= Time::now()) {
+            health.note_full_due(full.time.plus(retention.full_every));
+        }
     }
-    let follower = Follower { directory, endpoints, retention, health, attempted: None.into() };
-    let (began, mut warned) = (Instant::now(), None::<Instant>);
+    let clock = CautiousClock::new(retention.keep);
+    let follower = Follower {
+        directory,
+        endpoints,
+        retention,
+        health,
+        attempted: None.into(),
+        stuck: None.into(),
+        clock,
+    };
+    let mut warned = None::<Instant>;
+    let mut first_failure = None;
+    let mut failures = 0;
     let (mut server, mut is_broken, mut pause) = (None, false, Duration::ZERO);
     loop {
         let started = Instant::now();
@@ -92,16 +117,19 @@ pub async fn follow(
                 pause = (2 * pause).clamp(RETRY_AFTER / 2, HOUSEKEEPING);
                 continue;
             }
-            Err(Stop::Node(status))
-                if recording::is_denied(&status) && !nodes.may_retry(&status) =>
-            {
+            Err(Stop::Node(status)) if stop::is_denied(&status) && !nodes.may_retry(&status) => {
                 return Err(ControlError::Refused(nodes.describe(&status)));
             }
             Err(Stop::Denied(why)) => return Err(ControlError::Refused(why)),
             Err(Stop::Node(status)) => nodes.describe(&status),
+            Err(Stop::Disk(error)) if follower.stuck_for() >= DISK_PATIENCE => return Err(error),
+            Err(Stop::Disk(error)) => error.to_string(),
             Err(Stop::Other(why)) => why,
         };
-        if began.elapsed() >= PATIENCE && !follower.directory.list()?.iter().any(FileName::is_full)
+        failures = MIN_FAILURES.min(failures + 1);
+        if first_failure.get_or_insert_with(Instant::now).elapsed() >= PATIENCE
+            && failures == MIN_FAILURES
+            && !follower.directory.list()?.iter().any(FileName::is_full)
         {
             return Err(ControlError::NotNow(why));
         }
@@ -119,8 +147,8 @@ pub async fn follow(
 }
 
 impl Follower<'_> {
-    /// Returns only for a cluster without v3, after a while. `is_broken` means that the archive's
-    /// last timeline cannot be continued.
+    /// Succeeds if the next session should start at once. `is_broken` means that the archive's last
+    /// timeline cannot be continued.
     async fn session(
         &self,
         nodes: &mut Nodes,
@@ -140,12 +168,21 @@ impl Follower<'_> {
         let (key, _) = prefix_range("");
         let (client, current) =
             nodes.attempt(async |client| Ok((client.clone(), header(client, &key).await?))).await?;
-        let position = match self.resume(std::mem::take(is_broken)).await? {
-            Ok(position) => position,
-            Err(timeline) => Position::new(timeline, current.cluster_id, current.revision),
+        let bulk = nodes.another_client().await?;
+        let chain = self.prune()?;
+        let position = match &chain {
+            Some(chain) if !*is_broken => self.resume(chain).await,
+            _ => None,
         };
-        let recording =
-            Recording::new(&self.directory, client.clone().with_timeout(nodes.share()), position);
+        let fresh =
+            Position::new(Head::after(chain.as_ref(), current.revision), current.cluster_id);
+        drop(chain);
+        if position.is_none() {
+            self.stuck.set(None);
+        }
+        *is_broken = false;
+        let calls = client.clone().with_timeout(nodes.share());
+        let recording = Recording::new(&self.directory, calls, bulk, position.unwrap_or(fresh));
         let source =
             Source { url: nodes.url(), etcd: is_etcd.then(|| client.with_timeout(TIMEOUT)) };
         let fulls = self.take_fulls(&recording, &source);
@@ -155,7 +192,21 @@ impl Follower<'_> {
             fulls,
         )
         .await;
+        recording.add_idle();
+        if recording.has_advanced() {
+            self.stuck.set(None);
+        }
+        if matches!(stop, Stop::Disk(_)) {
+            self.stuck.set(self.stuck.get().or(Some(Instant::now())));
+            if self.skip_backlog(&recording, &source).await {
+                return Ok(());
+            }
+        }
         Err(stop)
+    }
+
+    fn stuck_for(&self) -> Duration {
+        self.stuck.get().map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Also finds out whether the user may take backups.
@@ -168,155 +219,34 @@ impl Follower<'_> {
         }
     }
 
-    /// Where the last timeline goes on, or else the number of the next one.
-    async fn resume(&self, is_broken: bool) -> Result<Result<Position, u32>, ControlError> {
-        let files = self.prune()?;
-        let Some(&chain) = Chain::split(&files).last() else { return Ok(Err(1)) };
-        // The first full backup of a timeline may still be missing.
-        let has_full = files.iter().any(|it| it.is_full() && it.timeline == chain.timeline());
-        if is_broken || chain.start().map_or(has_full, |start| start.last == 0) {
-            return Ok(Err(chain.timeline().saturating_add(1)));
+    /// Where a chain goes on, if it can.
+    async fn resume(&self, chain: &Chain) -> Option<Position> {
+        // The first full backup of a timeline may still be to come.
+        let has_lost_full =
+            chain.start().is_none() && chain.tip().link.is_none_or(|_| chain.link().fulls() > 0);
+        if has_lost_full || chain.last() == 0 || chain.overlap().is_some() {
+            return None;
         }
-        let position = match (chain.segments().next_back(), &chain.0[0]) {
-            (Some(name), _) => {
-                self.directory.read_segment(name).map(|it| Position::after(name.timeline, it))
-            }
-            (None, full) => {
-                let summary = Summary::read(self.directory.path(full), true).await;
-                summary.map(|summary| Position::at_full(full.timeline, summary))
-            }
-        };
-        Ok(position.map_err(|error| {
-            warn(format!("warning: {error}; starting a new period with a full backup"));
-            chain.timeline().saturating_add(1)
-        }))
+        let position = Position::read(&self.directory, chain).await;
+        position
+            .inspect_err(|error| {
+                warn(format!("warning: {error}; starting a new period with a full backup"))
+            })
+            .ok()
     }
 
-    /// Removes the files that are too old, and returns the others.
-    fn prune(&self) -> Result<Vec<FileName>, ControlError> {
+    /// The time from which a restore must be possible.
+    fn oldest(&self) -> Time {
+        self.clock.now().minus(self.retention.keep)
+    }
+
+    /// Removes the files that are too old, and returns the newest chain.
+    fn prune(&self) -> Result<Option<Chain>, ControlError> {
         let mut files = self.directory.list()?;
-        let mut old = obsolete(&files, Time::now().minus(self.retention.keep));
+        let mut old = obsolete(&Chain::split(&files), self.oldest(), Time::now());
         self.directory.remove(&old)?;
         old.sort_unstable();
         files.retain(|file| old.binary_search(file).is_err());
-        Ok(files)
+        Ok(Chain::split(&files).pop())
     }
-
-    /// How long until the next full backup of a timeline is due.
-    fn until_full(&self, files: &[FileName], timeline: u32) -> Duration {
-        let fulls = files.iter().filter(|file| file.is_full() && file.timeline == timeline);
-        let Some(last) = fulls.map(|full| full.time).max() else { return Duration::ZERO };
-        let every = self.retention.full_every;
-        let due = Time(last.0.saturating_add(every.as_millis() as i64));
-        self.health.note_full_due(due);
-        Duration::from_millis((due.0 - Time::now().0).max(0) as u64).min(every)
-    }
-
-    /// Only the failure of a timeline's first full backup ends the session.
-    async fn take_fulls(
-        &self,
-        recording: &Recording<'_>,
-        source: &Source<'_>,
-    ) -> Result<Infallible, Stop> {
-        loop {
-            let files = self.prune()?;
-            let mut wait = self.until_full(&files, recording.timeline());
-            recording.set_restorable(
-                files.iter().any(|it| it.is_full() && it.timeline == recording.timeline()),
-            );
-            let pause = if recording.is_restorable() { HOUSEKEEPING } else { FIRST_FULL_PAUSE };
-            wait = wait.max(
-                self.attempted
-                    .get()
-                    .map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed())),
-            );
-            if wait.is_zero()
-                && let Err(error) = self.take_full(recording, source).await
-            {
-                self.attempted.set(Some(Instant::now()));
-                if !recording.is_restorable() {
-                    return Err(error.into());
-                }
-                warn(format!("warning: a full backup has failed: {error}"));
-                wait = RETRY_AFTER;
-            }
-            sleep(wait.min(HOUSEKEEPING)).await;
-        }
-    }
-
-    async fn take_full(
-        &self,
-        recording: &Recording<'_>,
-        source: &Source<'_>,
-    ) -> Result<(), ControlError> {
-        self.attempted.set(Some(Instant::now()));
-        let staged = self.directory.stage()?;
-        match &source.etcd {
-            Some(client) => etcd_snapshot::save(client, recording.cluster_id(), &staged).await?,
-            None => drop(back_up(&[source.url.into()], &staged).await?),
-        }
-        let time = Time::now();
-        let Summary { cluster_id, revision, .. } =
-            Summary::read(staged.to_path_buf(), false).await?;
-        if cluster_id != recording.cluster_id() || revision == 0 {
-            return Err(ControlError::NotNow("the node's cluster has changed".into()));
-        }
-        // Otherwise a crash could leave a gap before it.
-        while recording.revision() < revision {
-            sleep(POLL).await;
-        }
-        self.add_full(
-            staged,
-            FileName { timeline: recording.timeline(), after: revision, last: revision, time },
-        )
-    }
-
-    fn add_full(&self, staged: tempfile::TempPath, name: FileName) -> Result<(), ControlError> {
-        self.directory.add(staged, &name)?;
-        self.attempted.set(None);
-        warn(format!("saved {}", self.directory.path(&name).display()));
-        Ok(())
-    }
-
-    /// Takes a full backup if one is due, or waits a while.
-    async fn without_v3(&self) -> Result<(), Stop> {
-        let files = self.prune()?;
-        let next = |last: &FileName| last.timeline.saturating_add(u32::from(last.last > 0));
-        let timeline = files.last().map_or(1, next);
-        let wait = self.until_full(&files, timeline);
-        if !wait.is_zero() {
-            let wait = wait.min(HOUSEKEEPING);
-            self.health.note_complete(Time(Time::now().0 + wait.as_millis() as i64));
-            sleep(wait).await;
-            return Ok(());
-        }
-        if !files.iter().any(|file| file.timeline == timeline) {
-            warn(
-                "note: this cluster has no v3 keys to follow, so the archive gets only full backups",
-            );
-        }
-        if self.attempted.replace(Some(Instant::now())).is_some() {
-            sleep(FIRST_FULL_PAUSE).await;
-        }
-        let staged = self.directory.stage()?;
-        back_up(&Vec::from_iter(self.endpoints.iter().map(|it| it.url().to_owned())), &staged)
-            .await?;
-        let Summary { cluster_id, revision, .. } =
-            Summary::read(staged.to_path_buf(), false).await?;
-        if revision > 0 {
-            return Err(Stop::Broken("the cluster now has v3 data".into()));
-        }
-        let last = files.last().filter(|last| last.timeline == timeline);
-        let previous = last.and_then(|last| origin(&self.directory, last).ok());
-        let is_replaced = previous.is_some_and(|it| summary::parse_id(it.cluster_id) != cluster_id);
-        let timeline = timeline.saturating_add(is_replaced.into());
-        Ok(self.add_full(staged, FileName { timeline, after: 0, last: 0, time: Time::now() })?)
-    }
-}
-
-/// The node that provides the full backups of a session.
-struct Source<'a> {
-    url: &'a str,
-    /// etcd provides them as snapshots.
-    etcd: Option<Client>,
 }

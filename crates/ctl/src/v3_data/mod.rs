@@ -1,8 +1,11 @@
 //! Reading the v3 keys, changes and times of a cluster, for the key commands and for backups.
 
 pub mod changes;
+pub mod fragments;
+pub mod marks;
 pub mod nodes;
 pub mod pager;
+pub mod preview;
 pub mod selection;
 pub mod sorter;
 pub mod spool;

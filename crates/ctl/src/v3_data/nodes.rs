@@ -112,6 +112,11 @@ impl Nodes {
         Ok(self.client.insert(client).clone())
     }
 
+    /// A separate connection to the node in use.
+    pub async fn another_client(&self) -> Result<Client, Status> {
+        Nodes { client: None, ..self.clone() }.client().await
+    }
+
     /// The URL of the node in use.
     pub fn url(&self) -> &str {
         &self.urls[0]

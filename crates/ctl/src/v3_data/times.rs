@@ -4,6 +4,7 @@ use bytes::Bytes;
 use etcd_proto::times::{TimeMark, TimesRequest, TimesResponse};
 
 use super::changes::header;
+use super::marks::{Place, Search};
 use super::nodes::Nodes;
 use super::when::{Time, When};
 use crate::KeyError;
@@ -20,17 +21,47 @@ pub async fn ask(client: &Client, request: TimesRequest) -> Result<Option<TimesR
     }
 }
 
-/// The revision that was current at a time. The inner error is the first mark, if that is later.
+/// Where the times of a cluster begin.
+pub struct Start {
+    first: TimeMark,
+    /// Whether earlier revisions can be read, which have no times.
+    has_earlier: bool,
+}
+
+/// The revision that was current at a time. The inner error is for a time before the first mark.
 pub async fn find(
     nodes: &mut Nodes,
     key: &Bytes,
     time: Time,
-) -> Result<Result<i64, TimeMark>, KeyError> {
-    let request = TimesRequest { revision: 0, time_ms: Some(time.0) };
-    let found =
-        nodes.attempt(async |client| header(client, key).await.and(ask(client, request).await));
-    let found = found.await.map_err(|status| nodes.failure(&status))?;
-    found.and_then(|it| revision_at(&it, time)).ok_or_else(|| KeyError::Arguments(NO_TIMES.into()))
+) -> Result<Result<i64, Start>, KeyError> {
+    let no_times = || KeyError::Arguments(NO_TIMES.into());
+    let mut search = Search::new(time);
+    // Any mark may show that another one is wrong, so all are read.
+    let mut request = TimesRequest { revision: 0, time_ms: Some(i64::MIN) };
+    let times = loop {
+        let page =
+            nodes.attempt(async |client| header(client, key).await.and(ask(client, request).await));
+        let page = page.await.map_err(|status| nodes.failure(&status))?.ok_or_else(no_times)?;
+        if page.marks.first().is_some_and(|first| first.revision > request.revision) {
+            // A compaction has removed the marks that were read so far.
+            search = Search::new(time);
+        }
+        page.marks.iter().for_each(|mark| search.push(*mark));
+        match page.marks.last().filter(|last| page.more && last.revision > request.revision) {
+            Some(last) => request = TimesRequest { revision: last.revision, time_ms: None },
+            None => break page,
+        }
+    };
+    let place = search.finish(times.revision, Time::now());
+    match place.map_err(|error| KeyError::Arguments(error.to_string()))? {
+        Place { before: Some(_), revision, .. } => Ok(Ok(revision)),
+        // Before its first write, a cluster has always been at revision 1.
+        Place { revision: 1, .. } if times.compacted <= 1 => Ok(Ok(1)),
+        Place { after: Some(first), revision, .. } => {
+            Ok(Err(Start { first, has_earlier: revision >= times.compacted }))
+        }
+        Place { after: None, .. } => Err(no_times()),
+    }
 }
 
 /// The revision that an operator means; 0 for the current one. `advice` ends the error for a time
@@ -46,7 +77,16 @@ pub async fn resolve(
         When::Revision(revision) => Ok(revision),
         When::Time(time) => {
             let found = find(nodes, key, time).await?.inspect(|revision| time.report(*revision));
-            found.map_err(|first| {
+            found.map_err(|Start { first, has_earlier }| {
+                if has_earlier {
+                    return KeyError::Arguments(format!(
+                        "the cluster's times begin with revision {}, at {}. Its history also has \
+                         revision {}, from before a conversion or an upgrade; give a revision",
+                        first.revision,
+                        Time(first.time_ms).exact(),
+                        first.revision - 1
+                    ));
+                }
                 KeyError::Arguments(format!(
                     "the history does not reach back to {}; the earliest time is {}{advice}",
                     time.with_zone(),
@@ -66,18 +106,6 @@ pub async fn describe_start(nodes: &mut Nodes) -> Option<String> {
     };
     let earliest = times.marks.first().map(earliest).unwrap_or_default();
     Some(format!("; the oldest revision is {}{earliest}", times.compacted))
-}
-
-fn revision_at(times: &TimesResponse, time: Time) -> Option<Result<i64, TimeMark>> {
-    // Before its first write, a cluster has always been at revision 1.
-    let is_whole = times.compacted <= 1;
-    match times.marks[..] {
-        [] => (times.revision == 1).then_some(Ok(1)),
-        [first, ..] if first.time_ms > time.0 && first.revision == 2 && is_whole => Some(Ok(1)),
-        [first, ..] if first.time_ms > time.0 => Some(Err(first)),
-        [_] => Some(Ok(times.revision)),
-        [_, next, ..] => Some(Ok(next.revision - 1)),
-    }
 }
 
 /// Looks up the times of rising revisions, a page of marks at a time.

@@ -1,16 +1,19 @@
 //! A point in the history, as an operator writes it.
 
+mod spelling;
+
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, ZonedDateTime, civil};
+use jiff::{Timestamp, ZonedDateTime};
 
+use self::spelling::parse_time;
 use crate::output::warn;
 
 /// A later time than this after now is a mistake, such as one of the time zone.
-const CLOCK_SKEW: Duration = Duration::from_secs(60);
+pub const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[doc(hidden)]
@@ -21,7 +24,7 @@ pub enum When {
 }
 
 /// Milliseconds since the Unix epoch. It is shown in the local time zone, in a form that parses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[doc(hidden)]
 pub struct Time(pub i64);
 
@@ -32,6 +35,21 @@ impl Time {
 
     pub fn minus(self, duration: Duration) -> Time {
         Time(self.0.saturating_sub(duration.as_millis().try_into().unwrap_or(i64::MAX)))
+    }
+
+    pub fn plus(self, duration: Duration) -> Time {
+        Time(self.0.saturating_add(duration.as_millis().try_into().unwrap_or(i64::MAX)))
+    }
+
+    /// With milliseconds, so that the time of a change selects that change.
+    pub fn exact(self) -> String {
+        self.local().strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
+    }
+
+    fn local(self) -> ZonedDateTime {
+        Timestamp::from_millisecond(self.0)
+            .unwrap_or_default()
+            .to_zoned_datetime(TimeZone::system())
     }
 
     /// The first time that is not earlier than this, and is shown exactly.
@@ -45,14 +63,14 @@ impl Time {
     }
 
     pub fn with_zone(self) -> String {
-        format!("{self} ({})", TimeZone::system().iana_name().unwrap_or("local time"))
+        let time = if self == self.rounded_up() { self.to_string() } else { self.exact() };
+        format!("{time} ({})", TimeZone::system().iana_name().unwrap_or("local time"))
     }
 }
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = Timestamp::from_millisecond(self.0).unwrap_or_default();
-        time.to_zoned_datetime(TimeZone::system()).strftime("%Y-%m-%dT%H:%M:%S%:z").fmt(f)
+        self.local().strftime("%Y-%m-%dT%H:%M:%S%:z").fmt(f)
     }
 }
 
@@ -60,7 +78,11 @@ impl FromStr for When {
     type Err = String;
 
     fn from_str(text: &str) -> Result<When, String> {
-        When::parse(text, &ZonedDateTime::now())
+        // A machine without any time zone uses UTC, but a misspelt zone must not mean that.
+        let is_named = std::env::var_os("TZ").is_some_and(|name| !name.is_empty() && name != "UTC");
+        let fallback = if is_named { TimeZone::unknown() } else { TimeZone::UTC };
+        let zone = TimeZone::try_system().ok().filter(|zone| !zone.is_unknown());
+        When::parse(text, &Timestamp::now().to_zoned_datetime(zone.unwrap_or(fallback)))
     }
 }
 
@@ -70,7 +92,7 @@ impl When {
             (Ok(revision @ 1..), _) => return Ok(When::Revision(revision)),
             (Ok(_), _) => None,
             (_, "current" | "now") => return Ok(When::Current),
-            _ => parse_time(text.trim(), now)?,
+            _ => parse_time(text.trim(), now)?.map(Time),
         };
         let time = time.ok_or(format!(
             "{text:?} is not a revision or a time; use a positive number, `current`, \"10m ago\" or \
@@ -81,28 +103,6 @@ impl When {
             false => Ok(When::Time(time)),
         }
     }
-}
-
-fn parse_time(text: &str, now: &ZonedDateTime) -> Result<Option<Time>, String> {
-    let of = |time: Timestamp| Some(Time(time.as_millisecond()));
-    if let Some(age) = text.strip_suffix("ago") {
-        let age = humantime::parse_duration(age.trim()).ok();
-        return Ok(age.zip(of(now.timestamp())).map(|(age, now)| Time(now.minus(age).0.max(0))));
-    }
-    let text = text.replace(" UTC", "Z").replace(" +", "+").replace(" -", "-");
-    if let Ok(time) = text.parse::<Timestamp>() {
-        return Ok(of(time));
-    }
-    // These parsers would ignore an offset or a zone.
-    let clock = text.split_once(['T', ' ']).map_or(&*text, |(_, clock)| clock);
-    if clock.contains(['+', '[']) || clock.contains(':') && clock.contains('-') {
-        return Ok(None);
-    }
-    let today = || text.parse().ok().map(|time: civil::Time| now.date().to_datetime(time));
-    let Some(local) = text.parse::<civil::DateTime>().ok().or_else(today) else { return Ok(None) };
-    now.time_zone().to_ambiguous_timestamp(local).unambiguous().map(of).map_err(|_| {
-        format!("the clocks change at {text:?}; add the offset from UTC, such as +01:00")
-    })
 }
 
 #[cfg(test)]
@@ -118,6 +118,20 @@ mod tests {
             "10m ago",
             "10 minutes ago",
             "14:05",
+            "2:05 pm",
+            "2:05PM",
+            "today 14:05",
+            "13:05 UTC",
+            "13:05Z",
+            "4:05 -0900",
+            "16:05+03:00",
+            "Wed Dec 30 14:05:00 CET 2026",
+            "Wed Dec 30 01:05:00 PM UTC 2026",
+            "Wed 30 Dec 2026 16:05:00 +03",
+            "Wed, 30 Dec 2026 13:05:00 GMT",
+            "2026-12-30 14:05:00 +0100 CET",
+            "2026/12/30 14:05",
+            "2026-12-30T14:05",
             "2026-12-30 14:05",
             "2026-12-30T14:05:00+01:00",
             "2026-12-30 08:05 -05:00",
@@ -126,11 +140,19 @@ mod tests {
             assert_eq!(When::parse(text, &now), Ok(expected), "{text}");
         }
         assert_eq!(When::parse("42", &now), Ok(When::Revision(42)));
+        assert_eq!(When::parse("yesterday 4:05", &now), When::parse("2026-12-29T03:05Z", &now));
+        assert_eq!(When::parse(&Time(1234).exact(), &now), Ok(When::Time(Time(1234))));
+        let misspelt = now.timestamp().to_zoned_datetime(TimeZone::unknown());
+        assert!(When::parse("4:05", &misspelt).unwrap_err().contains("TZ"));
+        assert_eq!(When::parse("13:05 UTC", &misspelt), Ok(expected));
         assert!(When::parse("2026-12-29", &now).is_ok());
         for (text, why) in [
             ("0", "not a revision"),
             ("10m", "not a revision"),
-            ("14:05+03:00", "not a revision"),
+            ("14:05 JST", "time zone"),
+            ("14:05 UTC+3", "not a revision"),
+            ("Mon 14:05", "not a revision"),
+            ("13:05 14:05", "not a revision"),
             ("2026-12-30 14:05[Asia/Tokyo]", "not a revision"),
             ("15:05", "in the future"),
             ("2026-10-25 02:30", "the clocks change"),

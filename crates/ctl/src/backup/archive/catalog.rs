@@ -2,116 +2,222 @@
 //!
 //! A *timeline* is one unbroken history. The next one starts when changes could not be followed,
 //! because they were compacted, or the cluster was replaced or restored.
+//!
+//! Files belong together only if their links say so. A copy may therefore hold several archives, or
+//! the branches that a rollback has made, and each is a chain of its own. This is pure.
 
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
-use std::time::{Duration, SystemTime};
 
-use crate::v3_data::when::Time;
+use super::name::{FileName, Kind, Link};
+use crate::v3_data::when::{CLOCK_SKEW, Time};
 
-/// A full backup is `TIMELINE_REVISION_TIME.backup`, and a segment `TIMELINE_FIRST_LAST_TIME.changes`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct FileName {
-    pub timeline: u32,
-    /// A segment has the changes after this revision. In a full backup, this equals `last`.
-    pub after: i64,
-    /// 0 in a full backup without v3 data.
-    pub last: i64,
-    /// When a full backup ended, or a segment's last change happened.
-    pub time: Time,
+/// Files that follow one another; at least one. Branches share the files before their fork.
+#[derive(Clone, Default)]
+pub struct Chain {
+    /// In the order in which they were taken.
+    pub fulls: Vec<FileName>,
+    pub segments: Vec<FileName>,
+    idle: Vec<FileName>,
 }
 
-impl FileName {
-    pub fn is_full(&self) -> bool {
-        self.after == self.last
-    }
-
-    /// `None` for a file that is no part of an archive.
-    pub fn parse(name: &str) -> Option<FileName> {
-        let number = |text: &str| text.parse().ok().filter(|it| (0..i64::MAX).contains(it));
-        let (timeline, after, last, time) = match Vec::from_iter(name.split('_'))[..] {
-            [timeline, last, time] => (timeline, number(last)?, number(last)?, time),
-            [timeline, first, last, time] => (timeline, number(first)? - 1, number(last)?, time),
-            _ => return None,
-        };
-        let (date, clock) = time.rsplit_once('.')?.0.split_once('T')?;
-        let time = humantime::parse_rfc3339(&format!("{date}T{}", clock.replace('-', ":"))).ok()?;
-        let time = Time(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis() as i64);
-        let parsed = FileName { timeline: timeline.parse().ok()?, after, last, time };
-        (after <= last && parsed.to_string() == name).then_some(parsed)
-    }
-}
-
-impl fmt::Display for FileName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        /// The end of the year 9999, beyond which a time cannot be written.
-        const MAX_TIME_MS: i64 = 253_402_300_799_999;
-        let time = Duration::from_millis(self.time.0.clamp(0, MAX_TIME_MS) as u64);
-        let time = humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + time);
-        // Some file systems do not allow colons.
-        let (time, FileName { timeline, after, last, .. }) =
-            (time.to_string().replace(':', "-"), self);
-        match self.is_full() {
-            true => write!(f, "{timeline:04}_{last:012}_{time}.backup"),
-            false => write!(f, "{timeline:04}_{:012}_{last:012}_{time}.changes", after + 1),
+impl Chain {
+    /// The chains of sorted files, oldest first.
+    pub fn split(files: &[FileName]) -> Vec<Chain> {
+        let mut chains = unlinked_chains(files);
+        let mut linked = linked_chains(files);
+        chains.retain(|old| {
+            let mut is_continued = false;
+            for chain in &mut linked {
+                is_continued |= chain.prepend(old);
+            }
+            !is_continued
+        });
+        chains.append(&mut linked);
+        let mut ends = HashMap::new();
+        for chain in &mut chains {
+            chain.fulls.sort_by_key(|full| (full.link().fulls(), full.last, full.time));
+            // A rollback repeats numbers.
+            if !chain
+                .fulls
+                .is_sorted_by(|a, b| a.link.is_none() || a.link().fulls() < b.link().fulls())
+            {
+                chain.fulls.sort_by_key(|full| (full.last, full.time));
+            }
+            let end = ends.entry(chain.history()).or_insert(Time(0));
+            *end = chain.end_time().max(*end);
         }
-    }
-}
-
-/// Files of one timeline whose revisions follow one another.
-#[derive(Clone, Copy)]
-pub struct Chain<'a>(pub &'a [FileName]);
-
-impl<'a> Chain<'a> {
-    /// Splits sorted files wherever revisions are missing.
-    pub fn split(mut files: &'a [FileName]) -> Vec<Chain<'a>> {
-        let mut chains = Vec::new();
-        while let Some(first) = files.first() {
-            let mut last = first.last;
-            let is_apart = |file: &FileName| {
-                let is_apart = file.timeline != first.timeline || file.after > last;
-                last = last.max(file.last);
-                is_apart
-            };
-            let chain;
-            (chain, files) = files.split_at(files.iter().position(is_apart).unwrap_or(files.len()));
-            chains.push(Chain(chain));
-        }
+        chains.sort_by_cached_key(|it| {
+            (ends[&it.history()], it.history(), it.timeline(), it.end_time(), it.last())
+        });
         chains
     }
 
-    pub fn timeline(self) -> u32 {
-        self.0[0].timeline
+    fn push(&mut self, file: FileName) {
+        match file.kind {
+            Kind::Full => self.fulls.push(file),
+            Kind::Segment => self.segments.push(file),
+            Kind::Idle => self.idle.push(file),
+        }
     }
 
-    pub fn fulls(self) -> impl DoubleEndedIterator<Item = &'a FileName> {
-        self.0.iter().filter(|file| file.is_full())
+    /// Adds the files of format 1 that it continues. Returns whether those are all of `old`.
+    fn prepend(&mut self, old: &Chain) -> bool {
+        let first = *self.first();
+        let is_named =
+            |it: &FileName| it.last == first.after && it.link().id == first.link().previous;
+        if first.link.is_none() || first.timeline != old.timeline() || !old.files().any(is_named) {
+            return false;
+        }
+        old.files().filter(|it| it.last <= first.after).for_each(|it| self.push(*it));
+        self.segments.sort();
+        old.last() == first.after
     }
 
-    pub fn segments(self) -> impl DoubleEndedIterator<Item = &'a FileName> {
-        self.0.iter().filter(|file| !file.is_full())
+    pub fn files(&self) -> impl Iterator<Item = &FileName> {
+        self.segments.iter().chain(&self.fulls).chain(&self.idle)
+    }
+
+    pub fn first(&self) -> &FileName {
+        self.files().next().expect("a chain has a file")
+    }
+
+    /// The file with its last revision.
+    pub fn tip(&self) -> &FileName {
+        self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
+    }
+
+    /// What the next file follows.
+    pub fn link(&self) -> Link {
+        let full = self.files().map(|file| file.link().full).max().unwrap_or(0);
+        Link { full, ..self.tip().link() }
+    }
+
+    pub fn history(&self) -> u64 {
+        self.first().link().history
+    }
+
+    pub fn timeline(&self) -> u32 {
+        self.first().timeline
     }
 
     /// Its first full backup. Nothing before that can be restored.
-    pub fn start(self) -> Option<&'a FileName> {
-        self.fulls().next()
+    pub fn start(&self) -> Option<&FileName> {
+        self.fulls.first()
     }
 
-    pub fn last(self) -> i64 {
-        self.0.iter().map(|file| file.last).max().unwrap_or(0)
+    pub fn last(&self) -> i64 {
+        self.tip().last
     }
 
-    pub fn end_time(self) -> Time {
-        self.0.iter().map(|file| file.time).max().unwrap_or(Time(0))
+    /// Until when its last revision is known to have been current.
+    pub fn end_time(&self) -> Time {
+        let idle = self.idle.iter().filter(|file| file.last == self.last());
+        let full =
+            self.fulls.last().filter(|full| full.last == self.last() || self.fulls.len() == 1);
+        idle.chain(full).map(|file| file.time).fold(self.tip().time, Time::max)
+    }
+
+    /// Two segments of format 1 with the same revision, which one follower never writes.
+    pub fn overlap(&self) -> Option<&[FileName]> {
+        self.segments.windows(2).find(|pair| pair[1].after < pair[0].last)
+    }
+
+    /// Whether one follower cannot have written this chain and then a later one.
+    pub fn conflicts_with(&self, later: &Chain) -> bool {
+        self.history() != later.history()
+            || self.timeline() == later.timeline() && later.first().after <= self.last()
+    }
+
+    /// The segments that lead from one revision to another.
+    pub fn between(&self, after: i64, last: i64) -> impl Iterator<Item = &FileName> {
+        self.segments.iter().filter(move |it| after < last && it.last > after && it.after < last)
+    }
+
+    /// The files that were written after its last full backup, in an order of deletion.
+    pub fn after_last_full(&self) -> Vec<FileName> {
+        let is_after = |it: &&FileName| {
+            self.fulls
+                .last()
+                .is_none_or(|full| it.last > full.last && it.link().fulls() >= full.link().fulls())
+        };
+        self.idle.iter().chain(self.segments.iter().rev()).filter(is_after).copied().collect()
+    }
+
+    /// The full backups whose successors are missing.
+    pub fn before_missing_fulls(&self) -> impl Iterator<Item = &FileName> {
+        let numbers = self.fulls.iter().skip(1).map(|it| it.link().fulls());
+        let pairs = self.fulls.iter().zip(numbers.chain([self.link().fulls() + 1]));
+        pairs.filter(|(full, next)| *next > full.link().fulls() + 1).map(|(full, _)| full)
     }
 }
 
-impl fmt::Display for Chain<'_> {
+/// Splits the files of format 1 wherever revisions are missing.
+fn unlinked_chains(files: &[FileName]) -> Vec<Chain> {
+    let mut chains = Vec::<Chain>::new();
+    let mut last = 0;
+    for file in files.iter().filter(|file| file.link.is_none()) {
+        if chains.last().is_none_or(|it| it.timeline() != file.timeline || file.after > last) {
+            chains.push(Chain::default());
+            last = 0;
+        }
+        last = last.max(file.last);
+        chains.last_mut().expect("there is one by now").push(*file);
+    }
+    chains
+}
+
+/// Follows the links back from each segment that has no successor.
+fn linked_chains(files: &[FileName]) -> Vec<Chain> {
+    let linked = || files.iter().filter(|file| file.link.is_some());
+    let segments = || linked().filter(|file| file.kind == Kind::Segment);
+    let others = || linked().filter(|file| file.kind != Kind::Segment);
+    let start = |file: &FileName| (file.link().previous, file.after);
+    let end = |file: &FileName| (file.link().id, file.last);
+    let by_end: HashMap<_, _> = segments().map(|file| (end(file), file)).collect();
+    let continued: HashSet<_> = segments().map(start).collect();
+    let mut attached = HashMap::<u64, Vec<&FileName>>::new();
+    others().for_each(|file| attached.entry(file.link().previous).or_default().push(file));
+    let mut chains = Vec::new();
+    let mut used = HashSet::new();
+    for tip in segments().filter(|file| !continued.contains(&end(file))) {
+        let path = std::iter::successors(Some(tip), |file| by_end.get(&start(file)).copied());
+        let mut chain = Chain { segments: path.copied().collect(), ..Chain::default() };
+        chain.segments.reverse();
+        let revisions = chain.first().after..=tip.last;
+        let beyond = Link { previous: tip.link().id, full: u64::MAX, ..tip.link() };
+        for next in Vec::from_iter(chain.segments.iter().map(FileName::link).chain([beyond])) {
+            for &file in attached.get(&next.previous).into_iter().flatten() {
+                // A full backup that the next segment does not know is of another branch.
+                let is_known = file.link().full == next.full || file.link().fulls() < next.fulls();
+                if is_known && revisions.contains(&file.last) {
+                    chain.push(*file);
+                    used.insert(file);
+                }
+            }
+        }
+        chains.push(chain);
+    }
+    let mut rest = BTreeMap::<_, Chain>::new();
+    for file in others().filter(|file| !used.contains(file)) {
+        rest.entry(start(file)).or_default().push(*file);
+    }
+    chains.extend(rest.into_values());
+    chains
+}
+
+impl fmt::Display for Chain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (last, end) = (self.last(), self.end_time().rounded_up());
+        let last = self.last();
+        let end = self.end_time().rounded_up();
         match self.start() {
-            None => write!(f, "revisions {} to {last} lack a full backup", self.0[0].after + 1),
+            None => write!(
+                f,
+                "revisions {} to {last} lack a full backup",
+                last.min(self.first().after + 1)
+            ),
             Some(start) if last == 0 => {
-                let count = self.fulls().count();
+                let count = self.fulls.len();
                 write!(f, "{count} full backups, from {} to {end}", start.time.rounded_up())
             }
             Some(FileName { last: first, time, .. }) => {
@@ -124,15 +230,38 @@ impl fmt::Display for Chain<'_> {
 /// The files that no restore from `oldest` on needs, in an order of deletion that opens no gap.
 ///
 /// The newest full backup that is at least that old always stays. So a cluster that starts again
-/// empty does not push out the backups of its predecessor until a whole period has passed.
-pub fn obsolete(files: &[FileName], oldest: Time) -> Vec<FileName> {
-    let fulls = || files.iter().filter(|file| file.is_full());
-    let Some(base) = fulls().rfind(|full| full.time <= oldest) else { return Vec::new() };
-    let earlier = files.iter().filter(|file| file.timeline < base.timeline).rev();
+/// empty does not push out the backups of its predecessor until a whole period has passed. The files
+/// of another archive are never obsolete.
+pub fn obsolete(chains: &[Chain], oldest: Time, now: Time) -> Vec<FileName> {
+    let history = chains.last().map(Chain::history);
+    let own = Vec::from_iter(chains.iter().filter(|it| Some(it.history()) == history));
+    let fulls =
+        own.iter().enumerate().flat_map(|(at, it)| it.fulls.iter().map(move |full| (at, full)));
+    // A wrong clock neither makes a recent backup old, nor keeps all later ones forever.
+    let old = fulls.filter(|(_, full)| full.time <= now.plus(CLOCK_SKEW));
+    let old = old.take_while(|(_, full)| full.time <= oldest);
+    let Some((at, base)) = old.max_by_key(|(_, full)| full.time) else { return Vec::new() };
+    let mut files = Vec::<&FileName>::new();
+    for chain in own[..at].iter().rev() {
+        files.extend(&chain.idle);
+        files.extend(
+            chain
+                .fulls
+                .iter()
+                .skip(1)
+                .rev()
+                .chain(chain.segments.iter().rev())
+                .chain(chain.start()),
+        );
+    }
+    let mut excluded: HashSet<_> = own[at..].iter().flat_map(|it| it.files()).collect();
+    files.retain(|file| excluded.insert(*file));
+    files.extend(own[at].idle.iter().filter(|it| it.link().fulls() < base.link().fulls()));
+    files.extend(own[at].fulls.iter().take_while(|full| *full != base));
     // The segment that ends with the base shows a follower whether the history is still the same.
-    let is_covered = |file: &&FileName| file.last < base.last || file.is_full() && *file < base;
-    let own = files.iter().filter(|file| file.timeline == base.timeline).filter(is_covered);
-    earlier.chain(own).copied().collect()
+    files.extend(own[at].segments.iter().filter(|it| it.last < base.last));
+    let shared: HashSet<_> = own[at + 1..].iter().flat_map(|it| it.files()).collect();
+    files.into_iter().filter(|file| !shared.contains(file)).copied().collect()
 }
 
 #[cfg(test)]
@@ -140,8 +269,10 @@ mod tests {
     use super::*;
 
     fn files(all: &[(u32, i64, i64, i64)]) -> Vec<FileName> {
-        let file =
-            |&(timeline, after, last, time)| FileName { timeline, after, last, time: Time(time) };
+        let file = |&(timeline, after, last, time)| {
+            let kind = if after == last { Kind::Full } else { Kind::Segment };
+            FileName { timeline, after, last, time: Time(time), kind, link: None }
+        };
         let mut files = Vec::from_iter(all.iter().map(file));
         files.sort();
         files
@@ -152,6 +283,7 @@ mod tests {
         for name in [
             "0001_000000000042_2026-12-30T14-05-00.123Z.backup",
             "0002_000000000043_000000000043_2026-12-30T14-05-01.000Z.changes",
+            "0002_000000000043_2026-12-30T14-05-03.000Z_00000000000a-01000002-00000000000c.idle",
         ] {
             assert_eq!(FileName::parse(name).unwrap().to_string(), name);
             assert_eq!(FileName::parse(&format!("{name}.partial")), None);
@@ -184,10 +316,22 @@ mod tests {
             (2, 1, 1, 90),
             (2, 1, 1, 95),
         ]);
-        let times =
-            |oldest| Vec::from_iter(obsolete(&all, Time(oldest)).iter().map(|it| it.time.0));
+        let times = |oldest| {
+            Vec::from_iter(
+                obsolete(&Chain::split(&all), Time(oldest), Time(999)).iter().map(|it| it.time.0),
+            )
+        };
         assert_eq!(times(29), [0; 0]);
         assert_eq!(times(89), [10, 20]);
         assert_eq!(times(999), [30, 35, 20, 10, 90]);
+    }
+
+    #[test]
+    fn a_backup_with_a_wrong_time_does_not_decide_what_is_deleted() {
+        let count = |time, oldest| {
+            let all = files(&[(1, 1, 1, 10), (2, 2, 2, 20), (3, 3, 3, time), (4, 4, 4, 40)]);
+            obsolete(&Chain::split(&all), Time(oldest), Time(50)).len()
+        };
+        assert_eq!([count(1, 15), count(1, 25), count(999_999, 45)], [0, 1, 3]);
     }
 }

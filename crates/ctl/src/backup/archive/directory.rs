@@ -7,20 +7,22 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use super::catalog::FileName;
+use super::name::FileName;
 use crate::ControlError;
-use crate::backup::output::{COMPRESSION, unwritten};
+use crate::backup::output::unwritten;
 use ::backup::{ARCHIVE_FORMAT, Segment};
 
 /// The file that names the format.
 const MARKER: &str = "archive.json";
 /// How the names of files start that are still being written.
 const TEMPORARY: &str = ".tmp";
-/// One revision has at most the size of a gRPC message.
+/// In format 1, one revision has at most the size of a gRPC message.
 const MAX_SEGMENT_BYTES: u64 = 2 << 30;
 
 #[derive(Clone)]
 pub struct Directory(PathBuf);
+
+type Parts = Box<dyn Iterator<Item = io::Result<Segment>>>;
 
 impl Directory {
     pub fn open(path: &Path) -> Result<Directory, ControlError> {
@@ -35,9 +37,9 @@ impl Directory {
             _ => directory.invalid(&error.to_string()),
         })?;
         match serde_json::from_slice::<Value>(&marker).unwrap_or_default()["archive"].as_u64() {
-            Some(format) if format == u64::from(ARCHIVE_FORMAT) => Ok(directory),
+            Some(format) if (1..=u64::from(ARCHIVE_FORMAT)).contains(&format) => Ok(directory),
             Some(format) => Err(directory.invalid(&format!(
-                "it is in archive format {format}, and this program reads only {ARCHIVE_FORMAT}"
+                "it is in archive format {format}, and this program reads only 1 to {ARCHIVE_FORMAT}"
             ))),
             None => Err(directory.invalid(&format!("{MARKER} is damaged"))),
         }
@@ -54,8 +56,12 @@ impl Directory {
             }
             TryLockError::Error(error) => invalid(error),
         })?;
-        if !path.join(MARKER).exists() {
-            let marker = format!("{}\n", json!({ "archive": ARCHIVE_FORMAT }));
+        if path.join(MARKER).exists() {
+            Directory::open(path)?;
+        }
+        // A reader of format 1 would overlook the new files, and restore an old state.
+        let marker = format!("{}\n", json!({ "archive": ARCHIVE_FORMAT }));
+        if !fs::read(path.join(MARKER)).is_ok_and(|it| it == marker.as_bytes()) {
             files::replace(&path.join(MARKER), marker.as_bytes(), 0o600).map_err(invalid)?;
         }
         Ok((Directory::open(path)?, lock))
@@ -87,26 +93,40 @@ impl Directory {
         names.map_err(|error| self.invalid(&error.to_string()))
     }
 
-    pub fn read_segment(&self, name: &FileName) -> Result<Segment, ControlError> {
-        let (path, mut bytes) = (self.path(name), Vec::new());
-        let file = File::open(&path).and_then(zstd::Decoder::new);
-        let read = file.and_then(|file| file.take(MAX_SEGMENT_BYTES).read_to_end(&mut bytes));
-        let why = match read.map(|_| Segment::parse(bytes.into())) {
-            Ok(Ok(segment)) if (segment.after, segment.last()) == (name.after, name.last) => {
-                return Ok(segment);
-            }
-            Ok(Ok(_)) => "it is damaged: it has other revisions than its name".into(),
-            Ok(Err(why)) => format!("it is damaged: {why}"),
-            Err(error) if error.raw_os_error().is_none() => format!("it is damaged: {error}"),
-            Err(error) => format!("it cannot be read: {error}"),
-        };
-        Err(ControlError::Arguments(format!("{}: {why}", path.display())))
+    /// The parts of a segment. It is intact only if none of them is an error.
+    pub fn read_segment(
+        &self,
+        name: &FileName,
+    ) -> impl Iterator<Item = Result<Segment, ControlError>> + use<> {
+        let name = *name;
+        let path = self.path(&name);
+        let parts = self.parts(&name).unwrap_or_else(|error| Box::new(std::iter::once(Err(error))));
+        parts.map(move |part| {
+            let why = match part {
+                Ok(part) if part.id != name.link.map_or(0, |link| link.id) => {
+                    "it is damaged: it has another ID than its name".into()
+                }
+                Ok(part)
+                    if part.after == name.after && (part.has_more || part.last() == name.last) =>
+                {
+                    return Ok(part);
+                }
+                Ok(_) => "it is damaged: it has other revisions than its name".into(),
+                Err(error) if error.raw_os_error().is_none() => format!("it is damaged: {error}"),
+                Err(error) => format!("it cannot be read: {error}"),
+            };
+            Err(ControlError::Arguments(format!("{}: {why}", path.display())))
+        })
     }
 
-    pub fn write_segment(&self, name: &FileName, segment: &Segment) -> Result<(), ControlError> {
-        let path = self.path(name);
-        let bytes = zstd::bulk::compress(&segment.to_bytes(), COMPRESSION);
-        bytes.and_then(|bytes| files::replace(&path, &bytes, 0o600)).map_err(unwritten(&self.0))
+    fn parts(&self, name: &FileName) -> io::Result<Parts> {
+        let file = zstd::Decoder::new(File::open(self.path(name))?)?;
+        if name.link.is_some() {
+            return Ok(Box::new(Segment::read_parts(file)));
+        }
+        let mut bytes = Vec::new();
+        file.take(MAX_SEGMENT_BYTES).read_to_end(&mut bytes)?;
+        Ok(Box::new(std::iter::once(Segment::parse(bytes.into()).map_err(io::Error::other))))
     }
 
     /// An empty file, which is deleted unless it is [added](Directory::add).

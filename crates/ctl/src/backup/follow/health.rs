@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
 
 use crate::v3_data::when::Time;
 
-/// Clones share their times.
+/// Clones share their times, which are milliseconds since `origin`, so that no clock step moves them.
 #[derive(Clone)]
 #[doc(hidden)]
 pub struct ArchiveHealth {
+    origin: Instant,
     /// The archive has all changes up to this time.
     complete: Arc<AtomicI64>,
     full_due: Arc<AtomicI64>,
@@ -17,28 +19,35 @@ pub struct ArchiveHealth {
 
 impl Default for ArchiveHealth {
     fn default() -> Self {
-        let now = || Arc::new(AtomicI64::new(Time::now().0));
-        ArchiveHealth { complete: now(), full_due: now() }
+        ArchiveHealth { origin: Instant::now(), complete: Arc::default(), full_due: Arc::default() }
     }
 }
 
 impl ArchiveHealth {
+    fn now_ms(&self) -> i64 {
+        self.origin.elapsed().as_millis() as i64
+    }
+
     pub(super) fn note_complete(&self, time: Time) {
-        self.complete.store(time.0, Relaxed);
+        self.complete.store(self.now_ms() + (time.0 - Time::now().0), Relaxed);
     }
 
     pub(super) fn complete(&self) -> Time {
-        Time(self.complete.load(Relaxed))
+        Time(Time::now().0 + (self.complete.load(Relaxed) - self.now_ms()))
     }
 
     pub(super) fn note_full_due(&self, time: Time) {
-        self.full_due.store(time.0, Relaxed);
+        self.full_due.store(self.now_ms() + (time.0 - Time::now().0), Relaxed);
+    }
+
+    pub(super) fn until_full(&self) -> Duration {
+        Duration::from_millis((self.full_due.load(Relaxed) - self.now_ms()).max(0) as u64)
     }
 
     /// In Prometheus's text format.
     pub fn metrics(&self) -> String {
         let gauge = |name: &str, help: &str, since: &AtomicI64| {
-            let seconds = (Time::now().0 - since.load(Relaxed)).max(0) as f64 / 1000.0;
+            let seconds = (self.now_ms() - since.load(Relaxed)).max(0) as f64 / 1000.0;
             format!("# HELP {name} {help}\n# TYPE {name} gauge\n{name} {seconds}\n")
         };
         let lag = "The time since the archive was last known to have every change.";

@@ -1,119 +1,65 @@
 //! Writes the changes that one node sends into segments.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use etcd_proto::times::TimeMark;
-use etcd_proto::{Error, KeyValue, LeaseTimeToLiveRequest, RangeRequest};
-use futures::{StreamExt, stream};
+use tempfile::TempPath;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::draft::Draft;
 use super::health::ArchiveHealth;
-use super::summary::Summary;
+use super::position::{Head, Position};
+use super::stop::Stop;
 use crate::ControlError;
-use crate::backup::archive::catalog::FileName;
 use crate::backup::archive::directory::Directory;
-use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, header, state_after};
-use crate::v3_data::nodes::etcd_error;
-use crate::v3_data::spool::size_bytes;
-use crate::v3_data::times::TimeCursor;
+use crate::backup::archive::name::{FileName, Kind};
+use crate::v3_data::changes::{EVENT_TIMEOUT, WatchEnd, header};
+use crate::v3_data::fragments::{Fragment, Fragments};
 use crate::v3_data::when::Time;
 use ::backup::Segment;
-use client::v3::{Client, Code, Status, prefix_range};
+use client::v3::{Client, Code, prefix_range};
 
 /// A segment is written this long after its first change has arrived, or once it has this size.
 const SEGMENT_TIME: Duration = Duration::from_secs(1);
 const SEGMENT_BYTES: usize = 16 << 20;
-/// Changes that arrive within this time share a mark, if the cluster keeps no times.
-const MARK_MS: i64 = 250;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-const CONCURRENT_LEASE_READS: usize = 32;
-
-/// Why a session has ended.
-pub enum Stop {
-    /// The timeline cannot be continued.
-    Broken(String),
-    Denied(String),
-    Node(Status),
-    Other(String),
-}
-
-impl From<Status> for Stop {
-    fn from(status: Status) -> Self {
-        Stop::Node(status)
-    }
-}
-
-impl From<ControlError> for Stop {
-    fn from(error: ControlError) -> Self {
-        Stop::Other(error.to_string())
-    }
-}
-
-impl From<WatchEnd> for Stop {
-    fn from(end: WatchEnd) -> Self {
-        match end {
-            WatchEnd::Compacted(oldest) => {
-                Stop::Broken(format!("a compaction at revision {oldest} has overtaken the archive"))
-            }
-            WatchEnd::Failed(status) => Stop::Node(status),
-        }
-    }
-}
-
-/// Whether the credentials are wrong or insufficient.
-pub fn is_denied(status: &Status) -> bool {
-    matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
-        || matches!(etcd_error(status), Error::UserEmpty | Error::AuthFailed)
-}
-
-/// The end of a timeline.
-pub struct Position {
-    timeline: u32,
-    cluster_id: u64,
-    revision: i64,
-    /// A change of that revision. A cluster that lacks it was put back, and has another history.
-    witness: Option<KeyValue>,
-    /// What serves the same purpose while the timeline has no changes.
-    full: Option<Summary>,
-}
-
-impl Position {
-    pub fn new(timeline: u32, cluster_id: u64, revision: i64) -> Position {
-        Position { timeline, cluster_id, revision, witness: None, full: None }
-    }
-
-    pub fn at_full(timeline: u32, full: Summary) -> Position {
-        let position = Position::new(timeline, full.cluster_id, full.revision);
-        Position { full: Some(full), ..position }
-    }
-
-    pub fn after(timeline: u32, mut segment: Segment) -> Position {
-        let position = Position::new(timeline, segment.cluster_id, segment.last());
-        Position { witness: segment.changes.pop(), ..position }
-    }
-}
+/// More than the pings of a connection amount to while its watch stalls.
+const PROGRESS_BYTES: u64 = 1024;
+/// The time between idle files is a quarter of the time since the last change, within these bounds.
+const MIN_IDLE_INTERVAL: Duration = Duration::from_secs(1);
+const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(60);
+/// For one page of keys on a slow link.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Recording<'a> {
     directory: &'a Directory,
     client: Client,
+    /// A connection for the changes alone, so that no other response waits behind them.
+    bulk: Client,
     start: Position,
-    /// The last revision on the disk.
-    revision: Cell<i64>,
+    /// The end of what is on the disk.
+    head: Cell<Head>,
     /// Whether the timeline has a full backup.
     is_restorable: Cell<bool>,
+    /// Whether the cluster has shown that it has the timeline's history.
+    is_confirmed: Cell<bool>,
+    /// When the last revision on the disk was still current, unless a file says so already.
+    idle_at: Cell<Option<Time>>,
 }
 
 impl<'a> Recording<'a> {
-    pub fn new(directory: &'a Directory, client: Client, start: Position) -> Self {
-        let (revision, is_restorable) = (start.revision.into(), false.into());
-        Recording { directory, client, start, revision, is_restorable }
-    }
-
-    pub fn timeline(&self) -> u32 {
-        self.start.timeline
+    pub fn new(directory: &'a Directory, client: Client, bulk: Client, start: Position) -> Self {
+        Recording {
+            directory,
+            client,
+            bulk,
+            head: start.head.into(),
+            is_restorable: start.has_full.into(),
+            is_confirmed: false.into(),
+            idle_at: None.into(),
+            start,
+        }
     }
 
     pub fn cluster_id(&self) -> u64 {
@@ -121,126 +67,161 @@ impl<'a> Recording<'a> {
     }
 
     pub fn revision(&self) -> i64 {
-        self.revision.get()
+        self.head.get().revision
+    }
+
+    /// Whether the disk has this cluster's changes up to a revision.
+    pub fn has(&self, revision: i64) -> bool {
+        self.is_confirmed.get() && self.revision() >= revision
+    }
+
+    pub fn has_advanced(&self) -> bool {
+        self.revision() > self.start.head.revision
     }
 
     pub fn is_restorable(&self) -> bool {
         self.is_restorable.get()
     }
 
-    pub fn set_restorable(&self, is_restorable: bool) {
-        self.is_restorable.set(is_restorable);
+    pub fn add_full(
+        &self,
+        staged: TempPath,
+        revision: i64,
+        time: Time,
+    ) -> Result<FileName, ControlError> {
+        let name = self.head.get().name(Kind::Full, revision, time, rand::random());
+        self.add(staged, &name)?;
+        self.is_restorable.set(true);
+        Ok(name)
+    }
+
+    /// Records until when nothing has changed. Without that, a restore only accepts fewer times.
+    pub fn add_idle(&self) {
+        if let Some(time) = self.idle_at.take() {
+            let name = self.head.get().name(Kind::Idle, self.revision(), time, 0);
+            let _ = self.directory.stage().and_then(|staged| self.add(staged, &name));
+        }
+    }
+
+    fn add(&self, staged: TempPath, name: &FileName) -> Result<(), ControlError> {
+        self.directory.add(staged, name)?;
+        let revision = self.revision().max(name.last);
+        self.head.set(Head { timeline: name.timeline, link: name.link(), revision });
+        self.idle_at.set(None);
+        Ok(())
     }
 
     /// Changes that are not on the disk when it fails are read again by the next session.
     /// The archive was last known to be `complete` at that time.
     pub async fn record(&self, complete: Time) -> Result<Infallible, Stop> {
         let missed = self.current_revision().await?;
-        if let Some(full) = &self.start.full {
-            self.compare(full).await?;
-        }
+        self.start.compare(&self.bulk.clone().with_timeout(PAGE_TIMEOUT)).await?;
         // It starts with the last archived revision, so as to compare that.
-        let mut changes =
-            Changes::open(&self.client, prefix_range(""), self.revision(), false).await?;
-        let mut witness = self.start.witness.as_ref();
+        let mut changes = Fragments::open(&self.bulk, self.revision()).await?;
+        let mut pending = self.find_witness(&mut changes).await?;
+        self.is_confirmed.set(true);
         loop {
-            let (after, cluster_id) = (self.revision(), self.cluster_id());
-            let mut segment = Segment { cluster_id, after, ..Segment::default() };
-            segment.late_since_ms = (after < missed).then_some(complete.0);
-            let (mut deadline, mut bytes) = (None, 0);
-            while bytes < SEGMENT_BYTES && deadline.is_none_or(|it| Instant::now() < it) {
-                let response = match deadline {
-                    None => changes.next().await?,
-                    Some(deadline) => match timeout_at(deadline, changes.next()).await {
+            let after = self.revision();
+            let id = self.head.get().link.next(Kind::Segment, rand::random()).id;
+            let late_since_ms = (after < missed).then_some(complete.0);
+            let template = Segment {
+                cluster_id: self.cluster_id(),
+                after,
+                id,
+                late_since_ms,
+                ..Segment::default()
+            };
+            let mut draft = Draft::new(self.directory, &self.client, template);
+            let mut deadline = None;
+            let mut is_split = false;
+            while is_split
+                || draft.bytes < SEGMENT_BYTES && deadline.is_none_or(|it| Instant::now() < it)
+            {
+                let response = match (pending.take(), deadline.filter(|_| !is_split)) {
+                    (Some(response), _) => response,
+                    (None, None) => changes.next().await?,
+                    (None, Some(deadline)) => match timeout_at(deadline, changes.next()).await {
                         Ok(response) => response?,
                         Err(_) => break,
                     },
                 };
-                let mut arrived =
-                    Result::<Vec<_>, _>::from_iter(response.events.into_iter().map(state_after))?;
-                let known = Vec::from_iter(arrived.extract_if(.., |it| it.mod_revision <= after));
-                if !known.is_empty() && witness.take().is_some_and(|it| !known.contains(it)) {
-                    return Err(Stop::Broken(format!("the cluster has another revision {after}")));
+                is_split = response.is_split;
+                let arrived = Time::now();
+                for change in response.changes() {
+                    let change = change?;
+                    if change.mod_revision > after {
+                        deadline.get_or_insert_with(|| Instant::now() + SEGMENT_TIME);
+                        draft.push(change, arrived).await?;
+                    }
                 }
-                let Some(first) = arrived.first() else { continue };
-                let mark = TimeMark { revision: first.mod_revision, time_ms: Time::now().0 };
-                if segment.times.last().is_none_or(|last| mark.time_ms >= last.time_ms + MARK_MS) {
-                    segment.times.push(mark);
-                }
-                deadline.get_or_insert(Instant::now() + SEGMENT_TIME);
-                bytes += arrived.iter().map(size_bytes).sum::<usize>();
-                segment.changes.append(&mut arrived);
             }
-            self.save(segment).await?;
+            let (staged, last) = draft.finish().await?;
+            let name = self.head.get().name(Kind::Segment, last.revision, Time(last.time_ms), id);
+            self.add(staged, &name).map_err(Stop::Disk)?;
         }
     }
 
-    /// Fails unless the cluster's history has the state of a full backup.
-    async fn compare(&self, Summary { revision, count, newest, .. }: &Summary) -> Result<(), Stop> {
-        let ((key, range_end), revision) = (prefix_range(""), *revision);
-        let all = RangeRequest { key, range_end, revision, count_only: true, ..<_>::default() };
-        let one = RangeRequest { key: newest.key.clone(), revision, ..RangeRequest::default() };
-        let is_same = async {
-            let has_count = self.client.call(all).await?.count == *count;
-            Ok(has_count && (*count == 0 || self.client.call(one).await?.kvs.contains(newest)))
-        };
-        match is_same.await {
-            Ok(false) => Err(Stop::Broken(format!("the cluster has another revision {revision}"))),
-            // The watch reports that.
-            Err(status) if etcd_error(&status) == Error::Compacted => Ok(()),
-            other => Ok(other.map(drop)?),
+    /// Reads the last archived revision up to the witness, and returns the response that has it.
+    async fn find_witness(&self, changes: &mut Fragments) -> Result<Option<Fragment>, Stop> {
+        let Some(witness) = &self.start.witness else { return Ok(None) };
+        if !self.start.has_events(&self.client).await? {
+            return Ok(None);
         }
-    }
-
-    async fn save(&self, mut segment: Segment) -> Result<(), Stop> {
-        if let Some(times) = self.cluster_times(&segment).await? {
-            (segment.times, segment.late_since_ms) = (times, None);
+        loop {
+            let response = changes.next().await?;
+            if response.changes().any(|it| it.is_ok_and(|it| it == *witness)) {
+                return Ok(Some(response));
+            } else if !response.is_split {
+                return Err(self.start.contradicted());
+            }
         }
-        let ids =
-            BTreeSet::from_iter(segment.changes.iter().map(|it| it.lease).filter(|id| *id != 0));
-        let read =
-            async |id| (id, self.client.call(LeaseTimeToLiveRequest { id, keys: false }).await);
-        let mut leases = stream::iter(ids).map(read).buffer_unordered(CONCURRENT_LEASE_READS);
-        while let Some((id, response)) = leases.next().await {
-            segment.leases.extend(Some((id, response?.granted_ttl)).filter(|(_, ttl)| *ttl > 0));
-        }
-        let (after, last) = (segment.after, segment.last());
-        let name =
-            FileName { timeline: self.timeline(), after, last, time: Time(segment.time_of(last)) };
-        self.directory.write_segment(&name, &segment)?;
-        self.revision.set(last);
-        Ok(())
-    }
-
-    /// Unlike the times of arrival, these are also right for a follower that is catching up.
-    async fn cluster_times(&self, segment: &Segment) -> Result<Option<Vec<TimeMark>>, Status> {
-        let (mut cursor, mut marks) = (TimeCursor::default(), Vec::<TimeMark>::new());
-        for revision in segment.changes.iter().map(|change| change.mod_revision) {
-            // A compaction may have removed the first marks. Their revisions get the next time.
-            let mark = cursor.mark_of(&self.client, revision).await?;
-            marks.extend(mark.filter(|mark| marks.last() != Some(mark)));
-        }
-        Ok(marks.first_mut().map(|first| first.revision = segment.after + 1).map(|()| marks))
     }
 
     /// Measures the lag, and notices a node that hangs or is cut off.
     pub async fn check(&self, health: &ArchiveHealth) -> Result<Infallible, Stop> {
-        let (mut goal, mut progress) = (None, (self.revision(), Instant::now()));
+        let mut goal = None;
+        let mut progressed = Instant::now();
+        let mut received_bytes = 0;
+        let mut changed = Instant::now();
+        let mut noted = Instant::now();
         loop {
             let asked = Time::now();
-            let current = self.current_revision().await?;
-            let archived = self.revision();
+            let before_bytes = self.bulk.received_bytes();
+            let has_received_since = |bytes| self.bulk.received_bytes() >= bytes + PROGRESS_BYTES;
+            let current = match self.current_revision().await {
+                // The changes fill a slow link.
+                Err(Stop::Node(it))
+                    if it.code() == Code::DeadlineExceeded && has_received_since(before_bytes) =>
+                {
+                    continue;
+                }
+                current => current?,
+            };
             let (time, revision) = *goal.get_or_insert((asked, current));
-            if archived >= revision || archived > progress.0 {
-                progress = (archived, Instant::now());
-            } else if progress.1.elapsed() >= EVENT_TIMEOUT {
+            if self.has(revision) || has_received_since(received_bytes) {
+                progressed = Instant::now();
+                received_bytes = self.bulk.received_bytes();
+            } else if progressed.elapsed() >= EVENT_TIMEOUT {
                 return Err(WatchEnd::stalled().into());
             }
-            if archived >= revision {
-                goal = (archived < current).then_some((asked, current));
+            if self.has(revision) {
+                goal = (!self.has(current)).then_some((asked, current));
                 if self.is_restorable() {
-                    health.note_complete(if goal.is_none() { asked } else { time });
+                    health
+                        .note_complete(if goal.is_none() { asked } else { time }.min(Time::now()));
                 }
+            }
+            if goal.is_some() || !self.is_restorable() {
+                changed = Instant::now();
+                noted = changed;
+            } else {
+                self.idle_at.set(Some(asked));
+            }
+            if noted.elapsed()
+                >= (changed.elapsed() / 4).clamp(MIN_IDLE_INTERVAL, MAX_IDLE_INTERVAL)
+            {
+                self.add_idle();
+                noted = Instant::now();
             }
             sleep(CHECK_INTERVAL).await;
         }

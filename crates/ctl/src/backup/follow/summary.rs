@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use etcd_proto::KeyValue;
-
 use crate::ControlError;
+use crate::backup::archive::{fingerprint, parse_id};
 use crate::backup::input::Input;
 use ::backup::Entry;
 
@@ -13,9 +12,8 @@ pub struct Summary {
     pub cluster_id: u64,
     /// 0 if it has no v3 data.
     pub revision: i64,
-    /// The number of v3 keys, and the one that was written last.
-    pub count: i64,
-    pub newest: KeyValue,
+    /// The combined fingerprints of its v3 keys.
+    pub digest: u64,
 }
 
 impl Summary {
@@ -29,12 +27,7 @@ impl Summary {
             {
                 match entry? {
                     Entry::Revision(revision) => summary.revision = revision,
-                    Entry::KeyValue(pair) => {
-                        summary.count += 1;
-                        if pair.mod_revision > summary.newest.mod_revision {
-                            summary.newest = pair;
-                        }
-                    }
+                    Entry::KeyValue(pair) => summary.digest ^= fingerprint(&pair),
                     _ => {}
                 }
             }
@@ -42,8 +35,4 @@ impl Summary {
         };
         tokio::task::spawn_blocking(read).await.expect("reading does not panic")
     }
-}
-
-pub fn parse_id(cluster_id: Option<String>) -> u64 {
-    cluster_id.and_then(|id| u64::from_str_radix(&id, 16).ok()).unwrap_or(0)
 }

@@ -1,0 +1,223 @@
+//! Chooses the files and the revision for a point in the history. This is pure.
+
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use etcd_proto::times::TimeMark;
+
+use super::catalog::Chain;
+use super::name::FileName;
+use crate::ControlError;
+use crate::v3_data::marks::{Ambiguous, Place, Search};
+use crate::v3_data::when::{Time, When};
+
+/// How late the changes are that arrive while a follower is connected.
+const MAX_LAG: Duration = Duration::from_secs(2);
+
+/// The times in a segment.
+#[derive(Default)]
+pub struct SegmentTimes {
+    pub marks: Vec<TimeMark>,
+    /// Set if the changes may be as old as this, whatever the marks say.
+    pub late_since: Option<Time>,
+}
+
+pub struct Chooser<'a, 'b> {
+    pub chains: &'a [Chain],
+    pub times_of: &'b dyn Fn(&FileName) -> Result<SegmentTimes, ControlError>,
+    pub now: Time,
+}
+
+pub struct Choice<'a> {
+    pub chain: &'a Chain,
+    pub revision: i64,
+    /// The last one is the base. Each earlier one can stand in for a damaged successor.
+    pub bases: &'a [FileName],
+    /// Whether the archive may end before the time that was asked for.
+    pub may_be_early: bool,
+    /// Whether the base may not be the last full backup before that time. The v3 keys do not depend
+    /// on that.
+    pub is_base_uncertain: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum NoChoice {
+    #[error("its latest state cannot be restored")]
+    NoLatest,
+    #[error("the cluster was replaced or went back, so choose a time")]
+    Replaced,
+    #[error("revision {0} cannot be restored")]
+    NoRevision(i64),
+    #[error("several periods have a revision {0}, so give a time")]
+    RepeatedRevision(i64),
+    #[error("{} cannot be restored; give a time or a revision within a period", .0.with_zone())]
+    NoTime(Time),
+    #[error(
+        "several histories may have been current at {}; give a revision, or move the files of the \
+         others away",
+        .0.with_zone()
+    )]
+    RepeatedTime(Time),
+    #[error(
+        "it was not following at {}, and the cluster keeps no times; give a revision, which \
+         `gryadkactl v3 history --from` helps to find",
+        .0.with_zone()
+    )]
+    NotFollowing(Time),
+    #[error(transparent)]
+    Ambiguous(#[from] Ambiguous),
+    #[error(transparent)]
+    Unreadable(#[from] ControlError),
+}
+
+impl<'a> Choice<'a> {
+    fn at(chain: &'a Chain, revision: i64) -> Option<Choice<'a>> {
+        let base = chain.fulls.iter().rposition(|full| full.last <= revision)?;
+        let bases = &chain.fulls[..=base];
+        let choice =
+            Choice { chain, revision, bases, may_be_early: false, is_base_uncertain: false };
+        (revision <= chain.last()).then_some(choice)
+    }
+
+    pub fn base(&self) -> &'a FileName {
+        self.bases.last().expect("a choice has a base")
+    }
+
+    /// The base and the last segment, which determine the other files.
+    fn ends(&self) -> impl Iterator<Item = &'a FileName> {
+        self.chain.between(self.base().last, self.revision).last().into_iter().chain([self.base()])
+    }
+
+    fn is_within(&self, chain: &Chain) -> bool {
+        self.ends().all(|end| chain.files().any(|file| file == end))
+    }
+}
+
+impl<'a> Chooser<'a, '_> {
+    pub fn choose(&self, when: When) -> Result<Choice<'a>, NoChoice> {
+        match when {
+            When::Current => self.latest(),
+            When::Time(time) => self.at_time(time),
+            When::Revision(revision) => {
+                let found =
+                    Vec::from_iter(self.chains.iter().filter_map(|it| Choice::at(it, revision)));
+                if found.is_empty() {
+                    return Err(NoChoice::NoRevision(revision));
+                }
+                only(found).ok_or(NoChoice::RepeatedRevision(revision))
+            }
+        }
+    }
+
+    fn latest(&self) -> Result<Choice<'a>, NoChoice> {
+        let (newest, others) = self.chains.split_last().ok_or(NoChoice::NoLatest)?;
+        let choice = Choice::at(newest, newest.last()).ok_or(NoChoice::NoLatest)?;
+        // A cluster that has started again empty must not hide the data of its predecessor.
+        let is_hidden = |other: &Chain| {
+            newest.last() == 0
+                || other.last() > newest.last()
+                || other.end_time() > newest.end_time().plus(MAX_LAG)
+                || other.conflicts_with(newest)
+        };
+        if others.iter().any(is_hidden) { Err(NoChoice::Replaced) } else { Ok(choice) }
+    }
+
+    fn at_time(&self, time: Time) -> Result<Choice<'a>, NoChoice> {
+        let begun =
+            || self.chains.iter().filter(|it| it.fulls.iter().any(|full| full.time <= time));
+        let mut covering = Vec::from_iter(begun().filter(|it| time <= it.end_time()));
+        if covering.is_empty() {
+            covering.extend(begun().max_by_key(|it| it.end_time()));
+        }
+        if covering.is_empty() {
+            return Err(NoChoice::NoTime(time));
+        }
+        let found = covering.into_iter().map(|chain| self.in_chain(chain, time));
+        let choice = only(found.collect::<Result<_, _>>()?).ok_or(NoChoice::RepeatedTime(time))?;
+        let is_chosen = |chain: &Chain| std::ptr::eq(chain, choice.chain);
+        if choice.may_be_early && !self.chains.last().is_some_and(is_chosen) {
+            return Err(NoChoice::NoTime(time));
+        }
+        // A branch looks idle for as long as another one was being written.
+        let known = choice.ends().map(|file| file.time).fold(Time(0), Time::max);
+        let is_newer = |file: &&FileName| known < file.time && file.time <= time;
+        let rivals = self
+            .chains
+            .iter()
+            .filter(|it| !is_chosen(it) && it.history() == choice.chain.history());
+        let mut newer = rivals.flat_map(|it| it.segments.iter().chain(&it.fulls)).filter(is_newer);
+        match newer.all(|file| choice.chain.files().any(|own| own == file)) {
+            true => Ok(choice),
+            false => Err(NoChoice::RepeatedTime(time)),
+        }
+    }
+
+    fn in_chain(&self, chain: &'a Chain, time: Time) -> Result<Choice<'a>, NoChoice> {
+        let Place { mut revision, after, .. } = self.place(chain, time)?;
+        if after.is_some_and(|mark| mark.time_ms <= time.plus(MAX_LAG).0) {
+            // A full backup may have overtaken the changes that it contains.
+            revision = revision.max(chain.fulls[0].last);
+        }
+        let mut choice = Choice::at(chain, revision).ok_or(NoChoice::NoTime(time))?;
+        // Other keys and users change without a revision, so the base must precede the time too.
+        let mut search = Search::new(time);
+        for (number, full) in (1..).zip(&chain.fulls) {
+            search.push(TimeMark { revision: number, time_ms: full.time.0 });
+        }
+        let count = match search.finish(chain.fulls.len() as i64, self.now) {
+            Ok(place) => place.revision as usize,
+            Err(Ambiguous { candidates, .. }) => {
+                choice.is_base_uncertain = (candidates[0] as usize) < choice.bases.len();
+                candidates[0] as usize
+            }
+        };
+        choice.bases = &choice.bases[..count.clamp(1, choice.bases.len())];
+        let base = choice.base();
+        let is_proof =
+            |it: &FileName| it.link().full == base.link().full && time <= it.time.rounded_up();
+        choice.is_base_uncertain |= count == 0
+            || chain.before_missing_fulls().any(|it| it == base) && !chain.files().any(is_proof);
+        choice.may_be_early = time > covered_until(chain);
+        Ok(choice)
+    }
+
+    /// Reads only the segments around the time. For the others, the time in the name is enough.
+    fn place(&self, chain: &Chain, time: Time) -> Result<Place, NoChoice> {
+        let mut search = Search::new(time);
+        let is_later = |at: usize| chain.segments.get(at).is_none_or(|it| it.time > time);
+        for (at, name) in chain.segments.iter().enumerate() {
+            let mut marks = vec![TimeMark { revision: name.after + 1, time_ms: name.time.0 }];
+            if is_later(at) && (at == 0 || !is_later(at - 1)) {
+                let times = (self.times_of)(name)?;
+                if times.late_since.is_some_and(|since| time.minus(MAX_LAG) > since) {
+                    return Err(NoChoice::NotFollowing(time));
+                }
+                marks = times.marks;
+            } else if !is_later(at) && is_later(at + 1) {
+                // If this file is damaged, a full backup may still make it unnecessary.
+                marks = (self.times_of)(name).map_or(marks, |times| times.marks);
+            }
+            marks.into_iter().for_each(|mark| search.push(mark));
+        }
+        Ok(search.finish(chain.last(), self.now)?)
+    }
+}
+
+/// Without v3 data, the last full backup stands for the time until the next one is overdue.
+fn covered_until(chain: &Chain) -> Time {
+    match chain.fulls[..] {
+        _ if chain.last() > 0 => chain.end_time().rounded_up(),
+        [.., before, last] => {
+            Time(last.time.0 + (last.time.0 - before.time.0).abs() * 5 / 4).rounded_up()
+        }
+        _ => Time(i64::MAX),
+    }
+}
+
+/// The choice whose chain has the files of all the others, which had not branched off yet.
+fn only(mut found: Vec<Choice<'_>>) -> Option<Choice<'_>> {
+    let at = found.iter().position(|it| found.iter().all(|other| other.is_within(it.chain)))?;
+    Some(found.swap_remove(at))
+}

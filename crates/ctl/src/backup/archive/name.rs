@@ -1,0 +1,143 @@
+//! The name of a file in an archive, which says what the file has and what it follows.
+
+use std::fmt;
+use std::time::{Duration, SystemTime};
+
+use crate::v3_data::when::Time;
+
+/// An ID has twelve hexadecimal digits.
+const ID_MASK: u64 = (1 << 48) - 1;
+/// The ID of a full backup is its number, followed by this many random bits.
+const RANDOM_BITS: u32 = 24;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Kind {
+    Full,
+    Segment,
+    /// An empty file, which says that its revision was still the current one at its time.
+    Idle,
+}
+
+/// A place in a history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Link {
+    /// Random for each archive; 0 if the archive began in format 1.
+    pub history: u64,
+    /// The ID of the newest full backup, which may be this file.
+    pub full: u64,
+    /// The ID of the segment before this file, or of the start of the timeline.
+    pub previous: u64,
+    /// What the next file names as `previous`. Only a segment has a new ID.
+    pub id: u64,
+}
+
+impl Link {
+    /// The start of a timeline.
+    pub fn start(history: u64, random: u64) -> Link {
+        Link {
+            history: history & ID_MASK,
+            full: 0,
+            previous: random & ID_MASK,
+            id: random & ID_MASK,
+        }
+    }
+
+    /// The link of the next file.
+    pub fn next(self, kind: Kind, random: u64) -> Link {
+        let next = Link { previous: self.id, ..self };
+        let full = ((self.fulls() + 1) << RANDOM_BITS) | (random % (1 << RANDOM_BITS));
+        match kind {
+            Kind::Full => Link { full, ..next },
+            Kind::Segment => Link { id: random & ID_MASK, ..next },
+            Kind::Idle => next,
+        }
+    }
+
+    /// How many full backups the timeline has had in format 2.
+    pub fn fulls(self) -> u64 {
+        self.full >> RANDOM_BITS
+    }
+
+    fn parse(text: &str) -> Option<Link> {
+        let ids = text.split('-').map(|it| u64::from_str_radix(it, 16).ok());
+        match Option::<Vec<_>>::from_iter(ids)?[..] {
+            [history, full, previous] => Some(Link { history, full, previous, id: previous }),
+            [history, full, previous, id] => Some(Link { history, full, previous, id }),
+            _ => None,
+        }
+    }
+}
+
+/// `docs/run/archive.md` shows how it is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct FileName {
+    pub timeline: u32,
+    /// A segment has the changes after this revision. In other files, this equals `last`.
+    pub after: i64,
+    /// 0 in a full backup without v3 data.
+    pub last: i64,
+    /// When a full backup ended, or a segment's last change happened.
+    pub time: Time,
+    pub kind: Kind,
+    /// `None` in format 1.
+    pub link: Option<Link>,
+}
+
+impl FileName {
+    pub fn is_full(&self) -> bool {
+        self.kind == Kind::Full
+    }
+
+    /// In format 1, the time of a file stands in for its ID.
+    pub fn link(&self) -> Link {
+        self.link.unwrap_or(Link::start(0, self.time.0 as u64))
+    }
+
+    /// `None` for a file that is no part of an archive.
+    pub fn parse(name: &str) -> Option<FileName> {
+        let (stem, kind) = match name.rsplit_once('.')? {
+            (stem, "backup") => (stem, Kind::Full),
+            (stem, "changes") => (stem, Kind::Segment),
+            (stem, _) => (stem, Kind::Idle),
+        };
+        let mut fields = stem.split('_');
+        let timeline = fields.next()?.parse().ok()?;
+        let mut number =
+            || fields.next()?.parse::<i64>().ok().filter(|it| (0..i64::MAX).contains(it));
+        let first = number()?;
+        let last = if kind == Kind::Segment { number()? } else { first };
+        let after = first - i64::from(kind == Kind::Segment);
+        let (date, clock) = fields.next()?.split_once('T')?;
+        let time = humantime::parse_rfc3339(&format!("{date}T{}", clock.replace('-', ":"))).ok()?;
+        let time = Time(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis() as i64);
+        let link = fields.next().and_then(Link::parse);
+        let parsed = FileName { timeline, after, last, time, kind, link };
+        (first <= last && parsed.to_string() == name).then_some(parsed)
+    }
+}
+
+impl fmt::Display for FileName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        /// The end of the year 9999, beyond which a time cannot be written.
+        const MAX_TIME_MS: i64 = 253_402_300_799_999;
+        let time = Duration::from_millis(self.time.0.clamp(0, MAX_TIME_MS) as u64);
+        let time = humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + time);
+        write!(f, "{:04}", self.timeline)?;
+        if self.kind == Kind::Segment {
+            write!(f, "_{:012}", self.after + 1)?;
+        }
+        // Some file systems do not allow colons.
+        write!(f, "_{:012}_{}", self.last, time.to_string().replace(':', "-"))?;
+        if let Some(Link { history, full, previous, id }) = self.link {
+            write!(f, "_{history:012x}-{full:08x}-{previous:012x}")?;
+            if self.kind == Kind::Segment {
+                write!(f, "-{id:012x}")?;
+            }
+        }
+        f.write_str(match self.kind {
+            Kind::Full => ".backup",
+            Kind::Segment => ".changes",
+            Kind::Idle => ".idle",
+        })
+    }
+}

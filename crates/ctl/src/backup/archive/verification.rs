@@ -1,0 +1,153 @@
+//! Checks that the files of an archive are intact, complete and of one history.
+//!
+//! Files of format 1 have no links, so their contents must show that they belong together: the
+//! changes after one full backup have to lead to the keys of the next.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::path::Path;
+
+use etcd_proto::KeyValue;
+
+use super::Archive;
+use super::catalog::Chain;
+use super::name::{FileName, Kind};
+use crate::ControlError;
+use crate::backup::input::{reading_progress, unspooled};
+use crate::output::say;
+use crate::v3_data::selection::Selection;
+
+/// Combined by XOR, these identify a state within one run of the program.
+pub fn fingerprint(pair: &KeyValue) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((
+        &pair.key,
+        &pair.value,
+        pair.mod_revision,
+    ))
+}
+
+/// Reads every file, and prints the periods that can be restored and the gaps between them.
+pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
+    let archive = Archive::open(path)?;
+    let progress = reading_progress();
+    let mut intact = Vec::new();
+    let mut clusters = HashMap::new();
+    let mut is_sound = true;
+    let mut report = |problem: String| {
+        progress.suspend(|| say(&problem));
+        is_sound = false;
+    };
+    for name in progress.wrap_iter(archive.files.iter()) {
+        match progress.suspend(|| archive.check_file(name)) {
+            Ok(cluster_id) => {
+                intact.push(*name);
+                clusters.extend(cluster_id.map(|id| (*name, id)));
+            }
+            // A follower has removed it meanwhile.
+            Err(_) if !archive.directory.path(name).exists() => {}
+            Err(error) => report(error.to_string()),
+        }
+    }
+    progress.finish_and_clear();
+    intact.retain(|name| archive.directory.path(name).exists());
+    let chains = Chain::split(&intact);
+    for (at, chain) in chains.iter().enumerate() {
+        match chains[..at].last() {
+            Some(previous) if previous.conflicts_with(chain) => report(format!(
+                "gap: {} and {} are of different histories",
+                previous.tip(),
+                chain.tip()
+            )),
+            Some(previous) if previous.timeline() == chain.timeline() => report(format!(
+                "gap: the files of revisions {} to {} are missing",
+                previous.last() + 1,
+                chain.first().after
+            )),
+            Some(_) => say("gap: the history was compacted or replaced"),
+            None => {}
+        }
+        let is_foreign = |it: &&FileName| {
+            it.kind != Kind::Idle && clusters.get(*it) != clusters.get(chain.first())
+        };
+        if let Some(foreign) = chain.files().find(is_foreign) {
+            report(archive.mixed(chain.first(), foreign).to_string());
+        } else if let Err(error) = archive.check_unlinked(chain, &chain.fulls) {
+            report(error.to_string());
+        }
+        for full in chain.before_missing_fulls() {
+            report(format!("the full backup after {full} is missing"));
+        }
+        // A compaction may have ended an earlier timeline during its first full backup.
+        match chain.start().is_none()
+            && chains.last().map(Chain::timeline) == Some(chain.timeline())
+        {
+            true => report(chain.to_string()),
+            false => say(&chain.to_string()),
+        }
+    }
+    match is_sound {
+        true if chains.is_empty() => Err(archive.directory.invalid("it has no backup yet")),
+        true => Ok(()),
+        false => Err(archive
+            .directory
+            .invalid("the archive is damaged or incomplete, or has several histories")),
+    }
+}
+
+impl Archive {
+    /// Returns the ID of the file's cluster.
+    fn check_file(&self, name: &FileName) -> Result<Option<u64>, ControlError> {
+        let nothing = Selection { prefixes: Vec::new(), ..Selection::all() };
+        match name.kind {
+            Kind::Full => {
+                self.read_full(name, &nothing).and_then(|_| self.cluster_of(name)).map(Some)
+            }
+            Kind::Segment => self
+                .directory
+                .read_segment(name)
+                .try_fold(None, |_, part| Ok(Some(part?.cluster_id))),
+            Kind::Idle => Ok(None),
+        }
+    }
+
+    /// Fails if a full backup of format 1 contradicts the files before or after it.
+    pub(super) fn check_around(&self, chain: &Chain, base: &FileName) -> Result<(), ControlError> {
+        let Some(at) = chain.fulls.iter().position(|it| it == base && it.link.is_none()) else {
+            return Ok(());
+        };
+        self.check_unlinked(
+            chain,
+            &chain.fulls[at.saturating_sub(1)..chain.fulls.len().min(at + 2)],
+        )
+    }
+
+    fn check_unlinked(&self, chain: &Chain, fulls: &[FileName]) -> Result<(), ControlError> {
+        if let Some(pair) = chain.overlap() {
+            return Err(self.mixed(&pair[0], &pair[1]));
+        }
+        for pair in fulls.windows(2).filter(|pair| pair[0].link.is_none()) {
+            let summary =
+                |full| Ok((self.cluster_of(full)?, self.digest(chain, full, pair[1].last)?));
+            match summary(&pair[0]).and_then(|first| Ok(first == summary(&pair[1])?)) {
+                Ok(false) => return Err(self.mixed(&pair[0], &pair[1])),
+                // A damaged file proves nothing, and is reported where it is needed.
+                Ok(true) | Err(ControlError::Arguments(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    fn digest(&self, chain: &Chain, base: &FileName, revision: i64) -> Result<u64, ControlError> {
+        let mut state = self.read_full(base, &Selection::all())?;
+        self.advance(&mut state, chain, revision, &Selection::all())?;
+        let mut keys = state.keys.finish().map_err(unspooled)?;
+        keys.try_fold(0, |digest, pair| Ok(digest ^ fingerprint(&pair.map_err(unspooled)?)))
+    }
+
+    pub(super) fn mixed(&self, one: &FileName, other: &FileName) -> ControlError {
+        self.directory.invalid(&format!(
+            "{one} and {other} are of different histories; move the files of one history away"
+        ))
+    }
+}

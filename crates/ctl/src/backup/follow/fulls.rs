@@ -1,0 +1,180 @@
+//! The full backups of an archive.
+
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::Duration;
+
+use tempfile::{NamedTempFile, TempPath};
+use tokio::time::{Instant, sleep};
+
+use super::position::Head;
+use super::recording::Recording;
+use super::source::Source;
+use super::stop::Stop;
+use super::summary::Summary;
+use super::{Follower, HOUSEKEEPING, RETRY_AFTER};
+use crate::ControlError;
+use crate::backup::archive::catalog::Chain;
+use crate::backup::archive::name::{FileName, Kind};
+use crate::backup::archive::{origin, parse_id};
+use crate::backup::download::back_up;
+use crate::backup::input::unspooled;
+use crate::backup::output::unwritten;
+use crate::output::warn;
+use crate::v3_data::when::Time;
+
+/// The pause after a failed full backup, if nothing else protects recent writes.
+const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
+/// How long changes that do not fit on the disk are retried before a full backup replaces them.
+const BACKLOG_PATIENCE: Duration = Duration::from_secs(30);
+const POLL: Duration = Duration::from_millis(50);
+
+impl Follower<'_> {
+    /// Only the failure of a timeline's first full backup ends the session.
+    pub(super) async fn take_fulls(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> Result<Infallible, Stop> {
+        loop {
+            let mut wait = match recording.is_restorable() {
+                true => self.health.until_full().max(self.rest_of(HOUSEKEEPING)),
+                false => self.rest_of(FIRST_FULL_PAUSE),
+            };
+            if self.stuck.get().is_some() && !recording.has_advanced() {
+                // It would take the room that the changes need.
+                wait = wait.max(RETRY_AFTER);
+            }
+            if wait.is_zero()
+                && let Err(error) = self.take_full(recording, source).await
+            {
+                self.attempted.set(Some(Instant::now()));
+                if !recording.is_restorable() {
+                    return Err(error.into());
+                }
+                warn(format!("warning: a full backup has failed: {error}"));
+                wait = RETRY_AFTER;
+            }
+            sleep(wait.min(HOUSEKEEPING)).await;
+            self.prune()?;
+        }
+    }
+
+    /// What is left of a pause after the last unsuccessful attempt.
+    fn rest_of(&self, pause: Duration) -> Duration {
+        self.attempted.get().map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed()))
+    }
+
+    async fn take_full(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> Result<(), ControlError> {
+        self.attempted.set(Some(Instant::now()));
+        let staged = self.directory.stage()?;
+        let (revision, time) = source.save(recording, &staged).await?;
+        // Otherwise a crash could leave a gap before it.
+        while !recording.has(revision) {
+            sleep(POLL).await;
+        }
+        self.note_saved(&recording.add_full(staged, revision, time)?);
+        Ok(())
+    }
+
+    fn add_full(&self, staged: TempPath, head: Head, time: Time) -> Result<(), ControlError> {
+        let name = head.name(Kind::Full, head.revision, time, rand::random());
+        self.directory.add(staged, &name).map(|()| self.note_saved(&name))
+    }
+
+    fn note_saved(&self, name: &FileName) {
+        self.attempted.set(None);
+        self.stuck.set(None);
+        self.health.note_full_due(Time::now().plus(self.retention.full_every));
+        warn(format!("saved {}", self.directory.path(name).display()));
+    }
+
+    /// Starts a new timeline if a full backup fits where the changes do not. Returns whether it did.
+    pub(super) async fn skip_backlog(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> bool {
+        let patience = BACKLOG_PATIENCE.min(self.retention.keep);
+        if self.stuck_for() < patience || !self.rest_of(patience).is_zero() {
+            return false;
+        }
+        let started = self.start_timeline(recording, source).await;
+        match &started {
+            Ok(()) => warn(format!(
+                "warning: the changes after revision {} do not fit on the disk; a new period has started",
+                recording.revision()
+            )),
+            Err(_) => self.attempted.set(Some(Instant::now())),
+        }
+        started.is_ok()
+    }
+
+    async fn start_timeline(
+        &self,
+        recording: &Recording<'_>,
+        source: &Source<'_>,
+    ) -> Result<(), ControlError> {
+        let chain = self.prune()?;
+        let direct = async {
+            let staged = self.directory.stage()?;
+            let (revision, time) = source.save(recording, &staged).await?;
+            self.add_full(staged, Head::after(chain.as_ref(), revision), time)
+        };
+        let Err(error) = direct.await else { return Ok(()) };
+        // Files that have expired make room, but only once their replacement is at hand.
+        let chain =
+            chain.filter(|it| it.end_time() < self.oldest()).ok_or_else(|| error.clone())?;
+        let spare = NamedTempFile::new().map_err(unspooled)?.into_temp_path();
+        let (revision, time) = source.save(recording, &spare).await?;
+        let expired = chain.after_last_full();
+        let size = |path: &Path| fs::metadata(path).map_or(0, |it| it.len());
+        if expired.iter().map(|it| size(&self.directory.path(it))).sum::<u64>() < size(&spare) {
+            return Err(error);
+        }
+        self.directory.remove(&expired)?;
+        let staged = self.directory.stage()?;
+        let copied = fs::copy(&spare, &staged).and_then(|_| File::open(&staged)?.sync_all());
+        copied.map_err(unwritten(self.directory.root()))?;
+        self.add_full(staged, Head::after(Some(&chain), revision), time)
+    }
+
+    /// Takes a full backup if one is due, or waits a while.
+    pub(super) async fn without_v3(&self) -> Result<(), Stop> {
+        let newest = self.prune()?;
+        let chain = newest.as_ref().filter(|chain| chain.last() == 0);
+        let wait = self.health.until_full().min(HOUSEKEEPING);
+        if chain.is_none() {
+            warn(
+                "note: this cluster has no v3 keys to follow, so the archive gets only full backups",
+            );
+        } else if !wait.is_zero() {
+            self.health.note_complete(Time::now().plus(wait));
+            sleep(wait).await;
+            return Ok(());
+        }
+        if self.attempted.replace(Some(Instant::now())).is_some() {
+            sleep(FIRST_FULL_PAUSE).await;
+        }
+        let staged = self.directory.stage()?;
+        back_up(&Vec::from_iter(self.endpoints.iter().map(|it| it.url().to_owned())), &staged)
+            .await?;
+        let Summary { cluster_id, revision, .. } =
+            Summary::read(staged.to_path_buf(), false).await?;
+        if revision > 0 {
+            return Err(Stop::Broken("the cluster now has v3 data".into()));
+        }
+        let is_same = |chain: &&Chain| {
+            origin(&self.directory, chain.tip())
+                .ok()
+                .is_none_or(|it| parse_id(it.cluster_id) == cluster_id)
+        };
+        let head = chain.filter(is_same).map_or_else(|| Head::after(newest.as_ref(), 0), Head::of);
+        Ok(self.add_full(staged, head, Time::now())?)
+    }
+}

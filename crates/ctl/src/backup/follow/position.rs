@@ -1,0 +1,142 @@
+//! The end of a timeline, and the evidence that a cluster still has the history up to it.
+
+use etcd_proto::{Error, KeyValue, RangeRequest};
+
+use super::stop::Stop;
+use super::summary::Summary;
+use crate::ControlError;
+use crate::backup::archive::catalog::Chain;
+use crate::backup::archive::directory::Directory;
+use crate::backup::archive::fingerprint;
+use crate::backup::archive::name::{FileName, Kind, Link};
+use crate::v3_data::nodes::etcd_error;
+use crate::v3_data::pager::Pager;
+use crate::v3_data::spool::detached;
+use crate::v3_data::times::TimeCursor;
+use crate::v3_data::when::Time;
+use client::v3::{Client, prefix_range};
+
+/// What the next file follows.
+#[derive(Clone, Copy, Default)]
+pub struct Head {
+    pub timeline: u32,
+    pub link: Link,
+    pub revision: i64,
+}
+
+impl Head {
+    pub fn of(chain: &Chain) -> Head {
+        Head { timeline: chain.timeline(), link: chain.link(), revision: chain.last() }
+    }
+
+    /// The start of the timeline after a chain, or of a new archive.
+    pub fn after(chain: Option<&Chain>, revision: i64) -> Head {
+        let link = Link::start(chain.map_or_else(rand::random, Chain::history), rand::random());
+        Head { timeline: chain.map_or(1, |it| it.timeline().saturating_add(1)), link, revision }
+    }
+
+    /// The name of the next file, which takes its ID from `random`.
+    pub fn name(self, kind: Kind, last: i64, time: Time, random: u64) -> FileName {
+        let after = if kind == Kind::Segment { self.revision } else { last };
+        FileName {
+            timeline: self.timeline,
+            after,
+            last,
+            time,
+            kind,
+            link: Some(self.link.next(kind, random)),
+        }
+    }
+}
+
+#[derive(Default)]
+pub struct Position {
+    pub head: Head,
+    pub cluster_id: u64,
+    pub has_full: bool,
+    /// A change of the last revision. A cluster that lacks it was put back, and has another history.
+    pub witness: Option<KeyValue>,
+    /// The cluster's time of that revision, which differs even if the same change was made again.
+    time: Option<Time>,
+    /// The digest of all keys, which serves the same purpose while the timeline has no changes.
+    digest: Option<u64>,
+}
+
+impl Position {
+    pub fn new(head: Head, cluster_id: u64) -> Position {
+        Position { head, cluster_id, ..Position::default() }
+    }
+
+    pub async fn read(directory: &Directory, chain: &Chain) -> Result<Position, ControlError> {
+        let mut position = Position {
+            head: Head::of(chain),
+            has_full: chain.start().is_some(),
+            ..Position::default()
+        };
+        let tip = chain.tip();
+        if tip.kind != Kind::Segment {
+            let Summary { cluster_id, digest, .. } =
+                Summary::read(directory.path(tip), true).await?;
+            return Ok(Position { cluster_id, digest: Some(digest), ..position });
+        }
+        for part in directory.read_segment(tip) {
+            let mut part = part?;
+            position.cluster_id = part.cluster_id;
+            position.time = part.has_cluster_times.then(|| Time(part.time_of(tip.last)));
+            position.witness = part.changes.pop().map(detached);
+        }
+        Ok(position)
+    }
+
+    /// Checks all evidence but the witness, which only a watch can find.
+    pub async fn compare(&self, client: &Client) -> Result<(), Stop> {
+        let revision = self.head.revision;
+        if let Some(time) = self.time
+            && TimeCursor::default()
+                .mark_of(client, revision)
+                .await?
+                .is_some_and(|it| it.time_ms != time.0)
+        {
+            return Err(self.contradicted());
+        }
+        let Some(mut difference) = self.digest else { return Ok(()) };
+        let mut pager = Pager::new(prefix_range(""));
+        while let Some(request) = pager.request(revision) {
+            let page = match client.call(request).await {
+                // The watch reports that.
+                Err(status) if etcd_error(&status) == Error::Compacted => return Ok(()),
+                page => page?,
+            };
+            pager.advance(&page);
+            page.kvs.iter().for_each(|pair| difference ^= fingerprint(pair));
+        }
+        if difference == 0 { Ok(()) } else { Err(self.contradicted()) }
+    }
+
+    /// Whether a watch gets all events of the last revision. After a compaction at that revision it
+    /// may not, so this checks the state of the witness's key instead.
+    pub async fn has_events(&self, client: &Client) -> Result<bool, Stop> {
+        let Some(witness) = &self.witness else { return Ok(false) };
+        let read = async |revision, count_only| {
+            let range =
+                RangeRequest { key: witness.key.clone(), revision, count_only, ..<_>::default() };
+            match client.call(range).await {
+                Err(status) if etcd_error(&status) == Error::Compacted => Ok(None),
+                response => response.map(|it| Some(it.kvs)),
+            }
+        };
+        if read(self.head.revision - 1, true).await?.is_some() {
+            return Ok(true);
+        }
+        match read(self.head.revision, false).await? {
+            // The watch reports the compaction.
+            None => Ok(true),
+            Some(found) if found.first() == Some(witness).filter(|it| it.version > 0) => Ok(false),
+            Some(_) => Err(self.contradicted()),
+        }
+    }
+
+    pub fn contradicted(&self) -> Stop {
+        Stop::Broken(format!("the cluster has another revision {}", self.head.revision))
+    }
+}

@@ -1,0 +1,47 @@
+//! Why a session ends.
+
+use etcd_proto::Error;
+
+use crate::ControlError;
+use crate::v3_data::changes::WatchEnd;
+use crate::v3_data::nodes::etcd_error;
+use client::v3::{Code, Status};
+
+pub enum Stop {
+    /// The timeline cannot be continued.
+    Broken(String),
+    Denied(String),
+    /// A segment cannot be written.
+    Disk(ControlError),
+    Node(Status),
+    Other(String),
+}
+
+impl From<Status> for Stop {
+    fn from(status: Status) -> Self {
+        Stop::Node(status)
+    }
+}
+
+impl From<ControlError> for Stop {
+    fn from(error: ControlError) -> Self {
+        Stop::Other(error.to_string())
+    }
+}
+
+impl From<WatchEnd> for Stop {
+    fn from(end: WatchEnd) -> Self {
+        match end {
+            WatchEnd::Compacted(oldest) => {
+                Stop::Broken(format!("a compaction at revision {oldest} has overtaken the archive"))
+            }
+            WatchEnd::Failed(status) => Stop::Node(status),
+        }
+    }
+}
+
+/// Whether the credentials are wrong or insufficient.
+pub fn is_denied(status: &Status) -> bool {
+    matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
+        || matches!(etcd_error(status), Error::UserEmpty | Error::AuthFailed)
+}

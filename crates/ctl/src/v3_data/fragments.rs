@@ -1,0 +1,75 @@
+//! A watch of all keys whose memory does not grow with the size of a revision.
+//!
+//! The node sends a large revision in fragments. Their events are decoded one at a time, because a
+//! decoded deletion takes ten times the room of its encoding.
+
+use bytes::Bytes;
+use etcd_proto::{Event, KeyValue, WatchCreateRequest, WatchRequest};
+use prost::Message;
+
+use super::changes::{WatchEnd, state_after};
+use client::v3::{Bidirectional, Client, Duplex, Status, prefix_range};
+
+/// A `WatchRequest` that creates a watcher.
+#[derive(Message)]
+struct Create {
+    #[prost(message, optional, tag = "1")]
+    request: Option<WatchCreateRequest>,
+}
+
+impl Bidirectional for Create {
+    const PATH: &'static str = WatchRequest::PATH;
+    type Response = Fragment;
+}
+
+/// A `WatchResponse` whose events are still encoded.
+#[derive(Message)]
+pub struct Fragment {
+    #[prost(bool, tag = "4")]
+    canceled: bool,
+    #[prost(int64, tag = "5")]
+    compact_revision: i64,
+    #[prost(string, tag = "6")]
+    cancel_reason: String,
+    /// Whether its last revision may continue in the next response.
+    #[prost(bool, tag = "7")]
+    pub is_split: bool,
+    #[prost(bytes = "bytes", repeated, tag = "11")]
+    events: Vec<Bytes>,
+}
+
+impl Fragment {
+    pub fn changes(&self) -> impl Iterator<Item = Result<KeyValue, Status>> {
+        let malformed = |_| Status::internal("an event is malformed");
+        self.events
+            .iter()
+            .map(move |event| state_after(Event::decode(event.clone()).map_err(malformed)?))
+    }
+}
+
+pub struct Fragments(Duplex<Create>);
+
+impl Fragments {
+    pub async fn open(client: &Client, start_revision: i64) -> Result<Fragments, Status> {
+        let (key, range_end) = prefix_range("");
+        let request =
+            WatchCreateRequest { key, range_end, start_revision, fragment: true, ..<_>::default() };
+        // A partitioned node then ends the stream instead of stalling it.
+        let client = client.clone().with_metadata("hasleader", "true");
+        client.open(Create { request: Some(request) }).await.map(Fragments)
+    }
+
+    /// Waits for a response with events, without a timeout. Cancel-safe.
+    pub async fn next(&mut self) -> Result<Fragment, WatchEnd> {
+        loop {
+            let response = self.0.next().await?;
+            if response.compact_revision > 0 {
+                return Err(WatchEnd::Compacted(response.compact_revision));
+            } else if response.canceled {
+                return Err(Status::failed_precondition(response.cancel_reason).into());
+            } else if !response.events.is_empty() {
+                return Ok(response);
+            }
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Shows the changes on both sides of the revision that a time has selected.
+
+use std::time::Duration;
+
+use etcd_proto::KeyValue;
+
+use super::fragments::Fragments;
+use super::nodes::Nodes;
+use super::times::TimeCursor;
+use super::when::Time;
+use crate::output::warn;
+use client::v3::Client;
+
+/// A compacted revision may have no event to wait for.
+const EVENT_WAIT: Duration = Duration::from_secs(2);
+
+/// Describes `revision`, which is the `selected` one or the next, by one of its changes.
+pub fn show(selected: i64, revision: i64, time: Option<Time>, change: Option<&KeyValue>) {
+    let role =
+        if revision <= selected { "last change that stays" } else { "first change that is undone" };
+    let time = time.map(|time| format!(", at {}", time.exact())).unwrap_or_default();
+    let change = change.map(|change| {
+        let action = if change.version == 0 { "delete" } else { "set" };
+        format!(": {action} {}", String::from_utf8_lossy(&change.key).escape_debug())
+    });
+    warn(format!("note: the {role} is revision {revision}{time}{}", change.unwrap_or_default()));
+}
+
+/// Leaves out what the cluster does not tell this user.
+pub async fn of_cluster(nodes: &Nodes, selected: i64, present: i64) {
+    let Ok(client) = nodes.another_client().await else { return };
+    let mut times = TimeCursor::default();
+    // Revision 1 is that of an empty cluster.
+    for revision in selected.max(2)..=present.min(selected + 1) {
+        let mark = times.mark_of(&client, revision).await.ok().flatten();
+        let change = tokio::time::timeout(EVENT_WAIT, first_change(&client, revision)).await;
+        let change = change.ok().flatten().filter(|it| it.mod_revision == revision);
+        show(selected, revision, mark.map(|it| Time(it.time_ms)), change.as_ref());
+    }
+}
+
+async fn first_change(client: &Client, revision: i64) -> Option<KeyValue> {
+    let first = Fragments::open(client, revision).await.ok()?.next().await.ok()?;
+    first.changes().next()?.ok()
+}

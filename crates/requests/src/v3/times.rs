@@ -1,0 +1,50 @@
+//! The times of revisions, including the last one before a conversion or an upgrade.
+//!
+//! That revision has no stored time. Each member remembers since when it has had it, so that the
+//! first write after it can be undone by time too.
+
+use std::time::Duration;
+
+use etcd_proto::Error;
+use etcd_proto::times::{TimeMark, TimesRequest, TimesResponse};
+
+use super::{V3, v3_error};
+
+const INTERVAL: Duration = Duration::from_millis(500);
+
+impl V3 {
+    /// Only a search by time gets the remembered mark, which is not the time of a write.
+    pub fn times(&self, request: TimesRequest) -> Result<TimesResponse, Error> {
+        let mut times = self.replica().state().try_v3().map_err(v3_error)?.times(request);
+        let last_untimed = times.marks.first().map_or(times.revision, |first| first.revision - 1);
+        let seen = *self.member.untimed.lock().expect("no holder panics");
+        if let Some(time_ms) = request.time_ms
+            && let Some(seen) = seen.filter(|it| it.revision == last_untimed)
+            && seen.revision >= times.compacted.max(2)
+            && times.marks.first().is_none_or(|first| first.time_ms > time_ms.max(seen.time_ms))
+        {
+            times.marks.insert(0, seen);
+        }
+        Ok(times)
+    }
+
+    /// Runs until a revision has a stored time.
+    pub async fn watch_untimed_revisions(self) {
+        loop {
+            match self.times(TimesRequest::default()) {
+                Ok(times) if !times.marks.is_empty() => return,
+                Ok(TimesResponse { revision, .. }) => {
+                    let mut seen = self.member.untimed.lock().expect("no holder panics");
+                    if seen.is_none_or(|seen| seen.revision != revision) {
+                        *seen = Some(TimeMark {
+                            revision,
+                            time_ms: self.context().environment.unix_ms(),
+                        });
+                    }
+                }
+                Err(_) => {}
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+}
