@@ -21,7 +21,7 @@ mask() {
     s/^(r[0-9] yes) (leader|follower) r[0-9] [0-9]+ [0-9]+ [0-9]+ [0-9ms]+ /\1 ROLE LEADER TERM INDEX LAG UP /
     s/[0-9.]+ [kMGT]B/SIZE/g
     s/for [0-9.]+ s/for TIME/
-    s/[0-9-]+T[0-9:]+[+-][0-9:]+/TIME/
+    s/[0-9-]+T[0-9:]+\.[0-9]{3}[+-][0-9:]+/TIME/
     s/on the disk of r[0-9]/on the disk of NODE/
     s/^token [0-9]+$/token TOKEN/
     s/ [0-9]+\.[0-9]+\.[0-9]+$/ RELEASE/'
