@@ -18,7 +18,7 @@ use crate::v3_data::when::Time;
 use ::backup::Segment;
 use client::v3::{Client, Status};
 
-const PART_BYTES: usize = 4 << 20;
+const PART_BYTES: usize = 1 << 20;
 /// Changes that arrive within this time share a mark, if the cluster keeps no times.
 const MARK_MS: u64 = 250;
 const CONCURRENT_LEASE_READS: usize = 32;
@@ -59,7 +59,10 @@ impl<'a> Draft<'a> {
         if self.part_bytes >= PART_BYTES {
             self.part.has_more = true;
             self.write_part().await?;
-            self.part = Segment { part: self.part.part + 1, ..self.template.clone() };
+            // The allocator returns freed memory late, so the vector is reused.
+            self.part.changes.clear();
+            let changes = std::mem::take(&mut self.part.changes);
+            self.part = Segment { part: self.part.part + 1, changes, ..self.template.clone() };
             self.part_bytes = 0;
         }
         if self.part.times.last().is_none_or(|last| arrived.0.abs_diff(last.time_ms) >= MARK_MS) {
