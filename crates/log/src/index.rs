@@ -7,6 +7,7 @@
 
 mod builder;
 mod packed_key;
+mod place;
 mod places;
 #[cfg(test)]
 mod tests;
@@ -19,42 +20,11 @@ use std::sync::Arc;
 use packed::Interner;
 
 pub use self::builder::Builder;
+pub use self::place::Place;
 pub use self::places::SearchPosition;
 use self::places::{Bounds, Entry, Places, highest, merge};
 use crate::key::IndexKey;
 use crate::record::{Change, RECORD_BYTES};
-
-/// Where a record is.
-#[derive(Clone, Copy, Debug)]
-pub struct Place {
-    /// The number of the segment.
-    pub segment: u32,
-    /// Where in the segment it begins.
-    pub offset: u32,
-    /// How long it is, counting bytes that it refers to as if it contained them.
-    pub bytes: u32,
-    /// The oldest segment that may hold a put of its key since that was last absent; 0 if unknown.
-    since: u32,
-}
-
-impl Place {
-    /// The former place of a key that did not exist. No record is empty.
-    const ABSENT: Place = Place { segment: 0, offset: 0, bytes: 0, since: 0 };
-
-    pub fn new(segment: u32, offset: u32, bytes: u32) -> Place {
-        Place { segment, offset, bytes, since: 0 }
-    }
-
-    fn is_present(&self) -> bool {
-        *self != Place::ABSENT
-    }
-}
-
-impl PartialEq for Place {
-    fn eq(&self, other: &Place) -> bool {
-        (self.segment, self.offset, self.bytes) == (other.segment, other.offset, other.bytes)
-    }
-}
 
 /// The space and key of a record, and where it is.
 pub type Put = (u32, IndexKey, Place);

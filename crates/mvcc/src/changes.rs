@@ -33,6 +33,17 @@ pub trait Observer: Send + Sync {
     /// The whole state was loaded or replaced.
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>);
 
+    /// The same without a copy of all leases, for which a full member has no memory.
+    #[doc(hidden)]
+    fn reset_from(
+        &mut self,
+        revision: i64,
+        compacted: i64,
+        leases: &mut dyn Iterator<Item = Lease>,
+    ) {
+        self.reset(revision, compacted, leases.collect());
+    }
+
     /// Whether the next events need `prev_kv`, which costs a disk read each.
     fn needs_previous(&mut self) -> bool;
 }

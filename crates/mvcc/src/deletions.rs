@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use packed::KeyList;
 
-use crate::index::{CHUNK_KEYS, Index, Key, SharedIndex};
+use crate::index::{CHUNK_KEYS, Index, Key, Part, SharedIndex};
 use crate::key_range::Span;
 use crate::rows::{Attributes, Position};
 use crate::versions::Versions;
@@ -16,13 +16,6 @@ use crate::versions::Versions;
 const MIN_DENSE_KEYS: usize = if cfg!(test) { 3 } else { 32 };
 /// A range is dense if at least one in so many of its keys was deleted.
 const MAX_SPREAD: usize = 4;
-
-/// Up to a chunk of the keys of one deletion.
-pub struct Part {
-    /// In order. In a dense part, only the first and the last one.
-    keys: KeyList,
-    is_dense: bool,
-}
 
 impl Part {
     fn new(keys: &[Key], index: &Index) -> Part {

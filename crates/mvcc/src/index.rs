@@ -7,12 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use packed::PrefixMap;
+use packed::{KeyList, PrefixMap};
 use smallvec::SmallVec;
 
 use crate::command::Lease;
 use crate::counts::{Counts, Transition};
-use crate::deletions::Part;
 use crate::key_range::Span;
 use crate::leases::Leases;
 use crate::rows::{Attributes, Position, Version};
@@ -25,6 +24,13 @@ pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
 
 /// A copy of a key. A short one needs no allocation.
 pub type Key = SmallVec<[u8; 24]>;
+
+/// Up to a chunk of the keys of one deletion.
+pub struct Part {
+    /// In order. In a dense part, only the first and the last one.
+    pub keys: KeyList,
+    pub is_dense: bool,
+}
 
 #[derive(Default)]
 pub struct Index {

@@ -52,6 +52,12 @@ impl Leases {
         leases
     }
 
+    /// The lease with the next ID, or without an ID the first one.
+    pub fn after(&self, id: Option<i64>) -> Option<Lease> {
+        let first = id.map_or(Some(0), |id| pack_id(id).checked_add(1))?;
+        self.table.ascending([first]).next().map(unpack)
+    }
+
     pub fn insert(&mut self, Lease { id, ttl, stamp, remaining_ms }: Lease) {
         self.table.insert([pack_id(id), ttl as u64, stamp, remaining_ms]);
     }

@@ -99,13 +99,19 @@ impl Lessor {
 
     /// Counts exactly these leases, as after a snapshot. Unchanged ones keep their progress.
     pub fn reset(&mut self, leases: &[Lease], now: Duration) {
+        self.reset_from(leases.iter().copied(), now);
+    }
+
+    /// The same for leases that are read one by one.
+    #[doc(hidden)]
+    pub fn reset_from(&mut self, leases: impl Iterator<Item = Lease>, now: Duration) {
         let mut previous = std::mem::take(&mut self.timers);
         for lease in leases {
             if let Some(timer) = previous.get(lease.id) {
                 previous.remove(lease.id);
                 self.timers.insert(timer);
             }
-            self.set(lease.id, Some(*lease), now);
+            self.set(lease.id, Some(lease), now);
         }
     }
 

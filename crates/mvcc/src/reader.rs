@@ -49,6 +49,13 @@ impl Reader {
         self.moment.index().read().leases.to_vec()
     }
 
+    /// The same, one by one.
+    #[doc(hidden)]
+    pub fn each_lease(&self) -> impl Iterator<Item = Lease> {
+        let after = move |id| self.moment.index().read().leases.after(id);
+        std::iter::successors(after(None), move |lease| after(Some(lease.id)))
+    }
+
     /// The keys of a lease in order, as recent as [`Reader::lease`].
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
         self.moment.index().attached(id).map(Bytes::from).collect()

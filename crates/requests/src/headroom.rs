@@ -12,6 +12,7 @@
 
 mod allocator;
 pub mod census;
+pub(crate) mod disk_room;
 mod sampler;
 mod stages;
 
@@ -30,6 +31,7 @@ use tokio::time::{Instant, sleep};
 
 pub use self::allocator::release_freed_memory;
 use self::census::{Census, Counts};
+pub use self::disk_room::disk_room_bytes;
 use crate::clients::{self, Allowance, DECAY_INTERVAL, Registry};
 
 /// What a node tells its peers about its memory.
@@ -185,15 +187,4 @@ impl Headroom {
             top_user: top_client.and_then(|(_, user)| user.clone()),
         })
     }
-}
-
-/// What a store can take until its disk counts as full, if the file system has a size.
-pub fn disk_room_bytes(disk: &disk::Disk) -> Option<u64> {
-    let free_bytes = Some(disk.log().free_bytes()).filter(|bytes| *bytes < u64::MAX)?;
-    Some(free_bytes.saturating_sub(disk_reserve_bytes(disk)))
-}
-
-/// The free space below which a store's disk counts as full.
-pub(crate) fn disk_reserve_bytes(disk: &disk::Disk) -> u64 {
-    disk::RESERVE_BYTES + disk.cleaning_bytes() + disk.deletion_bytes()
 }

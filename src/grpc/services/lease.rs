@@ -87,9 +87,21 @@ pub async fn time_to_live(
 }
 
 pub async fn leases(call: Call, _: LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Error> {
+    /// The memory that sorting and encoding take for each lease.
+    const LISTED_LEASE_BYTES: u64 = 80;
+    const ALWAYS_LISTED: u64 = 10_000;
     let v3 = call.v3().clone();
     let read = move |reader: &Reader| {
-        let (rights, mut leases) = (v3.rights(reader.auth())?, reader.leases());
+        let rights = v3.rights(reader.auth())?;
+        let memory = v3.replica().state().disk().memory();
+        let needed_bytes = memory.used_bytes() + v3.status().leases * LISTED_LEASE_BYTES;
+        if v3.status().leases > ALWAYS_LISTED
+            && memory.limit_bytes().is_some_and(|limit| needed_bytes > limit)
+        {
+            let why = "this member has too little free memory to list all leases";
+            return Err(Error::new(etcd_proto::Code::ResourceExhausted, why));
+        }
+        let mut leases = reader.leases();
         if !rights.is_root() {
             leases.iter().try_for_each(|it| check_keys(rights, &reader.lease_keys(it.id)))?;
         }

@@ -7,7 +7,7 @@
 
 use packed::{Interner, read_varints, write_varint};
 
-use super::Place;
+use super::place::Place;
 
 /// The head, the name's number, the key's length, the tail, and the place.
 pub type Record = [u64; FIELDS];

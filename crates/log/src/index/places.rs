@@ -9,11 +9,11 @@ use std::ops::{Bound, RangeBounds};
 
 use packed::{Interner, Table};
 
-use super::Place;
 use super::packed_key::{
     FIELDS, HEAD_FIELDS, Head, PackedKey, Record, SEGMENT, head_of, key_length, key_of, name_id,
     place_of, with_place,
 };
+use super::place::Place;
 use crate::key::IndexKey;
 
 /// How many keys are passed in the hope of reaching the next one without a search.

@@ -35,7 +35,13 @@ impl LeaseTimers {
 
     /// See [`Lessor::reset`].
     pub fn reset(&self, leases: &[Lease]) {
-        self.with(|lessor, now| lessor.reset(leases, now));
+        self.reset_from(leases.iter().copied());
+    }
+
+    /// The same for leases that are read one by one.
+    #[doc(hidden)]
+    pub fn reset_from(&self, leases: impl Iterator<Item = Lease>) {
+        self.with(|lessor, now| lessor.reset_from(leases, now));
     }
 
     /// The time that a stored lease has left, as this replica counts it.
@@ -46,11 +52,7 @@ impl LeaseTimers {
     /// Sorts stored leases by the time that they have left.
     #[doc(hidden)]
     pub fn sort_by_expiry(&self, leases: &mut [Lease]) {
-        let left: Vec<_> =
-            self.with(|lessor, now| leases.iter().map(|it| lessor.remaining(it, now)).collect());
-        let mut timed = Vec::from_iter(left.into_iter().zip(leases.iter().copied()));
-        timed.sort_by_key(|(left, _)| *left);
-        leases.iter_mut().zip(timed).for_each(|(place, (_, lease))| *place = lease);
+        self.with(|lessor, now| leases.sort_by_cached_key(|it| lessor.remaining(it, now)));
     }
 
     /// Counts leases down and expires them. It never ends.

@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::registry::Account;
 use super::repeats::{Kind, Repeats};
-use crate::headroom::disk_reserve_bytes;
+use crate::headroom::disk_room::disk_reserve_bytes;
 
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::clients::audit";

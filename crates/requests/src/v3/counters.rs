@@ -1,6 +1,5 @@
 //! etcd's counters of reads, health checks, watches and leases. They start at 0 with the process.
 
-use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use mvcc::Lease;
@@ -61,21 +60,22 @@ pub struct Counters {
 
 /// Tells a grant from a renewal by the stamps of the leases that exist.
 #[derive(Clone, Default)]
-pub(super) struct LeaseCounter(HashMap<i64, u64, foldhash::fast::RandomState>);
+pub(super) struct LeaseCounter(packed::Table<1, 2>);
 
 impl LeaseCounter {
-    pub fn of(leases: &[Lease]) -> Self {
-        LeaseCounter(leases.iter().map(|lease| (lease.id, lease.stamp)).collect())
+    /// Notes a lease that was granted earlier.
+    pub fn add(&mut self, lease: &Lease) {
+        self.0.insert([lease.id as u64, lease.stamp]);
     }
 
     pub fn count(&mut self, changes: &[(i64, Option<Lease>)]) {
         for (id, lease) in changes {
             let Some(lease) = lease else {
-                COUNTERS.revoked.inc_by(self.0.remove(id).is_some().into());
+                COUNTERS.revoked.inc_by(self.0.remove([*id as u64]).is_some().into());
                 continue;
             };
-            match self.0.insert(*id, lease.stamp) {
-                Some(stamp) => COUNTERS.renewed.inc_by((stamp != lease.stamp).into()),
+            match self.0.insert([*id as u64, lease.stamp]) {
+                Some([_, stamp]) => COUNTERS.renewed.inc_by((stamp != lease.stamp).into()),
                 None => {
                     COUNTERS.granted.inc();
                     COUNTERS.ttls.observe(lease.ttl as f64);

@@ -114,9 +114,18 @@ impl Observer for V3Feed {
     }
 
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>) {
+        self.reset_from(revision, compacted, &mut leases.into_iter());
+    }
+
+    fn reset_from(
+        &mut self,
+        revision: i64,
+        compacted: i64,
+        leases: &mut dyn Iterator<Item = Lease>,
+    ) {
         self.auth_changes.send_replace(());
-        self.leases.timers.reset(&leases);
-        self.lease_counter = LeaseCounter::of(&leases);
+        self.lease_counter = LeaseCounter::default();
+        self.leases.timers.reset_from(leases.inspect(|lease| self.lease_counter.add(lease)));
         self.watches.skip_to(revision, compacted);
     }
 

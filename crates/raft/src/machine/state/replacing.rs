@@ -14,6 +14,8 @@ use kv::Refusal;
 
 /// How often the storage thread and blocked readers look for one another.
 pub const POLL: Duration = Duration::from_millis(10);
+/// More timers of TTLs are dropped with the state. They then resume from their checkpoints.
+const MAX_KEPT_TIMERS: usize = 10_000;
 
 impl State {
     /// Bounds the memory for catching up, given the node's budget for requests.
@@ -41,6 +43,9 @@ impl State {
         lock(&self.captured).take();
         let mut visible = self.write();
         visible.is_being_replaced = true;
+        if visible.expiry.timers.count() > MAX_KEPT_TIMERS {
+            visible.expiry.timers = Default::default();
+        }
         visible.summary.v3 = visible.summary.v3.without_index();
     }
 

@@ -16,7 +16,7 @@ impl Store {
     pub(super) fn reset_v3_observer(&mut self) {
         if let Some(observer) = &mut self.v3_observer {
             let reader = self.state.v3();
-            observer.reset(reader.revision(), reader.compacted(), reader.leases());
+            observer.reset_from(reader.revision(), reader.compacted(), &mut reader.each_lease());
         }
     }
 

@@ -1,0 +1,33 @@
+//! The position of a record in the log.
+
+/// Where a record is.
+#[derive(Clone, Copy, Debug)]
+pub struct Place {
+    /// The number of the segment.
+    pub segment: u32,
+    /// Where in the segment it begins.
+    pub offset: u32,
+    /// How long it is, counting bytes that it refers to as if it contained them.
+    pub bytes: u32,
+    /// The oldest segment that may hold a put of its key since that was last absent; 0 if unknown.
+    pub(super) since: u32,
+}
+
+impl Place {
+    /// The former place of a key that did not exist. No record is empty.
+    pub(super) const ABSENT: Place = Place { segment: 0, offset: 0, bytes: 0, since: 0 };
+
+    pub fn new(segment: u32, offset: u32, bytes: u32) -> Place {
+        Place { segment, offset, bytes, since: 0 }
+    }
+
+    pub(super) fn is_present(&self) -> bool {
+        *self != Place::ABSENT
+    }
+}
+
+impl PartialEq for Place {
+    fn eq(&self, other: &Place) -> bool {
+        (self.segment, self.offset, self.bytes) == (other.segment, other.offset, other.bytes)
+    }
+}
