@@ -179,9 +179,18 @@ impl Archive {
                  it is; give a revision, or restore one of the files, such as {}",
                 choice.base()
             )));
+        } else if matches!(when, When::Current)
+            && choice.chain.before_missing_fulls().any(|it| it == choice.base())
+        {
+            return Err(self.directory.invalid(&format!(
+                "its newest full backup is missing; to take users and all but the v3 keys from {}, \
+                 pass --at {}",
+                choice.base(),
+                choice.revision
+            )));
         }
         let state = self.read(&choice, when, &Selection::all())?;
-        let (revision, full) = (state.revision, state.base.time);
+        let (revision, full) = (state.revision, state.base.time.exact());
         warn(match revision {
             0 => format!("note: restoring the full backup of {full}"),
             _ => format!(

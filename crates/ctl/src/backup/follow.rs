@@ -177,9 +177,6 @@ impl Follower<'_> {
         let fresh =
             Position::new(Head::after(chain.as_ref(), current.revision), current.cluster_id);
         drop(chain);
-        if position.is_none() {
-            self.stuck.set(None);
-        }
         *is_broken = false;
         let calls = client.clone().with_timeout(nodes.share());
         let recording = Recording::new(&self.directory, calls, bulk, position.unwrap_or(fresh));

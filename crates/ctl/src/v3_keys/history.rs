@@ -148,7 +148,7 @@ impl HistoryQuery {
             Some(When::Revision(revision)) => revision,
             Some(When::Time(time)) => match times::find(nodes, &key, Time(time.0 - 1)).await? {
                 Ok(revision) => {
-                    time.report(revision);
+                    Time(time.0 - 1).report(revision);
                     revision + 1
                 }
                 Err(_) => 0,

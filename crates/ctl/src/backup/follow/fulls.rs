@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 
+use rustix::io::Errno;
 use tempfile::{NamedTempFile, TempPath};
 use tokio::time::{Instant, sleep};
 
@@ -42,7 +43,8 @@ impl Follower<'_> {
                 true => self.health.until_full().max(self.rest_of(HOUSEKEEPING)),
                 false => self.rest_of(FIRST_FULL_PAUSE),
             };
-            if self.stuck.get().is_some() && !recording.has_advanced() {
+            if recording.is_restorable() && self.stuck.get().is_some() && !recording.has_advanced()
+            {
                 // It would take the room that the changes need.
                 wait = wait.max(RETRY_AFTER);
             }
@@ -51,7 +53,7 @@ impl Follower<'_> {
             {
                 self.attempted.set(Some(Instant::now()));
                 if !recording.is_restorable() {
-                    return Err(error.into());
+                    return Err(self.stop_for(error));
                 }
                 warn(format!("warning: a full backup has failed: {error}"));
                 wait = RETRY_AFTER;
@@ -59,6 +61,16 @@ impl Follower<'_> {
             sleep(wait.min(HOUSEKEEPING)).await;
             self.prune()?;
         }
+    }
+
+    /// Tells a full disk from other failures. The released `ControlError` carries only text.
+    fn stop_for(&self, error: ControlError) -> Stop {
+        let why = error.to_string();
+        if ![Errno::NOSPC, Errno::DQUOT].iter().any(|full| why.contains(&full.to_string())) {
+            return error.into();
+        }
+        self.stuck.set(self.stuck.get().or(Some(Instant::now())));
+        Stop::Disk(error)
     }
 
     /// What is left of a pause after the last unsuccessful attempt.
@@ -101,7 +113,9 @@ impl Follower<'_> {
         source: &Source<'_>,
     ) -> bool {
         let patience = BACKLOG_PATIENCE.min(self.retention.keep);
-        if self.stuck_for() < patience || !self.rest_of(patience).is_zero() {
+        if self.stuck_for() < patience
+            || (recording.is_restorable() && !self.rest_of(patience).is_zero())
+        {
             return false;
         }
         let started = self.start_timeline(recording, source).await;
@@ -163,7 +177,8 @@ impl Follower<'_> {
         }
         let staged = self.directory.stage()?;
         back_up(&Vec::from_iter(self.endpoints.iter().map(|it| it.url().to_owned())), &staged)
-            .await?;
+            .await
+            .map_err(|error| self.stop_for(error))?;
         let Summary { cluster_id, revision, .. } =
             Summary::read(staged.to_path_buf(), false).await?;
         if revision > 0 {
