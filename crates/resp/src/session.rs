@@ -83,7 +83,7 @@ enum Watch {
 }
 
 enum Transaction {
-    Open(Request),
+    Open(Box<Request>),
     /// A command was rejected, so `EXEC` will fail.
     Failed,
 }
@@ -384,14 +384,14 @@ impl Session {
             }
             Watch::Reading(_) | Watch::Failed => return Transaction::Failed,
         }
-        Transaction::Open(request)
+        Transaction::Open(Box::new(request))
     }
 
     /// Ends the watch and the transaction, which it returns unless that has failed.
     fn end(&mut self) -> Option<Request> {
         self.watch = Watch::Nothing;
         match self.transaction.take()? {
-            Transaction::Open(request) => Some(request),
+            Transaction::Open(request) => Some(*request),
             Transaction::Failed => None,
         }
     }
