@@ -44,8 +44,10 @@ def figure(what: str, value: float, goal: float | None = None) -> None:
     say(f"figure\t{what}\t{round(value, 3):g}\t{verdict}")
 
 
-def wait_for(what: str, condition: Callable[[], Any], interval: float = 0.1) -> Any:
-    deadline = time.monotonic() + 120
+def wait_for(
+    what: str, condition: Callable[[], Any], interval: float = 0.1, seconds: float = 120
+) -> Any:
+    deadline = time.monotonic() + seconds
     while not (result := condition()):
         if time.monotonic() > deadline:
             raise TimeoutError(f"timed out waiting for {what}")

@@ -50,6 +50,9 @@ def cgroup(parent: Path, mib: int) -> Iterator[Path]:
 
 
 class LimitedStore(Store):
+    # A member that is full of versions has a gigabyte to fetch and to load.
+    start_seconds = 900
+
     def __init__(self, kind: str, parent: Path, groups: list[Path]) -> None:
         super().__init__(kind, parent, serves_redis=kind == "caspaxos")
         self.groups = groups

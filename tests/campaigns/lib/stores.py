@@ -61,6 +61,8 @@ class Client:
 class Store:
     """A cluster that runs for the duration of a `with` block."""
 
+    start_seconds: float = 120
+
     def __init__(
         self,
         kind: str,
@@ -188,7 +190,7 @@ class Store:
             assert all(p.poll() is None for p in self.processes.values()), "a node exited"
             return all(self._writes(node, str(node)) for node in self.nodes)
 
-        wait_for(f"every {self.kind} node to accept writes", all_write)
+        wait_for(f"every {self.kind} node to accept writes", all_write, seconds=self.start_seconds)
 
     def _start(self, node: int) -> None:
         with (self.directory / f"n{node + 1}.log").open("a") as log:
