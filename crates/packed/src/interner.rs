@@ -12,6 +12,8 @@ use crate::arrays::resize_range;
 const PAGE_SLOTS: usize = if cfg!(test) { 4 } else { 64 };
 /// A hash table is copied when it grows, so each has only a part of the strings.
 const SHARDS: usize = if cfg!(test) { 2 } else { 256 };
+/// Fewer strings share one table, in which a lookup misses the cache less often.
+const MIN_SHARDED_STRINGS: usize = if cfg!(test) { 16 } else { 50_000 };
 
 /// Gives each string a small number, and counts the references to it.
 pub struct Interner {
@@ -68,15 +70,10 @@ impl Default for Interner {
         Interner {
             pages: Pages::default(),
             vacant: BTreeSet::new(),
-            shards: vec![HashTable::new(); SHARDS],
+            shards: vec![HashTable::new()],
             hasher: RandomState::default(),
         }
     }
-}
-
-/// A hash table uses the lowest and the highest bits.
-fn shard_of(hash: u64) -> usize {
-    (hash >> 32) as usize % SHARDS
 }
 
 impl Interner {
@@ -97,15 +94,32 @@ impl Interner {
     /// Adds a reference to a string, and returns its number.
     pub fn acquire(&mut self, string: &[u8]) -> u32 {
         let hash = self.hasher.hash_one(string);
-        if let Some(&id) = self.shards[shard_of(hash)].find(hash, |id| self.get(*id) == string) {
+        let shard = &self.shards[self.shard_of(hash)];
+        if let Some(&id) = shard.find(hash, |id| self.get(*id) == string) {
             let (page, slot) = self.pages.locate(id);
             page.references[slot] += 1;
             return id;
         }
+        if self.shards.len() == 1 && shard.len() == MIN_SHARDED_STRINGS {
+            let unsharded = std::mem::replace(&mut self.shards, vec![HashTable::new(); SHARDS]);
+            for id in unsharded.into_iter().flatten() {
+                self.list(self.hasher.hash_one(self.get(id)), id);
+            }
+        }
         let id = self.store(string);
-        let hash_of = |id: &u32| self.hasher.hash_one(self.pages.get(*id));
-        self.shards[shard_of(hash)].insert_unique(hash, id, hash_of);
+        self.list(hash, id);
         id
+    }
+
+    /// A hash table uses the lowest and the highest bits. The number of shards is a power of two.
+    fn shard_of(&self, hash: u64) -> usize {
+        (hash >> 32) as usize & (self.shards.len() - 1)
+    }
+
+    fn list(&mut self, hash: u64, id: u32) {
+        let shard = self.shard_of(hash);
+        let hash_of = |id: &u32| self.hasher.hash_one(self.pages.get(*id));
+        self.shards[shard].insert_unique(hash, id, hash_of);
     }
 
     fn store(&mut self, string: &[u8]) -> u32 {
@@ -141,7 +155,8 @@ impl Interner {
         let number = id as usize / PAGE_SLOTS;
         self.pages.0[number].take_if(|page| page.references == [0; PAGE_SLOTS]);
         self.vacant.insert(number);
-        let shard = &mut self.shards[shard_of(hash)];
+        let shard = self.shard_of(hash);
+        let shard = &mut self.shards[shard];
         shard.find_entry(hash, |other| *other == id).expect("every string is listed").remove();
         if shard.len() < shard.capacity() / 8 {
             shard.shrink_to_fit(|id| self.hasher.hash_one(self.pages.get(*id)));

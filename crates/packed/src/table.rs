@@ -55,7 +55,12 @@ impl<const K: usize, const N: usize> Table<K, N> {
         key: [u64; K],
         change: impl FnOnce(Option<&[u64; N]>) -> Option<[u64; N]>,
     ) -> Option<[u64; N]> {
-        let Some((_, leaf)) = self.leaves.range_mut(..=key).next_back() else {
+        // Most new keys are the highest, and need no search.
+        let leaf = match self.leaves.last_entry().filter(|last| *last.key() <= key) {
+            Some(last) => Some(last.into_mut()),
+            None => self.leaves.range_mut(..=key).next_back().map(|(_, leaf)| leaf),
+        };
+        let Some(leaf) = leaf else {
             self.store([0; K], &[change(None)?]);
             self.count = 1;
             return None;

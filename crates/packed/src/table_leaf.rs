@@ -75,8 +75,13 @@ impl<const N: usize> Leaf<N> {
     /// Compares the first fields of a record with a key.
     #[inline]
     pub fn compare<const K: usize>(&self, at: usize, key: &[u64; K]) -> Ordering {
-        let mut orders = (0..K).map(|field| self.field(at, field).cmp(&key[field]));
-        orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+        for (field, wanted) in key.iter().enumerate() {
+            let stored = self.field(at, field);
+            if stored != *wanted {
+                return stored.cmp(wanted);
+            }
+        }
+        Ordering::Equal
     }
 
     /// Where a key is, or where it belongs. Most new keys belong at the end.
