@@ -31,6 +31,8 @@ use super::writes::{STATES, Space, Writes};
 
 /// The size of the files of a log. A node reads the newest one when it starts.
 pub(super) const SEGMENT_BYTES: u32 = 64 << 20;
+/// How much may wait in memory for a later write, if the memory limit is high.
+const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 
 /// A key and its value.
 pub type Pair = (Bytes, Bytes);
@@ -143,6 +145,8 @@ impl Disk {
             None => Change::Remove { space: space.number(), key },
         });
         let changes: Vec<Change<'_>> = changes.collect();
+        let is_buffer_full = self.0.unwritten_bytes() > self.1.buffer_bytes(MAX_UNWRITTEN_BYTES);
+        let durability = if is_buffer_full { Durability::Now } else { durability };
         self.0.commit_sharing(&changes, writes.shared_parts(), durability).map_err(broken)?;
         let stamp = writes.get(Space::Owner, FORMAT.as_bytes()).flatten();
         if stamp.is_some_and(|stamp| allows_upgraded_log(stamp)) {

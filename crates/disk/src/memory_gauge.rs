@@ -76,6 +76,18 @@ impl MemoryGauge {
         Some(self.limit_bytes.load(Relaxed)).filter(|bytes| *bytes > 0)
     }
 
+    /// The size of the largest response that the free memory holds, together with its encoding. A
+    /// small one is always allowed.
+    pub fn largest_response_bytes(&self) -> usize {
+        let free_bytes = self.limit_bytes().unwrap_or(u64::MAX).saturating_sub(self.used_bytes());
+        (free_bytes / 5 * 2).max(4 << 20).try_into().unwrap_or(usize::MAX)
+    }
+
+    /// The same for the listing of a directory, whose nodes and JSON take more space.
+    pub fn largest_listing_bytes(&self) -> usize {
+        (self.largest_response_bytes() / 2).clamp(4 << 20, kv::MAX_LISTING_BYTES)
+    }
+
     /// The size for the chunks of a bulk transfer. The allocator keeps several MiB for each size of
     /// large buffer, which a node that is low on memory cannot spare.
     pub fn chunk_bytes(&self, wanted_bytes: usize) -> usize {

@@ -245,6 +245,12 @@ impl Index {
         self.key_bytes + (keys * RECORD_BYTES) as u64
     }
 
+    /// How many keys of the average length have this size together.
+    pub fn keys_within(&self, bytes: usize) -> usize {
+        let keys: usize = self.spaces.values().map(Places::len).sum();
+        bytes / (self.key_bytes as usize / keys.max(1)).max(1)
+    }
+
     /// Nothing in a segment counts, and nothing will again.
     pub fn forget_segment(&mut self, segment: u32) {
         let live_bytes = self.live_bytes.remove(&segment);

@@ -250,6 +250,12 @@ impl Log {
         }
     }
 
+    /// The size of the changes that are only in memory.
+    #[doc(hidden)]
+    pub fn unwritten_bytes(&self) -> usize {
+        self.shared.lock().unwritten_bytes()
+    }
+
     /// The size of the records that would delete every key.
     pub fn deletion_bytes(&self) -> u64 {
         self.shared.readable().index.deletion_bytes()

@@ -28,6 +28,8 @@ const MAX_LOOKED_AT: usize = 1_000;
 /// Found records are moved once there is one for so many bytes of the segment. That bounds their
 /// memory, and they are then close enough to be read together.
 const SEGMENT_BYTES_PER_FOUND: u32 = 4 << 10;
+/// They are moved sooner if their keys are long.
+const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
 
 impl Upkeep {
     /// The facts that decide what to clean.
@@ -224,7 +226,8 @@ impl Upkeep {
     fn search(&self, mut search: Search, mut found: Vec<Put>) -> Stage {
         found.extend(search.advance(&self.shared));
         let max_found = (self.shared.segment_bytes / SEGMENT_BYTES_PER_FOUND).max(8) as usize;
-        if !search.is_over() && found.len() < max_found {
+        let key_bytes: usize = found.iter().map(|(_, key, _)| key.len()).sum();
+        if !search.is_over() && found.len() < max_found && key_bytes < MAX_FOUND_KEY_BYTES {
             return Stage::Searching(search, found);
         }
         // As they lie on the disk.

@@ -6,6 +6,8 @@ use crate::shared::Shared;
 
 /// How many keys of the index are passed at once: writers wait for that.
 const MAX_KEYS: u32 = 8_000;
+/// Fewer are passed if they are long, because those that are found are copied.
+const MAX_KEY_BYTES: usize = 512 << 10;
 /// A lookup takes as long as passing so many keys.
 const KEYS_PER_LOOKUP: usize = 16;
 
@@ -44,6 +46,7 @@ impl Search {
         let index = &log.readable().index;
         // The small segments of tests take several steps too.
         let most = MAX_KEYS.min(1 + (log.segment_bytes >> 10)) as usize;
+        let most = most.min(2 + index.keys_within(MAX_KEY_BYTES));
         match self.rest.take().filter(|_| index.live_bytes_in(self.segment) > 0) {
             None => Vec::new(),
             Some(Rest::Index(from)) => {

@@ -74,3 +74,28 @@ async fn readers_get_the_old_state_or_the_new_one_but_never_an_empty_one() {
     follower.install(meta, &file).unwrap();
     assert_eq!(later.join().unwrap(), NEW_KEYS);
 }
+
+#[test]
+fn the_recorded_store_completes_its_interrupted_installation() {
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/releases/unpacking.tar.xz");
+    let directory = tempfile::tempdir().unwrap();
+    let mut tar = std::process::Command::new("tar");
+    assert!(tar.args(["-xf", fixture]).current_dir(&directory).status().unwrap().success());
+    let disk = Disk::open(directory.path()).unwrap();
+    assert!(disk.get(Space::Meta, fact::UNPACKING.as_bytes()).unwrap().is_some());
+    let store = Store::open(disk.clone(), Nonce(2), None).unwrap();
+    assert_eq!(read_all(&store.state.v3()), 500);
+    assert_eq!(disk.states().len(), 1);
+}
+
+#[test]
+fn little_stays_unwritten_under_a_low_memory_limit() {
+    let disk = Disk::simulated(&SimulatedDirectory::default(), 8 << 20);
+    disk.memory().set(disk::MemoryStage::Ample, 0, 128 << 20);
+    for _ in 0..30 {
+        let mut writes = disk::Writes::default();
+        writes.put(Space::Meta, "key", vec![0; 100_000]);
+        disk.commit(writes, disk::Durability::Later).unwrap();
+        assert!(disk.log().unwritten_bytes() < 1 << 20);
+    }
+}
