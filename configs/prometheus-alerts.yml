@@ -17,7 +17,7 @@ groups:
         expr: gryadka_fault_tolerance{job=~"gryadka.*"} < 0
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} has no quorum"
+          summary: "{{ $labels.instance }} has no quorum that can take writes"
       - alert: GryadkaNoFaultTolerance
         # A cluster of one node is not expected to have any.
         expr: min by (job) (gryadka_fault_tolerance{job=~"gryadka.*"} >= 0) == 0 and count by (job) (up{job=~"gryadka.*"}) > 1

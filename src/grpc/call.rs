@@ -150,7 +150,7 @@ impl Call {
             let (reader, mut seen) =
                 (replica.state().try_v3().map_err(v3_error)?, BTreeSet::from([0]));
             let is_own =
-                |id| reader.lease_keys(id).iter().all(|key| is_within(&directory, key, &[]));
+                |id| reader.iter_lease_keys(id).all(|key| is_within(&directory, &key, &[]));
             Ok(ids.into_iter().position(|id| seen.insert(id) && !is_own(id)))
         })
         .await

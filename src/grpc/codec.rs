@@ -150,7 +150,12 @@ impl Output {
     }
 
     fn write(&mut self, format: Format, message: &dyn Response, length: usize) {
-        let copied = if message.is_encoded() { length.min(SHARED_BYTES) } else { length };
+        let copied = match format {
+            Format::Protobuf if message.is_encoded() => length.min(SHARED_BYTES),
+            Format::Protobuf => length,
+            // Base64 makes it longer, and growing the buffer would take a second copy.
+            Format::Json | Format::JsonLines => 2 * length,
+        };
         self.tail.reserve(PREFIX_BYTES + copied);
         match format {
             Format::Protobuf => {

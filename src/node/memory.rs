@@ -62,6 +62,8 @@ impl MemoryWatch {
         let mut warned = None;
         loop {
             context.headroom.survey(self.count(), &context.clients);
+            // A write is copied several times on its way to the disk and to the other members.
+            context.memory().requests.set_throttled(context.headroom.is_low());
             if context.headroom.needs_reports() {
                 context.headroom.note_reports(&self.gather(&mut peers));
             }

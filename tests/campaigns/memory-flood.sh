@@ -6,8 +6,9 @@
 #
 # Floods: v3-keys, v3-versions, v3-leases, raw-keys, v2-keys, v2-ttls, redis-keys and redis-ttls.
 # Each gets a new cluster of three. One member is away during the second half of the flood, and then
-# returns. Every member is restarted while it is full. A modest client holds a lock and writes
-# throughout. --seconds bounds each phase of a flood.
+# returns. Every member is restarted while it is full. Then the flooder lists and deletes all its keys
+# at once. A modest client holds a lock and writes throughout.
+# --seconds bounds each phase of a flood.
 #
 # Each member runs in a cgroup of its own, below the campaign's. On cgroup v2, --cgroup must name a
 # group whose children have the memory controller.

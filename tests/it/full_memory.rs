@@ -7,7 +7,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use ::client::v3::{Client, prefix_range};
-use etcd_proto::{CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest};
+use etcd_proto::{
+    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest,
+};
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -182,4 +184,30 @@ async fn periodic_compaction_runs_although_no_process_lives_for_the_retention() 
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     assert!(began.elapsed() >= Duration::from_secs(5));
+}
+
+#[tokio::test]
+async fn a_response_that_would_exhaust_the_memory_is_refused_until_there_is_room() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, 256 << 10, None);
+    let client = connect(&cluster).await;
+    let value = vec![b'v'; 1_000_000];
+    for key in (0..9).map(|number| format!("k/{number}")) {
+        assert_eq!(put(&format!("{}/{key}", cluster.url(0)), &value).status, 204);
+        client.call(PutRequest { value: value.clone().into(), ..put_of(key) }).await.unwrap();
+    }
+    let (key, range_end) = prefix_range("k/");
+    let all = RangeRequest { key, range_end, ..RangeRequest::default() };
+    let directory = format!("{}/v2/keys/k", cluster.url(0));
+
+    set_limit(&mut cluster, 0, 1024);
+    let error = client.call(all.clone()).await.unwrap_err();
+    assert!(error.message().contains("too large for this member's free memory"), "{error}");
+    let page = client.call(RangeRequest { limit: 5, ..all.clone() }).await.unwrap();
+    assert_eq!(page.kvs.len(), 5);
+    assert_eq!(get(&directory).status, 413);
+
+    set_limit(&mut cluster, 0, AMPLE_KIB);
+    assert_eq!(client.call(all).await.unwrap().kvs.len(), 9);
+    assert_eq!(get(&directory).status, 200);
 }

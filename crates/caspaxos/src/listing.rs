@@ -54,6 +54,7 @@ pub struct Listing {
     /// The live records of those before them.
     records: Vec<(Key, Record)>,
     bytes: usize,
+    limit_bytes: usize,
     lost: Vec<AcceptorId>,
     /// Of the keys in `open` and `records` that have a TTL; `None` unless they are wanted.
     annotations: Option<BTreeMap<Key, Annotation>>,
@@ -88,6 +89,7 @@ impl Listing {
             open: BTreeMap::new(),
             records: Vec::new(),
             bytes: 0,
+            limit_bytes: MAX_LISTING_BYTES,
             lost: Vec::new(),
             annotations: None,
         }
@@ -96,6 +98,12 @@ impl Listing {
     /// Makes it list TTLs too, which needs feature level 2. Pages go to [`Listing::on_scanned`].
     pub fn with_leases(self) -> Self {
         Listing { annotations: Some(BTreeMap::new()), ..self }
+    }
+
+    /// Replaces the usual limit on its size.
+    #[doc(hidden)]
+    pub fn with_limit(self, limit_bytes: usize) -> Self {
+        Listing { limit_bytes, ..self }
     }
 
     /// The age under which it runs.
@@ -112,7 +120,8 @@ impl Listing {
 
     /// The same listing from its beginning.
     pub fn again(&self, caller: Caller, configuration: &Configuration) -> Listing {
-        let listing = Listing::new(caller, configuration.clone(), self.prefix.clone(), self.scope);
+        let listing = Listing::new(caller, configuration.clone(), self.prefix.clone(), self.scope)
+            .with_limit(self.limit_bytes);
         if self.annotations.is_some() { listing.with_leases() } else { listing }
     }
 
@@ -180,8 +189,8 @@ impl Listing {
             let found = self.open.iter().find(|(_, entry)| entry.record.is_live());
             self.records.extend(found.map(|(key, entry)| (key.clone(), entry.record.clone())));
         }
-        match self.bytes > MAX_LISTING_BYTES {
-            true => Err(ListingError::TooLarge { limit_bytes: MAX_LISTING_BYTES }),
+        match self.bytes > self.limit_bytes {
+            true => Err(ListingError::TooLarge { limit_bytes: self.limit_bytes }),
             false => Ok(next),
         }
     }

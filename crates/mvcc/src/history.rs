@@ -125,12 +125,7 @@ impl Reader {
             }
             last = revision;
             let with_previous = with_previous && revision > self.compacted();
-            events.push(if version.is_live() {
-                let kv = query.read(key, *version)?;
-                query.put_event(kv, with_previous)?
-            } else {
-                query.delete_event(key, revision, with_previous)?
-            });
+            events.push(query.event_of(key, *version, with_previous)?);
         }
         Ok(History { events, next_revision: end })
     }

@@ -83,6 +83,20 @@ impl Query<'_> {
         Ok(Event { r#type: kind.into(), kv: Some(kv), prev_kv })
     }
 
+    /// The event of a stored version or tombstone.
+    pub fn event_of(
+        &mut self,
+        key: &[u8],
+        version: Version,
+        with_previous: bool,
+    ) -> Result<Event, Error> {
+        if !version.is_live() {
+            return self.delete_event(key, version.position.revision, with_previous);
+        }
+        let kv = self.read(key, version)?;
+        self.put_event(kv, with_previous)
+    }
+
     /// The response, without its header, as of just before a position.
     pub fn range(
         &mut self,

@@ -58,7 +58,13 @@ impl Reader {
 
     /// The keys of a lease in order, as recent as [`Reader::lease`].
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
-        self.moment.index().attached(id).map(Bytes::from).collect()
+        self.iter_lease_keys(id).map(Bytes::from).collect()
+    }
+
+    /// The same keys, without a copy of them all.
+    #[doc(hidden)]
+    pub fn iter_lease_keys(&self, id: i64) -> impl Iterator<Item = Vec<u8>> {
+        self.moment.index().attached(id)
     }
 
     /// The times of its revisions. A later compaction may have removed the oldest ones.

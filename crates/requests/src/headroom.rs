@@ -169,8 +169,13 @@ impl Headroom {
         Some(tight_bytes.saturating_sub(self.gauge.used_bytes()))
     }
 
+    /// Whether the node warns about its memory.
+    pub fn is_low(&self) -> bool {
+        self.gauge.stage() >= MemoryStage::Low
+    }
+
     pub fn describe(&self) -> Option<MemoryUse> {
-        let is_low = self.gauge.stage() >= MemoryStage::Low;
+        let is_low = self.is_low();
         let causes = lock(&self.causes);
         // A modest client must not be blamed for what arrives through another node.
         let is_top = self.top_bytes.load(Relaxed)

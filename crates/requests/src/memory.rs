@@ -10,6 +10,7 @@ mod budget;
 pub(crate) mod machine;
 mod outgoing;
 mod queue;
+mod read_steps;
 mod spool;
 
 use std::path::Path;
@@ -24,6 +25,7 @@ use tokio::time::Instant;
 pub use self::budget::{Budget, Reservation};
 pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
+pub(crate) use self::read_steps::ReadSteps;
 pub use self::spool::Spool;
 use crate::clients::Registry;
 

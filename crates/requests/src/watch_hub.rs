@@ -62,11 +62,13 @@ impl WatchHub {
     pub fn publish(&self, events: Vec<Event>) {
         let (mut shared, now) = (lock(&self.0), SystemTime::now());
         let batch = LazyCell::new(|| Notify::new(&events));
+        let max_bytes =
+            shared.context.headroom.gauge.largest_response_bytes().min(MAX_BACKLOG_BYTES);
         for (actor, status) in shared.actors.values() {
             if !status.has_watchers.load(Relaxed) || status.has_gap.load(Relaxed) {
                 continue;
             }
-            if status.backlog_bytes.load(Relaxed) > MAX_BACKLOG_BYTES {
+            if status.backlog_bytes.load(Relaxed) > max_bytes {
                 status.has_gap.store(true, Relaxed);
                 actor.do_send(EndWatchers);
             } else {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use actix::{Context, Handler};
 use requests::List;
 use requests::Permit;
+use requests::context::context;
 
 use super::messages::{ListNodes, Lister};
 use super::{ListingUnderWay, Proposer};
@@ -155,7 +156,7 @@ impl Proposer {
         let deadline = self.now() + timeout;
         let (retries_until, retries_at) = (deadline, None);
         let under_way = ListingUnderWay {
-            listing,
+            listing: listing.with_limit(context().headroom.gauge.largest_listing_bytes()),
             answer,
             timeout,
             deadline,

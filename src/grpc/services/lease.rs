@@ -33,8 +33,12 @@ pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevo
     call.authorize_lease(id).await?;
     if audit::is_on() {
         let replica = call.v3().replica().clone();
-        let keys =
-            offload(move || Ok(replica.state().try_v3().map_err(v3_error)?.lease_keys(id))).await?;
+        let read = move || {
+            let reader = replica.state().try_v3().map_err(v3_error)?;
+            // One more key marks the entry as truncated.
+            Ok(Vec::from_iter(reader.iter_lease_keys(id).take(audit::MAX_KEYS + 1)))
+        };
+        let keys = offload(read).await?;
         clients::amend_audit(|entry| {
             keys.iter().for_each(|key| entry.add(Action::Delete, key, &[]))
         });
@@ -74,6 +78,12 @@ pub async fn time_to_live(
 ) -> Result<LeaseTimeToLiveResponse, Error> {
     let v3 = call.v3().clone();
     let read = move |reader: &Reader| {
+        if with_keys {
+            check_room(
+                &v3,
+                reader.iter_lease_keys(id).map(|key| key.len() + size_of::<Bytes>()).sum(),
+            )?;
+        }
         let keys = if with_keys { reader.lease_keys(id) } else { Vec::new() };
         check_keys(v3.rights(reader.auth())?, &keys).map(|()| (reader.lease(id), keys))
     };
@@ -86,24 +96,26 @@ pub async fn time_to_live(
     Ok(LeaseTimeToLiveResponse { header: Some(call.header()), id, ttl, granted_ttl, keys })
 }
 
+/// Rejects a response of this size if the free memory would not hold it.
+fn check_room(v3: &requests::v3::V3, bytes: usize) -> Result<(), Error> {
+    if bytes <= v3.replica().state().disk().memory().largest_response_bytes() {
+        return Ok(());
+    }
+    let why = "the response is too large for this member's free memory";
+    Err(Error::new(etcd_proto::Code::ResourceExhausted, why))
+}
+
 pub async fn leases(call: Call, _: LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Error> {
-    /// The memory that sorting and encoding take for each lease.
-    const LISTED_LEASE_BYTES: u64 = 80;
-    const ALWAYS_LISTED: u64 = 10_000;
+    /// The memory that a lease takes while it is sorted.
+    const LISTED_LEASE_BYTES: usize = 40;
     let v3 = call.v3().clone();
     let read = move |reader: &Reader| {
         let rights = v3.rights(reader.auth())?;
-        let memory = v3.replica().state().disk().memory();
-        let needed_bytes = memory.used_bytes() + v3.status().leases * LISTED_LEASE_BYTES;
-        if v3.status().leases > ALWAYS_LISTED
-            && memory.limit_bytes().is_some_and(|limit| needed_bytes > limit)
-        {
-            let why = "this member has too little free memory to list all leases";
-            return Err(Error::new(etcd_proto::Code::ResourceExhausted, why));
-        }
+        check_room(&v3, v3.status().leases as usize * LISTED_LEASE_BYTES)?;
         let mut leases = reader.leases();
         if !rights.is_root() {
-            leases.iter().try_for_each(|it| check_keys(rights, &reader.lease_keys(it.id)))?;
+            let mut keys = leases.iter().flat_map(|it| reader.iter_lease_keys(it.id));
+            keys.try_for_each(|key| rights.check_read(&key, &[]))?;
         }
         v3.leases().timers.sort_by_expiry(&mut leases);
         Ok::<_, Error>(leases)

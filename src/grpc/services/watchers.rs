@@ -27,6 +27,8 @@ pub struct Watchers {
     checked: Arc<Auth>,
     /// Covers those that are requested or active. The first request has shown whose they are.
     grant: Option<Grant>,
+    /// Whether the client waits for the next fragment of a response.
+    is_split: bool,
 }
 
 impl Watchers {
@@ -85,6 +87,7 @@ impl Watchers {
         principal: &Principal,
     ) -> Result<bool, Error> {
         let id = head.watch_id;
+        let was_split = std::mem::take(&mut self.is_split);
         if head.created {
             if let Some(range) = self.requested.pop_front().flatten().filter(|_| !head.canceled) {
                 self.active.insert(id, Some(range));
@@ -103,10 +106,17 @@ impl Watchers {
             return Ok(true);
         }
         // Progress would tell a revoked watcher that it has missed nothing.
-        Ok(match id {
+        let is_admitted = match id {
             WHOLE_STREAM => self.revoked_count == 0,
             _ => !matches!(self.active.get(&id), Some(None)),
-        })
+        };
+        if was_split && !is_admitted {
+            // The Go client would discard the responses of other watchers while it waits for the rest.
+            let why = "a permission was revoked amid the fragments of a response";
+            return Err(Error::new(etcd_proto::Code::Unavailable, why));
+        }
+        self.is_split = is_admitted && head.fragment;
+        Ok(is_admitted)
     }
 }
 

@@ -14,6 +14,7 @@ from tempfile import mkdtemp
 
 from floods import FLOODS, SOURCE, Flood
 from harness import b64, figure, wait_for, workspace
+from large_requests import delete_watched, send_large_requests
 from stores import HOST, NODES, Store
 
 LOCK_SECONDS = 30
@@ -152,9 +153,9 @@ def exercise(store: LimitedStore, name: str, options: argparse.Namespace) -> Non
             pass
     figure(f"{what}: MiB after restarts", max(map(store.used_mib, NODES)), options.mib)
     pour(flood, options.seconds, is_rejected)
+    send_large_requests(flood)
     if name in ("v3-keys", "v3-versions"):
-        deleted = store.v3("kv/deleterange", key=b64(b"flood/"), range_end=b64(b"flood0"))
-        store.v3("kv/compaction", revision=deleted["header"]["revision"])
+        store.v3("kv/compaction", revision=delete_watched(store))
         # The deleted keys stay until a later revision is compacted.
         written = store.v3("kv/put", key=b64(b"next"))
         store.v3("kv/compaction", revision=written["header"]["revision"])

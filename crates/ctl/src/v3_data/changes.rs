@@ -36,7 +36,11 @@ impl WatchEnd {
 
 /// The events of one revision arrive together. Among all keys, the current revision has an event
 /// unless it is the compacted one.
-pub struct Changes(Duplex<WatchRequest>);
+pub struct Changes {
+    stream: Duplex<WatchRequest>,
+    /// The events of an incomplete revision. Fragments spare the memory of the node.
+    fragments: Vec<Event>,
+}
 
 impl Changes {
     pub async fn open(
@@ -47,14 +51,25 @@ impl Changes {
     ) -> Result<Changes, Status> {
         // A partitioned node then ends the stream instead of stalling it.
         let client = client.clone().with_metadata("hasleader", "true");
-        let create =
-            WatchCreateRequest { key, range_end, start_revision, prev_kv, ..<_>::default() };
-        client.watch(create).await.map(Changes)
+        let create = WatchCreateRequest {
+            key,
+            range_end,
+            start_revision,
+            prev_kv,
+            fragment: true,
+            ..<_>::default()
+        };
+        Ok(Changes { stream: client.watch(create).await?, fragments: Vec::new() })
     }
 
     /// Waits without a timeout. Cancel-safe.
     pub async fn next(&mut self) -> Result<WatchResponse, WatchEnd> {
-        let response = self.0.next().await?;
+        let mut response = self.stream.next().await?;
+        while response.fragment {
+            self.fragments.append(&mut response.events);
+            response = self.stream.next().await?;
+        }
+        response.events.splice(..0, std::mem::take(&mut self.fragments));
         match response.compact_revision {
             oldest @ 1.. => Err(WatchEnd::Compacted(oldest)),
             _ if response.canceled => {
@@ -67,7 +82,7 @@ impl Changes {
     /// Asks for a response without events, which follows all events up to its revision.
     pub async fn request_progress(&mut self) -> Result<(), Status> {
         let request_union = Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
-        self.0.send(WatchRequest { request_union }).await
+        self.stream.send(WatchRequest { request_union }).await
     }
 }
 

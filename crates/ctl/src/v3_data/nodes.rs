@@ -54,7 +54,7 @@ impl Nodes {
     }
 
     pub async fn try_read(&mut self, range: &RangeRequest) -> Result<RangeResponse, Status> {
-        self.attempt(async |client| client.call(range.clone()).await).await
+        self.attempt(async |client| read_page(client, range.clone()).await).await
     }
 
     pub async fn read(&mut self, range: &RangeRequest) -> Result<RangeResponse, KeyError> {
@@ -159,6 +159,22 @@ impl Nodes {
         match status.code() {
             Code::InvalidArgument | Code::OutOfRange => KeyError::Arguments(self.describe(status)),
             _ => KeyError::Failed(self.describe(status)),
+        }
+    }
+}
+
+/// Reads a range. Its limit, if it has one, is lowered until the node has the memory for it.
+pub async fn read_page(client: &Client, mut range: RangeRequest) -> Result<RangeResponse, Status> {
+    loop {
+        match client.call(range.clone()).await {
+            Err(status)
+                if status.code() == Code::ResourceExhausted
+                    && !is_rejection(&status)
+                    && range.limit > 1 =>
+            {
+                range.limit = (range.limit / 16).max(1)
+            }
+            result => return result,
         }
     }
 }

@@ -48,7 +48,9 @@ impl Watch {
         while self.events_left > 0 && !is_output_closed() {
             let response = stream.next().await?;
             self.has_warned = false;
-            if let oldest @ 1.. = response.compact_revision {
+            if let oldest @ 1.. = response.compact_revision
+                && response.cancel_reason.is_empty()
+            {
                 let why = format!("revision {next} has been compacted; the oldest is {oldest}");
                 return Err(Status::out_of_range(why));
             }

@@ -7,7 +7,7 @@ use etcd_proto::{
 };
 
 use super::Store;
-use crate::watch::{Common, Hub, Limits, Response, StreamId};
+use crate::watch::{Common, Hub, Limits, Page, Response, StreamId};
 use crate::{Command, KeyRange};
 
 pub const STREAM: StreamId = 0;
@@ -274,4 +274,94 @@ fn the_hubs_of_a_replica_share_the_limit_on_ranges_with_one_prefix() {
     first.hub.close(STREAM);
     let accepted = (RANGES..2 * RANGES).take_while(|number| is_accepted(second, *number));
     assert_eq!(accepted.count(), 255, "one of the first hub's ranges is still watched");
+}
+
+/// A member whose watcher 0 has got the first of three deletions at revision 6, and the read of the
+/// next one. Watcher 1 is idle.
+fn amid_a_revision() -> (Member, crate::watch::Fetch) {
+    let mut member = Member::new(Limits { delivery_bytes: 1, ..Limits::default() });
+    ["a", "ab", "b", "c"].into_iter().for_each(|key| member.put(key));
+    let all = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
+    member.apply(Command::DeleteRange(all));
+    member.watch(WatchCreateRequest { fragment: true, prev_kv: true, ..from(6) });
+    member.watch(from(0));
+    let fetch = member.hub.next_delivery().unwrap().fetch.unwrap().in_parts();
+    member.hub.fetched(STREAM, fetch.run(&member.store.reader()).unwrap());
+    member.hub.demand(STREAM);
+    let delivery = member.hub.next_delivery().unwrap();
+    assert_eq!(Vec::from_iter(delivery.responses.iter().map(describe)), ["0: [6]..."]);
+    member.hub.demand(STREAM);
+    (member, delivery.fetch.unwrap())
+}
+
+#[test]
+fn nothing_comes_between_the_parts_of_a_revision() {
+    let (mut member, fetch) = amid_a_revision();
+    member.put("a");
+    member.watch(from(0));
+    member.request_progress();
+    assert_eq!(member.read(), NOTHING);
+    member.hub.fetched(STREAM, fetch.run(&member.store.reader()).unwrap());
+    let responses = member.responses();
+    let expected = ["0: [6]...", "0: [6]", "2: created", "0: [7]", "1: [7]", "-1: progress 7"];
+    assert_eq!(Vec::from_iter(responses.iter().map(describe)), expected);
+    let deleted = responses[..2].iter().flat_map(|it| it.decode().events);
+    assert_eq!(Vec::from_iter(deleted.map(|it| it.prev_kv.unwrap().key)), ["ab", "b"]);
+}
+
+#[test]
+fn a_watcher_that_ends_amid_a_revision_releases_the_others() {
+    for ending in ["canceled at 0", "canceled at 7", "canceled at 8"] {
+        let (mut member, fetch) = amid_a_revision();
+        member.put("a");
+        member.apply(Command::Compact(7));
+        let mut page = fetch.run(&member.store.reader()).unwrap();
+        match ending {
+            "canceled at 0" => {
+                member.hub.request(STREAM, &CancelRequest(WatchCancelRequest { watch_id: 0 }))
+            }
+            "canceled at 8" => page = Page::refused("too large".into()),
+            _ => {}
+        }
+        member.hub.fetched(STREAM, page);
+        assert_eq!(member.read(), [&format!("0: {ending}"), "1: [7]"]);
+    }
+}
+
+#[test]
+fn parts_have_the_same_events_as_whole_pages() {
+    use etcd_proto::request_op::Request::{RequestDeleteRange, RequestPut};
+    let put = |key: &'static str| RequestPut(PutRequest { key: key.into(), ..<_>::default() });
+    let all = DeleteRangeRequest { key: "0".into(), range_end: "b".into(), prev_kv: false };
+    let success = [put("bb"), RequestDeleteRange(all), put("z"), put("b")];
+    let success = success.map(|it| etcd_proto::RequestOp { request: Some(it) }).to_vec();
+    for case in 0..60 {
+        let mut member = Member::new(Limits { delivery_bytes: 1 + case * 40, ..Limits::default() });
+        ["0", "a", "ab", "ac", "b"].into_iter().for_each(|key| member.put(key));
+        member.apply(Command::Txn(etcd_proto::TxnRequest {
+            success: success.clone(),
+            ..<_>::default()
+        }));
+        member.put("a");
+        let filters = [vec![], vec![0], vec![1]][case % 3].clone();
+        let fragment = case % 2 == 0;
+        let request = WatchCreateRequest { fragment, filters, prev_kv: true, ..from(2) };
+        member.watch(request.clone());
+        let expected = Vec::from_iter(member.responses().iter().flat_map(|it| it.decode().events));
+        member.watch(request);
+        let mut events = Vec::new();
+        while let Some(delivery) = member.hub.next_delivery() {
+            for response in delivery.responses.iter().filter(|it| !it.head.created) {
+                events.extend(response.decode().events);
+                let revision = |at: usize| Some(expected.get(at)?.kv.as_ref()?.mod_revision);
+                let is_split = revision(events.len() - 1) == revision(events.len());
+                assert!(response.head.fragment == is_split && (fragment || !is_split), "{case}");
+            }
+            if let Some(fetch) = delivery.fetch {
+                member.hub.fetched(STREAM, fetch.in_parts().run(&member.store.reader()).unwrap());
+            }
+            member.hub.demand(STREAM);
+        }
+        assert_eq!(events, expected, "{case}");
+    }
 }

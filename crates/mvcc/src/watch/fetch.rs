@@ -4,9 +4,12 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
+use super::parts::PartStart;
 use super::response::{Encoded, encode, revision_of};
 use super::searches::Searches;
 use super::selector::Selector;
+use crate::index::Key;
+use crate::rows::Position;
 use crate::{Error, Reader};
 
 /// A read that the hub needs. Run it on any thread and pass the page to
@@ -17,6 +20,9 @@ pub struct Fetch {
     pub(super) revisions: Range<i64>,
     pub(super) max_bytes: usize,
     pub(super) searches: Searches,
+    pub(super) allows_fragments: bool,
+    /// Set if it is read [in parts](Fetch::in_parts).
+    pub(super) part: Option<PartStart>,
 }
 
 /// The result of a [`Fetch`].
@@ -25,22 +31,39 @@ pub struct Page(pub(super) Contents);
 
 #[derive(Debug)]
 pub(super) enum Contents {
-    Events { events: Vec<Encoded>, next: i64 },
+    Events {
+        events: Vec<Encoded>,
+        next: i64,
+    },
+    /// More events of the same revision follow.
+    Part {
+        events: Vec<Encoded>,
+        rest: PartStart,
+    },
     Compacted(i64),
+    Refused(String),
 }
 
 impl Page {
+    /// Stands for a page that is too large to be read. It cancels its watcher.
+    #[doc(hidden)]
+    pub fn refused(reason: String) -> Page {
+        Page(Contents::Refused(reason))
+    }
+
     /// The size of its events.
     pub fn size_bytes(&self) -> usize {
         match &self.0 {
-            Contents::Events { events, .. } => events.iter().map(|(_, it)| it.len()).sum(),
-            Contents::Compacted(_) => 0,
+            Contents::Events { events, .. } | Contents::Part { events, .. } => {
+                events.iter().map(|(_, it)| it.len()).sum()
+            }
+            Contents::Compacted(_) | Contents::Refused(_) => 0,
         }
     }
 
     /// Keeps `guard` alive for as long as the last event.
     pub fn attach(&mut self, guard: impl Send + 'static) {
-        if let Contents::Events { events, .. } = &mut self.0
+        if let Contents::Events { events, .. } | Contents::Part { events, .. } = &mut self.0
             && let Some((_, last)) = events.last_mut()
         {
             *last = Bytes::from_owner(Guarded { event: std::mem::take(last), _guard: guard });
@@ -60,9 +83,20 @@ impl<Guard> AsRef<[u8]> for Guarded<Guard> {
 }
 
 impl Fetch {
+    /// The same read in the least memory, which may take longer or return a smaller page.
+    #[doc(hidden)]
+    pub fn in_parts(mut self) -> Fetch {
+        let position = Position::start_of(self.revisions.start);
+        self.part.get_or_insert(PartStart { position, key: Key::new() });
+        self
+    }
+
     /// Reads and encodes the events. Fails only if the store cannot be read.
     pub fn run(self, reader: &Reader) -> Result<Page, Error> {
-        let Fetch { selector, revisions, max_bytes, searches } = self;
+        if let Some(start) = &self.part {
+            return self.read_part(start, reader).map(Page);
+        }
+        let Fetch { selector, revisions, max_bytes, searches, .. } = self;
         let with_previous = selector.with_previous;
         let found = searches.find(reader, &selector, revisions.start, max_bytes);
         let history = match found

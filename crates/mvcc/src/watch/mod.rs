@@ -22,6 +22,7 @@ mod fetch;
 mod groups;
 mod hub;
 mod limits;
+mod parts;
 mod response;
 mod searches;
 mod selector;

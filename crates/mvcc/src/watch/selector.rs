@@ -14,8 +14,8 @@ pub(super) struct Selector {
     pub prefix: Bytes,
     pub with_previous: bool,
     pub size_bytes: usize,
-    skips_puts: bool,
-    skips_deletes: bool,
+    pub skips_puts: bool,
+    pub skips_deletes: bool,
 }
 
 impl Selector {

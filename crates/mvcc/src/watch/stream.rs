@@ -7,6 +7,7 @@ use etcd_proto::{Error, WatchCreateRequest};
 use super::fetch::{Contents, Fetch, Page};
 use super::groups::{GroupId, Groups};
 use super::limits::Limits;
+use super::parts::PartStart;
 use super::response::{Encoded, Response, WHOLE_STREAM};
 use super::selector::Selector;
 use super::{StreamId, WatchId};
@@ -69,6 +70,11 @@ pub(super) struct Stream {
     lagging: BTreeSet<(i64, WatchId)>,
     fetching: Fetching,
     outbox: Vec<Response>,
+    /// The watcher that has only a part of a revision. Clients merge consecutive fragments, so the
+    /// outbox and all other watchers wait for the rest.
+    split: Option<(WatchId, PartStart)>,
+    /// The responses up to its latest fragment, which go before the outbox.
+    unblocked: Vec<Response>,
     /// The start revisions of watchers that were created ahead of the hub.
     ahead: BTreeMap<WatchId, i64>,
     pub owes_progress: bool,
@@ -153,6 +159,7 @@ impl Stream {
         self.pending.remove(&(watcher.next, id));
         self.lagging.remove(&(watcher.next, id));
         self.ahead.remove(&id);
+        self.split.take_if(|(split, _)| *split == id);
         if self.fetching == Fetching::For(id) {
             self.fetching = Fetching::Abandoned;
         }
@@ -178,13 +185,26 @@ impl Stream {
 
     pub fn fetched(&mut self, Page(contents): Page, shared: &mut Shared) {
         let Fetching::For(id) = std::mem::take(&mut self.fetching) else { return };
+        let later = self.split.take().map(|_| std::mem::take(&mut self.outbox));
         match contents {
             Contents::Events { events, next } => {
                 self.send(id, events, next <= shared.revision, shared);
                 self.wake(id, |_| next);
             }
             Contents::Compacted(revision) => self.cancel(id, Some(revision), shared),
+            Contents::Part { events, rest } => {
+                self.send(id, events, true, shared);
+                self.outbox.last_mut().expect("a part has events").head.fragment = true;
+                self.unblocked.append(&mut self.outbox);
+                self.split = Some((id, rest));
+            }
+            // Clients know what to do after a compaction: they read the keys, and watch from there.
+            Contents::Refused(reason) => {
+                self.cancel(id, Some(shared.revision + 1), shared);
+                self.outbox.last_mut().expect("it was canceled").head.cancel_reason = reason;
+            }
         }
+        self.outbox.extend(later.into_iter().flatten());
     }
 
     /// Reports the revision to the idle watchers that asked for it and had no recent event.
@@ -204,6 +224,9 @@ impl Stream {
     }
 
     pub fn has_work(&self) -> bool {
+        if self.split.is_some() {
+            return self.fetching == Fetching::Nothing;
+        }
         !self.outbox.is_empty()
             || !self.pending.is_empty()
             || (self.fetching == Fetching::Nothing && !self.lagging.is_empty())
@@ -215,6 +238,13 @@ impl Stream {
     }
 
     pub fn deliver(&mut self, shared: &mut Shared) -> Delivery {
+        if let Some((id, rest)) = self.split.clone() {
+            let fetch = self.has_work().then(|| self.fetch(id, rest.position.revision, shared));
+            let fetch = fetch.map(|fetch| Fetch { part: Some(rest), ..fetch });
+            let responses = std::mem::take(&mut self.unblocked);
+            return Delivery { stream: self.id, responses, fetch };
+        }
+        self.outbox.splice(..0, self.unblocked.drain(..));
         self.serve_pending(shared);
         if self.owes_progress && (self.is_idle() || is_planted(shared.bug, Bug::EarlyProgress)) {
             self.owes_progress = false;
@@ -253,13 +283,19 @@ impl Stream {
             return None;
         }
         let (next, id) = self.lagging.pop_first()?;
+        Some(self.fetch(id, next, shared))
+    }
+
+    fn fetch(&mut self, id: WatchId, next: i64, shared: &mut Shared) -> Fetch {
         self.fetching = Fetching::For(id);
-        Some(Fetch {
+        Fetch {
             selector: shared.groups.get(self.watchers[&id].group).selector.clone(),
             revisions: next..shared.revision + 1,
             max_bytes: shared.limits.delivery_bytes,
             searches: shared.groups.common.searches.clone(),
-        })
+            allows_fragments: self.watchers[&id].allows_fragments,
+            part: None,
+        }
     }
 
     /// Clients resume after the header's revision, so it stays at the last event while the watcher

@@ -13,7 +13,7 @@ use super::rows::{
 use super::state::{State, Summary, listing_too_large, records, to_record, unreadable};
 use disk::{DiskView, Pairs, Space, StoreError};
 use kv::v2::{Failure, Indexed, Listing, Node, Ttl};
-use kv::{Key, MAX_LISTING_BYTES, Record, Refusal};
+use kv::{Key, Record, Refusal};
 use tree::{Directory, Kind, Nodes};
 
 /// The size of the parts of an export.
@@ -143,13 +143,14 @@ impl<'a> Reader<'a> {
 
     fn list(&self, prefix: &str, recursive: bool) -> Result<Vec<Node>, Refusal> {
         let (mut nodes, mut bytes) = (Vec::new(), [0; 2]);
+        let max_bytes = self.state.disk().memory().largest_listing_bytes();
         let mut push = |node: Result<Node, StoreError>| {
             let node = node.map_err(unreadable)?;
             // Directories have their own allowance, so that they do not lower the limit of keys.
             bytes[usize::from(node.dir)] += node.size_bytes();
             nodes.push(node);
-            match bytes.iter().any(|bytes| *bytes > MAX_LISTING_BYTES) {
-                true => Err(listing_too_large()),
+            match bytes.iter().any(|bytes| *bytes > max_bytes) {
+                true => Err(listing_too_large(max_bytes)),
                 false => Ok(()),
             }
         };

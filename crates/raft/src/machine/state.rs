@@ -23,7 +23,7 @@ use crate::types::SnapshotMeta;
 use disk::{Disk, DiskView, Pairs, Space, StoreError, decode};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::Ttl;
-use kv::{Answer, Command, Key, Listed, MAX_LISTING_BYTES, Record, Refusal, Scope, Weighed, apply};
+use kv::{Answer, Command, Key, Listed, Record, Refusal, Scope, Weighed, apply};
 use tree::{Countdown, Kind, Lease, Timers};
 
 /// All that is applied besides the records.
@@ -319,11 +319,12 @@ impl State {
         let (view, summary) = self.isolated_view()?;
         let mut records = Vec::new();
         let mut bytes = 0;
+        let max_bytes = self.disk.memory().largest_listing_bytes();
         for entry in self::records(&view, summary.state_number, prefix) {
             let (key, record) = entry.map_err(unreadable)?;
             bytes += Listed::entry_bytes(&key, &record);
-            if bytes > MAX_LISTING_BYTES {
-                return Err(listing_too_large());
+            if bytes > max_bytes {
+                return Err(listing_too_large(max_bytes));
             }
             records.push((key, record));
             if scope == Scope::Any {
@@ -468,9 +469,9 @@ pub fn unreadable(error: StoreError) -> Refusal {
     Refusal::Failed(format!("this replica cannot read its state: {error}"))
 }
 
-/// The error for a listing above [`MAX_LISTING_BYTES`].
-pub fn listing_too_large() -> Refusal {
+/// The error for a listing above its limit.
+pub fn listing_too_large(max_bytes: usize) -> Refusal {
     Refusal::TooLarge(format!(
-        "the directory holds more than {MAX_LISTING_BYTES} bytes; list a narrower one"
+        "the directory holds more than {max_bytes} bytes; list a narrower one"
     ))
 }

@@ -52,7 +52,9 @@ impl LeaseTimers {
     /// Sorts stored leases by the time that they have left.
     #[doc(hidden)]
     pub fn sort_by_expiry(&self, leases: &mut [Lease]) {
-        self.with(|lessor, now| leases.sort_by_cached_key(|it| lessor.remaining(it, now)));
+        // Expiries need the lock too, so it is not held while sorting.
+        let now = self.with(|_, now| now);
+        leases.sort_by_cached_key(|it| self.with(|lessor, _| lessor.remaining(it, now)));
     }
 
     /// Counts leases down and expires them. It never ends.

@@ -20,7 +20,7 @@ use crate::headroom::disk_room::disk_reserve_bytes;
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::clients::audit";
 /// A line lists this many keys at most, each with this many bytes at most.
-const MAX_KEYS: usize = 1024;
+pub const MAX_KEYS: usize = 1024;
 const MAX_KEY_BYTES: usize = 4096;
 const MAX_TARGET_BYTES: usize = 512;
 /// How often the counts of repeated rejections are written.

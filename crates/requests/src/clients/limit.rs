@@ -48,6 +48,11 @@ impl Limit {
         lock(&self.0).used()
     }
 
+    /// See [`Scheduler::set_throttled`].
+    pub(crate) fn set_throttled(&self, is_throttled: bool) {
+        self.change(|scheduler| scheduler.set_throttled(is_throttled));
+    }
+
     pub(crate) fn held_by(&self, client: u64) -> usize {
         lock(&self.0).held_by(client)
     }

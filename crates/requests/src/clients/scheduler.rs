@@ -40,6 +40,7 @@ pub enum Claim {
 /// The state of one limit. `W` is the way to tell a waiting request.
 pub struct Scheduler<W> {
     capacity: usize,
+    is_throttled: bool,
     max_waiting: usize,
     used: usize,
     clock: u64,
@@ -57,6 +58,7 @@ impl<W> Scheduler<W> {
         let (clients, connections, client_order, connection_order, waiting) = Default::default();
         Scheduler {
             capacity,
+            is_throttled: false,
             max_waiting,
             used: 0,
             clock: 0,
@@ -72,6 +74,23 @@ impl<W> Scheduler<W> {
         self.used
     }
 
+    /// While it is throttled, nothing is granted as long as over a quarter is in use. So every amount
+    /// still gets its turn, but fewer are held at once.
+    pub fn set_throttled(&mut self, is_throttled: bool) {
+        self.is_throttled = is_throttled;
+    }
+
+    /// How much must be released before an amount can be granted.
+    fn lacking(&self, amount: usize) -> usize {
+        let excess = self.used.saturating_sub(self.threshold());
+        excess.max((self.used + amount).saturating_sub(self.capacity))
+    }
+
+    /// The use above which nothing is granted.
+    fn threshold(&self) -> usize {
+        if self.is_throttled { self.capacity / 4 } else { self.capacity }
+    }
+
     pub fn held_by(&self, client: u64) -> usize {
         self.clients.get(&client).map_or(0, |share| share.held)
     }
@@ -83,7 +102,7 @@ impl<W> Scheduler<W> {
 
     /// Takes an amount if it is free, and nobody waits who would be served first.
     pub fn try_take(&mut self, holder: Holder, amount: usize) -> bool {
-        let fits = self.used + amount <= self.capacity
+        let fits = self.lacking(amount) == 0
             && self.first().is_none_or(|(first, _)| self.holds_less(holder, first, 1));
         if fits {
             self.take(holder, amount);
@@ -140,7 +159,7 @@ impl<W> Scheduler<W> {
 
     /// Gives the next request its amount, if that is free.
     pub fn serve_next(&mut self) -> Option<(Holder, usize, W)> {
-        let ticket = self.first().filter(|it| self.used + self.waiting[it].0 <= self.capacity)?;
+        let ticket = self.first().filter(|it| self.lacking(self.waiting[it].0) == 0)?;
         let (amount, waiter) = self.waiting.remove(&ticket)?;
         self.clock += 1;
         let turn = self.clock;
@@ -183,7 +202,7 @@ impl<W> Scheduler<W> {
         let (amount, may_preempt) = (self.waiting[&ticket].0, may_preempt(waiter));
         let must_yield = |other: Holder| {
             let (own, held) = self.holdings(waiter, other);
-            let is_huge = may_preempt && held > own && 4 * held > self.capacity;
+            let is_huge = may_preempt && held > own && 4 * held > self.threshold();
             (held >= 2 * (own + amount) || is_huge)
                 && !(spares_own && other.client == waiter.client)
         };
@@ -191,7 +210,7 @@ impl<W> Scheduler<W> {
         let others = others.filter(|(it, _)| must_yield(**it) && is_slow(**it));
         let mut others = Vec::from_iter(others.map(|(it, share)| (share.held, *it)));
         others.sort_unstable();
-        let mut lacking = (self.used + amount).saturating_sub(self.capacity);
+        let mut lacking = self.lacking(amount);
         let mut chosen = Vec::new();
         while let Some((held, holder)) = others.pop().filter(|_| lacking > 0) {
             lacking = lacking.saturating_sub(held);

@@ -83,6 +83,11 @@ impl Budget {
         self.all.used() * UNIT_BYTES + self.charged_bytes.load(Relaxed)
     }
 
+    /// Makes large reservations wait sooner. The room for small messages stays.
+    pub fn set_throttled(&self, is_throttled: bool) {
+        self.all.set_throttled(is_throttled);
+    }
+
     pub(super) fn has_waiters(&self) -> bool {
         self.queue.waiting() > 0
     }
@@ -169,13 +174,6 @@ impl Budget {
                 });
             }
         }
-    }
-
-    /// The rising amounts to reserve for a read of unknown size. The last one has no limit.
-    pub fn steps_from(&self, first_bytes: usize) -> impl Iterator<Item = usize> + use<> {
-        let middle = [8, 4, 2].map(|part| self.limit_bytes() / part);
-        let middle = middle.into_iter().filter(move |bytes| *bytes > first_bytes);
-        [first_bytes].into_iter().chain(middle).chain([usize::MAX])
     }
 
     /// Counts bytes that can neither wait nor be rejected. Their owner must free memory once

@@ -118,16 +118,17 @@ impl Service {
         render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
+        let max_bytes = self.context().headroom.gauge.largest_listing_bytes();
         // On Raft this normally makes it one page, and so a snapshot.
-        request.max_bytes = MAX_LISTING_BYTES;
+        request.max_bytes = max_bytes;
         let first = self.page_with(request.clone(), consistency, permit.clone()).await?;
         let mut all = Indexed::new(Listing::default(), first.index, first.position);
         let (mut page, mut bytes) = (first.value, 0);
         loop {
             request.limit -= page.nodes.iter().filter(|node| request.counts(node)).count();
             bytes += page.nodes.iter().map(Node::size_bytes).sum::<usize>();
-            if bytes > MAX_LISTING_BYTES {
-                let why = format!("the listing exceeds {MAX_LISTING_BYTES} bytes");
+            if bytes > max_bytes {
+                let why = format!("the listing exceeds {max_bytes} bytes");
                 return Err(Refusal::TooLarge(why).into());
             }
             all.value.directory = all.value.directory.or(page.directory);

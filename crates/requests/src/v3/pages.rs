@@ -1,10 +1,12 @@
 //! Reads history for lagging watchers, in bounded memory.
 //!
 //! A page holds whole revisions and belongs to one watcher, so one large deletion may be copied
-//! many times. Large pages therefore wait until earlier ones have been sent.
+//! many times. Large pages therefore wait until earlier ones have been sent. A revision that
+//! exceeds the budget is read in parts, if its watcher accepts fragments.
 
 use std::sync::Arc;
 
+use disk::MemoryGauge;
 use etcd_proto::Error;
 use mvcc::over_budget;
 use mvcc::watch::{Fetch, Page};
@@ -12,6 +14,7 @@ use raft::State;
 
 use crate::clients::Limit;
 use crate::context::Context;
+use crate::memory::ReadSteps;
 
 /// How many small pages are read concurrently.
 const MAX_SMALL_READS: usize = 2;
@@ -32,8 +35,12 @@ impl Pages {
         Pages { context, state, small_reads, large_read }
     }
 
+    pub fn memory(&self) -> &MemoryGauge {
+        &self.context.headroom.gauge
+    }
+
     /// Cancel-safe: a read that has begun keeps its turn until it ends.
-    pub async fn read(&self, fetch: Fetch) -> Result<Page, Error> {
+    pub async fn read(&self, mut fetch: Fetch) -> Result<Page, Error> {
         let turn = self.small_reads.take(1).await;
         let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
         drop(turn);
@@ -41,14 +48,22 @@ impl Pages {
             Err(error) if error == over_budget() => {}
             result => return result,
         }
-        let mut turn = self.large_read.take(1).await;
         let budget = &self.context.memory().v3_watchers;
-        for limit_bytes in budget.steps_from(SMALL_BYTES).skip(1) {
-            let memory = budget.reserve_eventually(limit_bytes).await;
-            let (result, (same_turn, mut memory)) =
-                self.run(fetch.clone(), limit_bytes, (turn, memory)).await?;
+        let mut steps = ReadSteps::new(budget, self.memory(), SMALL_BYTES);
+        loop {
+            if let Err(error) = steps.advance().await {
+                log::warn!("a v3 watcher is canceled: {error}");
+                return Ok(Page::refused(error.to_string()));
+            }
+            if steps.exceeds_budget() {
+                fetch = fetch.in_parts();
+            }
+            let turn = self.large_read.take(1).await;
+            let memory = budget.reserve_eventually(steps.reserved_bytes).await;
+            let (result, (_turn, mut memory)) =
+                self.run(fetch.clone(), steps.limit_bytes(), (turn, memory)).await?;
             match result {
-                Err(error) if error == over_budget() => turn = same_turn,
+                Err(error) if error == over_budget() => {}
                 result => {
                     let mut page = result?;
                     memory.shrink_to(page.size_bytes());
@@ -57,7 +72,6 @@ impl Pages {
                 }
             }
         }
-        Err(over_budget())
     }
 
     async fn run<Turn: Send + 'static>(

@@ -11,7 +11,7 @@ use mvcc::{Reader, over_budget};
 use tokio::time::Instant;
 
 use super::{INLINE_BYTES, V3, v3_error};
-use crate::memory::{Budget, RESPONSE_TIMEOUT, Reserved, SMALL_BYTES};
+use crate::memory::{Budget, RESPONSE_TIMEOUT, ReadSteps, Reserved, SMALL_BYTES};
 use crate::permit::Permit;
 
 /// A read that handles more than this also waits for its turn among the listings.
@@ -50,21 +50,22 @@ impl V3 {
         read: Arc<impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static>,
     ) -> Result<Reserved<T>, Error> {
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        for limit_bytes in budget.steps_from(LARGE_BYTES) {
-            let memory = budget.reserve(limit_bytes, deadline).await.map_err(v3_error)?;
-            let turn = match limit_bytes > LARGE_BYTES {
+        let mut steps = ReadSteps::new(budget, &self.context().headroom.gauge, LARGE_BYTES);
+        loop {
+            let memory = budget.reserve(steps.reserved_bytes, deadline).await.map_err(v3_error)?;
+            let turn = match steps.reserved_bytes > LARGE_BYTES {
                 true => Some(self.member.admitter.admit_large_read().await.map_err(v3_error)?),
                 false => None,
             };
+            let limit_bytes = steps.limit_bytes();
             let (v3, read) = (self.clone(), read.clone());
             let task = self.context().blocking(turn, move || {
                 read(&v3, &v3.reader(limit_bytes)).map(|value| Reserved { value, memory })
             });
             match task.await.map_err(|_| Error::Stopped)? {
-                Err(error) if error == over_budget() => {}
+                Err(error) if error == over_budget() => steps.advance().await?,
                 result => return result,
             }
         }
-        Err(over_budget())
     }
 }

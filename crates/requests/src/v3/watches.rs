@@ -49,7 +49,8 @@ struct Entry {
 }
 
 impl Watches {
-    pub(super) fn new(shared: Shared) -> Self {
+    pub(super) fn new(mut shared: Shared) -> Self {
+        shared.limits.recent_bytes = shared.pages.memory().cache_bytes(shared.limits.recent_bytes);
         Watches { shared: Arc::new(shared), hubs: Arc::default() }
     }
 
@@ -98,11 +99,12 @@ impl Watches {
 
     fn advance(&self, revision: i64, compacted: i64, changes: Option<Arc<Changes>>) {
         let bytes = changes.as_deref().map_or(0, size_bytes);
+        let max_bytes = self.shared.pages.memory().cache_bytes(MAX_BACKLOG_BYTES);
         let mut hubs = lock(&self.hubs);
         (hubs.revision, hubs.compacted) = (revision, compacted);
         for hub in hubs.all.iter().filter(|it| it.streams > 0) {
             hub.actor.do_send(match &changes {
-                Some(changes) if hub.hints.backlog_bytes.load(Relaxed) < MAX_BACKLOG_BYTES => {
+                Some(changes) if hub.hints.backlog_bytes.load(Relaxed) < max_bytes => {
                     hub.hints.backlog_bytes.fetch_add(bytes, Relaxed);
                     Input::Publish { changes: changes.clone(), bytes }
                 }

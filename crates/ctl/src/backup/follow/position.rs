@@ -9,7 +9,7 @@ use crate::backup::archive::catalog::Chain;
 use crate::backup::archive::directory::Directory;
 use crate::backup::archive::fingerprint;
 use crate::backup::archive::name::{FileName, Kind, Link};
-use crate::v3_data::nodes::etcd_error;
+use crate::v3_data::nodes::{etcd_error, read_page};
 use crate::v3_data::pager::Pager;
 use crate::v3_data::spool::detached;
 use crate::v3_data::times::TimeCursor;
@@ -102,7 +102,7 @@ impl Position {
         let Some(mut difference) = self.digest else { return Ok(()) };
         let mut pager = Pager::new(prefix_range(""));
         while let Some(request) = pager.request(revision) {
-            let page = match client.call(request).await {
+            let page = match read_page(client, request).await {
                 // The watch reports that.
                 Err(status) if etcd_error(&status) == Error::Compacted => return Ok(()),
                 page => page?,

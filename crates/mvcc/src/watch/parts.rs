@@ -1,0 +1,71 @@
+//! Reads a page that would exceed the memory budget. A single deletion may have more events than
+//! the memory holds.
+//!
+//! This search passes over all rows and is not shared between watchers, but it holds only the encoded
+//! events that the watcher wants. It stops within a revision if the watcher accepts fragments.
+
+use super::fetch::{Contents, Fetch};
+use super::response::{Encoded, encode};
+use crate::index::Key;
+use crate::key_range::Span;
+use crate::rows::{Change, Position, Version, history};
+use crate::{Error, Reader};
+
+/// Where a part begins: at a change, and within a deletion at a key.
+#[derive(Clone, Debug)]
+pub(super) struct PartStart {
+    pub position: Position,
+    /// Empty at the start of a revision.
+    pub key: Key,
+}
+
+impl Fetch {
+    /// Reads the whole revisions that fit into a page, or else the events of the first one only.
+    pub(super) fn read_part(&self, start: &PartStart, reader: &Reader) -> Result<Contents, Error> {
+        if start.position.revision < reader.compacted() {
+            return Ok(Contents::Compacted(reader.compacted()));
+        }
+        let mut query = reader.query();
+        let full_below = query.budget_bytes.saturating_sub(self.max_bytes);
+        let watched = self.selector.range.span();
+        let mut next =
+            if start.key.is_empty() { self.revisions.end } else { start.position.revision + 1 };
+        let mut events: Vec<Encoded> = Vec::new();
+        for row in history(query.rows, start.position..Position::start_of(next)) {
+            let row = row?;
+            let position = row.position;
+            if position.revision >= next {
+                break;
+            }
+            let mut version = Version { position, ..Version::default() };
+            let keys: &mut dyn Iterator<Item = Key> = match row.change()? {
+                Change::Put { key, attributes } if !self.selector.skips_puts => {
+                    version.attributes = attributes;
+                    &mut std::iter::once(Key::from_slice(key))
+                }
+                Change::Delete { key, end, .. } if !self.selector.skips_deletes => {
+                    let from = if position == start.position { &start.key[..] } else { &[] };
+                    let deleted = Span::new(key, end);
+                    &mut query.index.deleted_from(deleted, position, from.max(watched.key))
+                }
+                Change::Put { .. } | Change::Delete { .. } => continue,
+            };
+            let with_previous =
+                self.selector.with_previous && position.revision > reader.compacted();
+            for key in keys.take_while(|key| watched.contains(key)) {
+                if query.budget_bytes < full_below {
+                    if events.first().is_some_and(|(first, _)| *first < position.revision) {
+                        events.retain(|(revision, _)| *revision < position.revision);
+                        return Ok(Contents::Events { events, next: position.revision });
+                    } else if self.allows_fragments {
+                        return Ok(Contents::Part { events, rest: PartStart { position, key } });
+                    }
+                    next = position.revision + 1;
+                }
+                let event = query.event_of(&key, version, with_previous)?;
+                events.push((position.revision, encode(event, with_previous)));
+            }
+        }
+        Ok(Contents::Events { events, next })
+    }
+}
