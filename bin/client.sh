@@ -15,7 +15,7 @@
 #   bin/client.sh configs/ten-nodes.json put color green
 #   bin/client.sh configs/ten-nodes.json put flag -- --help
 #   bin/client.sh configs/ten-nodes.json get color
-#   bin/client.sh configs/ten-nodes.json debug log 127.0.0.1 8201
+#   bin/client.sh configs/ten-nodes.json debug log 127.0.0.1 10300
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
