@@ -32,7 +32,7 @@ impl Login {
             None if is_default(name) => users.token_holder(token)?.0.as_str(),
             None => return None,
         };
-        Some(Login { name: name.to_owned(), token: Some(Token::of(token)) })
+        Some(Login { name: name.to_owned(), token: users.0.get(name)?.token.clone() })
     }
 
     pub fn name(&self) -> &str {

@@ -14,6 +14,8 @@ use actix_service::{Service, fn_service};
 use actix_tls::connect::{ConnectError, ConnectInfo, Connection};
 use address::Address;
 use awc::http::Uri;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use tls::{Files, Tls, TlsError, ipv6_alias};
 
 use super::destination::Destination;
@@ -63,8 +65,9 @@ struct Prepared {
 
 impl From<Security> for Prepared {
     fn from(Security { tls, token }: Security) -> Self {
-        // A token read from a file ends with a newline, which a header cannot hold.
-        let token = token.map(|token| token.trim().to_owned()).filter(|token| !token.is_empty());
+        // A token read from a file may have a line end or a byte order mark.
+        let token = token.map(|token| token.trim_start_matches('\u{feff}').trim().to_owned());
+        let token = token.filter(|token| !token.is_empty());
         Prepared { tls: tls.as_ref().map(Tls::client), source: tls, token }
     }
 }
@@ -106,10 +109,13 @@ impl Credentials {
     /// The `Authorization` header for a URL. The token is sent only over TLS or loopback, unless
     /// the environment allows plain text.
     pub(super) fn authorization(&self, url: &str) -> Option<String> {
-        let is_allowed = || env::var_os(PLAINTEXT_VARIABLE).is_some_and(|value| value == "1");
         self.read(|prepared| {
-            let token = prepared.token.as_ref().filter(|_| stays_secret(url) || is_allowed())?;
-            Some(format!("Bearer {token}"))
+            let token = prepared.token.as_ref().filter(|_| Security::may_send_token_to(url))?;
+            Some(if basic_login(token).is_some() {
+                token.clone()
+            } else {
+                format!("Bearer {token}")
+            })
         })
     }
 
@@ -190,6 +196,24 @@ impl Security {
     pub fn tls_of_process() -> Option<Tls> {
         prepared().source.clone()
     }
+
+    /// A token that logs in with exactly this password, to etcd's users and to a users file.
+    #[doc(hidden)]
+    pub fn login_token(name: &str, password: &str) -> String {
+        format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
+    }
+
+    /// Whether requests to this URL carry the token.
+    #[doc(hidden)]
+    pub fn may_send_token_to(url: &str) -> bool {
+        stays_secret(url) || env::var_os(PLAINTEXT_VARIABLE).is_some_and(|value| value == "1")
+    }
+}
+
+/// The `NAME:PASSWORD` in a [`Security::login_token`].
+pub(super) fn basic_login(token: &str) -> Option<String> {
+    let decoded = STANDARD.decode(token.strip_prefix("Basic ")?).ok()?;
+    String::from_utf8(decoded).ok().filter(|login| login.contains(':'))
 }
 
 /// The bounds of an [`http_client`].

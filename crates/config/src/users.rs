@@ -103,6 +103,8 @@ impl Users {
     }
 
     fn read(text: &[u8]) -> Result<Users, Problem> {
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         json::top_level_keys(text)?;
         let users: Users = json::parse(text)?;
         users.sense()?;
@@ -149,7 +151,11 @@ impl Users {
     /// The name and user that a token alone authenticates. If several users share it, that is
     /// the one whose rights all the others have too, if any.
     pub fn token_holder(&self, token: &str) -> Option<(&String, &User)> {
-        let token = Some(Token::of(token));
+        spellings(token).find_map(|token| self.holder(token))
+    }
+
+    fn holder(&self, token: Token) -> Option<(&String, &User)> {
+        let token = Some(token);
         let holders = self.0.iter().filter(|(_, user)| user.token == token);
         holders.clone().find(|(_, least)| {
             let keys = least.keys.as_deref();
@@ -159,8 +165,14 @@ impl Users {
 
     /// The user of this name, if the token is its own.
     pub fn by_name(&self, name: &str, token: &str) -> Option<&User> {
-        self.0.get(name).filter(|user| user.token == Some(Token::of(token)))
+        self.0.get(name).filter(|user| spellings(token).any(|token| user.token == Some(token)))
     }
+}
+
+/// The hashes of a token as it was sent, and without what an editor has added to its file.
+fn spellings(token: &str) -> impl Iterator<Item = Token> {
+    let cleaned = Some(crate::secret_text(token)).filter(|cleaned| *cleaned != token);
+    [token].into_iter().chain(cleaned).map(Token::of)
 }
 
 #[cfg(test)]

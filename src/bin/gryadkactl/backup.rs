@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use gryadka::client::Endpoint;
 use gryadka::ctl::{
     ControlError, FileKind, Merge, RestoreOptions, When, boxed, how_to_go_on, is_stream, say,
     verify_archive, verify_backup, warn,
@@ -10,7 +9,7 @@ use gryadka::ctl::{
 use structopt::StructOpt;
 
 use super::follow;
-use super::nodes::{Chosen, Nodes, Prefer};
+use super::nodes::{Address, Chosen, Nodes, Prefer};
 
 /// Back up all keys of a running cluster to a file
 ///
@@ -40,7 +39,7 @@ pub struct Backup {
     nodes: Nodes,
     /// Back up this gryadka or raftkvd node, or the v2 keys of this etcd server, instead
     #[structopt(long, value_name = "HOST:PORT", conflicts_with_all = &["verify", "endpoints"])]
-    etcd: Option<Endpoint>,
+    etcd: Option<Address>,
     /// Verify an existing backup or archive instead of creating one
     #[structopt(long)]
     verify: bool,
@@ -103,7 +102,7 @@ pub struct Restore {
     nodes: Nodes,
     /// Restore to this etcd server or gryadka node instead
     #[structopt(long, value_name = "HOST:PORT", conflicts_with = "endpoints")]
-    etcd: Option<Endpoint>,
+    etcd: Option<Address>,
     /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
     merge: Option<Merge>,
@@ -153,35 +152,41 @@ pub struct AbortRestore {
     nodes: Nodes,
     /// Use this node instead
     #[structopt(long, value_name = "HOST:PORT", conflicts_with = "endpoints")]
-    etcd: Option<Endpoint>,
+    etcd: Option<Address>,
 }
 
 /// Saves all keys, or checks a file, and ends the process.
 pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> ! {
+    let is_one_server = etcd.is_some();
+    let nodes = nodes.or_only(etcd);
     if follow {
-        follow::run(&nodes.or_only(etcd), &file, following);
+        follow::run(&nodes.endpoints(Prefer::ClusterFile), &file, following);
     }
     if verify && file.is_dir() {
         let verified = super::in_background(move || verify_archive(&file));
         super::run(verified, ControlError::exit_status, "interrupted");
     }
-    let save = async |path: &Path| match etcd {
-        Some(etcd) => boxed::back_up_listed(&etcd, path).await,
-        None => boxed::back_up(&sources(&nodes), path).await,
-    };
+    let chosen = (!verify).then(|| nodes.choose(Prefer::ClusterFile));
     let done = async {
-        match verify {
-            true => say(&format!("{} keys", verify_backup(&file)?)),
-            false => report(&file, &format!("{} keys", FileKind::Backup.save(&file, save).await?)),
-        }
+        let Some(chosen) = &chosen else {
+            say(&format!("{} keys", verify_backup(&file)?));
+            return Ok(());
+        };
+        let save = async |path: &Path| match chosen {
+            Chosen::Endpoints(server) if is_one_server => {
+                boxed::back_up_listed(&server[0], path).await
+            }
+            _ => boxed::back_up(&sources(chosen), path).await,
+        };
+        report(&file, &format!("{} keys", FileKind::Backup.save(&file, save).await?));
         Ok(())
     };
     super::run(done, ControlError::exit_status, "interrupted; nothing was saved")
 }
 
 /// The listeners that may provide a backup, admin listeners first.
-fn sources(nodes: &Nodes) -> Vec<String> {
-    match nodes.choose(Prefer::ClusterFile) {
+fn sources(chosen: &Chosen) -> Vec<String> {
+    match chosen {
         Chosen::Endpoints(endpoints) => endpoints.iter().map(|it| it.url().to_owned()).collect(),
         Chosen::Cluster(cluster) => {
             let admins = cluster.in_order().filter_map(|node| node.admin_url());
@@ -219,7 +224,9 @@ pub fn run_restore(restore: Restore) -> ! {
         ignores_limits: restore.ignore_limits,
         is_dry_run: dry_run,
     };
-    let endpoints = nodes.or_only(etcd);
+    let nodes = nodes.or_only(etcd);
+    nodes.require_named();
+    let endpoints = nodes.endpoints(Prefer::ClusterFile);
     let done = async {
         if options.replaces_expiring && merge != Some(Merge::Replace) {
             return Err(ControlError::Arguments("--replace-expiring needs --merge replace".into()));
@@ -237,7 +244,9 @@ pub fn run_restore(restore: Restore) -> ! {
 
 /// Ends an unfinished restore, and exits.
 pub fn run_abort(AbortRestore { nodes, etcd }: AbortRestore) -> ! {
-    let endpoints = nodes.or_only(etcd);
+    let nodes = nodes.or_only(etcd);
+    nodes.require_named();
+    let endpoints = nodes.endpoints(Prefer::ClusterFile);
     super::run(
         boxed::abort_restore(&endpoints),
         ControlError::exit_status,

@@ -50,6 +50,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Imports, and ends the process.
 pub fn run(arguments: Arguments) -> ! {
     let Arguments { nodes, acceptors, quorum, dry_run, timeout } = arguments;
+    nodes.require_named();
     let endpoints = nodes.endpoints(Prefer::ClusterFile);
     let import = Import { acceptors, quorum, is_dry: dry_run };
     let interrupted = "interrupted; imported keys are kept; run the same command again to resume";

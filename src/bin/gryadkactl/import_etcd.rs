@@ -8,7 +8,7 @@ use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::tls::{Files, Tls};
 use structopt::StructOpt;
 
-use super::nodes::Nodes;
+use super::nodes::{Address, Nodes, Prefer};
 
 /// Import the v3 keys and leases of a running etcd into a Raft cluster
 ///
@@ -32,7 +32,7 @@ pub struct Arguments {
     nodes: Nodes,
     /// Import into this gryadka or raftkvd node instead
     #[structopt(long, value_name = "HOST:PORT", conflicts_with = "endpoints")]
-    into: Option<Endpoint>,
+    into: Option<Address>,
     /// Save a backup file instead of importing; - is standard output
     #[structopt(long, value_name = "FILE", parse(from_os_str))]
     #[structopt(conflicts_with_all = &["into", "endpoints", "merge", "bump-index"])]
@@ -96,7 +96,10 @@ pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Argumen
             super::backup::report(&path, &format!("{keys} keys"));
             return Ok(());
         }
-        let (target, bump) = (nodes.or_only(into), bump_index.unwrap_or(DEFAULT_INDEX_BUMP));
+        let nodes = nodes.or_only(into).ignoring_etcdctl();
+        nodes.require_named();
+        let target = nodes.endpoints(Prefer::ClusterFile);
+        let bump = bump_index.unwrap_or(DEFAULT_INDEX_BUMP);
         let written = boxed::import_etcd(&source.connect().await?, &target, merge, bump).await?;
         say(&format!("{written} keys written"));
         Ok(())

@@ -67,8 +67,9 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
         format: write.unwrap_or(Format::Table),
         has_summary: !no_summary && !is_omitted,
     };
+    let chosen = nodes.choose(Prefer::ClusterFile);
     let shown = async {
-        match nodes.choose(Prefer::ClusterFile) {
+        match chosen {
             Chosen::Endpoints(endpoints) => boxed::show_status_at(&endpoints, options).await,
             Chosen::Cluster(cluster) => boxed::show_status_of(&cluster, options).await,
         }
@@ -79,8 +80,9 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
 /// Shows the samples, and exits.
 pub fn top(Top { nodes, every, count }: Top) -> ! {
     let every = every.unwrap_or(Duration::from_secs(1));
+    let chosen = nodes.choose(Prefer::ClusterFile);
     let shown = async {
-        match nodes.choose(Prefer::ClusterFile) {
+        match chosen {
             Chosen::Endpoints(endpoints) => boxed::show_top_at(&endpoints, every, count).await,
             Chosen::Cluster(cluster) => boxed::show_top_of(&cluster, every, count).await,
         }

@@ -17,6 +17,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use structopt::StructOpt;
 
+use super::credentials::variable;
 use super::nodes::{Nodes, Prefer};
 
 #[derive(StructOpt)]
@@ -71,13 +72,19 @@ impl Target {
         self.nodes.endpoints(Prefer::Endpoints)
     }
 
+    /// See [`Nodes::require_named`].
+    pub fn require_named(&self) {
+        self.nodes.require_named();
+    }
+
     pub fn timeout(&self) -> Duration {
-        let from_environment = || {
-            let text = std::env::var("GRYADKA_TIMEOUT").ok().filter(|text| !text.is_empty())?;
-            let invalid = |why| fail(EXIT_BAD_CONFIG, format!("GRYADKA_TIMEOUT: {why}"));
-            Some(parse_duration(&text).unwrap_or_else(invalid))
+        let read = |name| {
+            let invalid = |why| fail(EXIT_BAD_CONFIG, format!("{name}: {why}"));
+            Some(parse_duration(&variable(name)?).unwrap_or_else(invalid))
         };
-        self.timeout.or_else(from_environment).unwrap_or(TIMEOUT)
+        let etcdctls = self.nodes.follows_etcdctl().then_some("ETCDCTL_COMMAND_TIMEOUT");
+        let ours = self.timeout.or_else(|| read("GRYADKA_TIMEOUT"));
+        ours.or_else(|| read(etcdctls?)).unwrap_or(TIMEOUT)
     }
 }
 
@@ -125,6 +132,9 @@ pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
 
 /// Like [`perform`], for a put whose value may expire.
 pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
+    if matches!(command, KeyCommand::DeleteAll { .. }) {
+        options.target.require_named();
+    }
     let format = options.write.unwrap_or(KeyFormat::Simple);
     let (endpoints, timeout) = (options.target.endpoints(), options.target.timeout());
     let done = async {

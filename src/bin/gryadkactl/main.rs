@@ -8,6 +8,9 @@ mod chart;
 mod check;
 mod clients;
 mod coordination;
+mod credentials;
+mod deploy;
+mod etcdctl;
 mod follow;
 mod import;
 mod import_etcd;
@@ -18,18 +21,19 @@ mod log;
 mod nodes;
 mod recover;
 mod scrub;
+mod undo;
 mod upgrade;
 mod user;
 mod v3;
 
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, TryFutureExt};
-use gryadka::config::{Cluster, DeployError, Deployment, EXIT_BAD_CONFIG, write_deployment};
-use gryadka::ctl::{FileKind, KeyCommand, is_stream, output_failure, say};
+use gryadka::config::EXIT_BAD_CONFIG;
+use gryadka::ctl::{KeyCommand, is_stream, output_failure, say};
 use gryadka::process::{self, fail, input_path, named_path};
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, Shell};
@@ -44,6 +48,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
     after_help = "COMMANDS BY TASK:
     Use keys             get, put, cas, del, incr, ls, watch, v3
     Coordinate           lock, elect
+    Undo                 history, revert
     Set up               deploy, check, certs, user, completions
     Inspect              status, top, clients, debug, scrub, log
     Change the cluster   acceptors, upgrade, chaos
@@ -68,7 +73,12 @@ ENVIRONMENT:
     GRYADKA_CACERT             trusted CA certificate, such as certs/ca.pem
     GRYADKA_TOKEN              authentication token
     GRYADKA_CERT, GRYADKA_KEY  client certificate and key, instead of a token
-    GRYADKA_PLAINTEXT_TOKEN=1  send the token to other hosts even without TLS"
+    GRYADKA_PLAINTEXT_TOKEN=1  send the token to other hosts even without TLS
+
+    Without --cluster, --endpoints and their variables, a command connects as
+    etcdctl does: to ETCDCTL_ENDPOINTS or else 127.0.0.1:2379. ETCDCTL_CACERT,
+    ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER and ETCDCTL_PASSWORD then supply
+    the credentials that the options and the variables above leave out."
 )]
 enum Command {
     /// Generate each node's deployment file from a cluster file
@@ -193,6 +203,10 @@ enum Command {
     Lock(coordination::Lock),
     Elect(coordination::Elect),
     V3(v3::Command),
+    History(undo::History),
+    #[structopt(usage = "gryadkactl revert [FLAGS] [OPTIONS] --prefix <PREFIX>... --to <WHEN>
+    gryadkactl revert [FLAGS] [OPTIONS] <KEY> --to <WHEN>")]
+    Revert(undo::Revert),
     /// Print a node's internal state as JSON
     #[structopt(after_help = "EXAMPLES:
     gryadkactl debug all --cluster configs/gryadka-cluster.json
@@ -233,6 +247,14 @@ enum Command {
     },
 }
 
+impl Command {
+    /// Other commands get their credentials from [`nodes::Nodes::choose`], or need none.
+    fn connects_without_nodes(&self) -> bool {
+        use Command::{Acceptors, Chaos, Check, Debug, Recover};
+        matches!(self, Acceptors(_) | Chaos(_) | Check(_) | Debug { .. } | Recover(_))
+    }
+}
+
 // Which cluster, wherever a command needs its file. What begins with three slashes here
 // would replace what the commands say of themselves.
 #[derive(StructOpt)]
@@ -253,16 +275,19 @@ const INTERRUPTED: i32 = 130;
 fn main() {
     gryadka::process::end_on_panic();
     gryadka::ctl::run_if_lock_guard();
-    let words = legacy::translate(std::env::args_os().collect());
+    let words = etcdctl::with_command_first(std::env::args_os().collect());
+    if let Some(error) = etcdctl::redirection(&words) {
+        fail(EXIT_BAD_CONFIG, error);
+    }
+    let words = legacy::translate(words);
     let words = coordination::with_lossy_command(words);
-    let command = process::arguments_from(words, v3::binary_key);
-    // Certificates are made before somebody can use them.
-    if !matches!(command, Command::Certs(_) | Command::User(_) | Command::Deploy { .. }) {
+    let command: Command = process::arguments_from(words, v3::binary_key);
+    if command.connects_without_nodes() {
         process::secure_connections();
     }
     match command {
         Command::Deploy { cluster, names, out } => {
-            deploy(cluster, &names, out.unwrap_or_else(|| "deployment".into()));
+            deploy::run(cluster, &names, out.unwrap_or_else(|| "deployment".into()));
         }
         Command::Chart(arguments) => chart::run(arguments),
         Command::Check(arguments) => check::run(arguments),
@@ -303,6 +328,8 @@ fn main() {
         Command::Lock(arguments) => coordination::lock(arguments, coordination::Keyspace::V2),
         Command::Elect(arguments) => coordination::elect(arguments, coordination::Keyspace::V2),
         Command::V3(command) => v3::run(command),
+        Command::History(arguments) => undo::history(arguments),
+        Command::Revert(arguments) => undo::revert(arguments),
         Command::Debug { variable, options } => keys::debug(&options, &variable),
         Command::Acceptors(command) => acceptors::run(command),
         Command::Chaos(command) => chaos::run(command),
@@ -356,6 +383,7 @@ fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted
     });
     match result {
         Ok(Ok(())) => end(),
+        Ok(Err((1, error))) => fail(1, etcdctl::with_tls_hint(error)),
         Ok(Err((status, error))) => fail(status, error),
         Err(is_sigint) => {
             gryadka::ctl::warn(interrupted);
@@ -374,45 +402,5 @@ fn end() -> ! {
         Some(error) => {
             fail(1, format!("the command succeeded, but the output cannot be written: {error}"))
         }
-    }
-}
-
-/// The deployment files in a directory that have the name of a node of this cluster and
-/// are of another one, with its name.
-fn files_of_others(cluster: &Cluster, out: &Path) -> Vec<(PathBuf, String)> {
-    let paths = cluster.deployments().keys().map(|node| out.join(format!("{node}.json")));
-    let others = paths.filter_map(|path| {
-        let other = Deployment::load(&path).ok()?.cluster;
-        (other != cluster.name()).then_some((path, other))
-    });
-    others.collect()
-}
-
-fn deploy(file: PathBuf, names: &[String], out: PathBuf) -> ! {
-    let cluster = Cluster::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
-    for node in cluster.in_order() {
-        let acceptor = node.actors.acceptor.as_ref().map(|acceptor| acceptor.id.to_string());
-        let is_named = |name: &String| *name == node.node || Some(name) == acceptor.as_ref();
-        if names.is_empty() || names.iter().any(is_named) {
-            let checked = FileKind::Deployment.check(&out.join(format!("{}.json", node.node)));
-            checked.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
-        }
-    }
-    let replaced = files_of_others(&cluster, &out);
-    match write_deployment(&cluster, names, &out) {
-        Ok(written) => {
-            for (path, other) in replaced.iter().filter(|(path, _)| written.contains(path)) {
-                eprintln!(
-                    "{} belonged to cluster {other:?} and was overwritten; see gryadkactl deploy --out",
-                    path.display()
-                );
-            }
-            written.iter().for_each(|path| say(&path.display().to_string()));
-            end()
-        }
-        Err(error @ DeployError::UnknownName { .. }) => {
-            fail(EXIT_BAD_CONFIG, format!("{}: {error}", file.display()))
-        }
-        Err(error @ DeployError::Write { .. }) => fail(1, error),
     }
 }

@@ -28,6 +28,9 @@ pub enum Command {
 /// Runs the command and exits.
 pub fn run(command: Command) -> ! {
     let (Command::Status(nodes) | Command::Finish(nodes)) = &command;
+    if matches!(command, Command::Finish(_)) {
+        nodes.require_named();
+    }
     let endpoints = nodes.endpoints(Prefer::Endpoints);
     let done = async {
         match command {

@@ -64,7 +64,12 @@ pub fn run(Arguments { name, file, role, keys, keep_token, remove }: Arguments) 
         None
     } else {
         let role = role.or(former.as_ref().map(|former| former.role));
-        let role = role.unwrap_or_else(|| fail(EXIT_BAD_CONFIG, "a new user needs a --role"));
+        let role = role.unwrap_or_else(|| {
+            fail(
+                EXIT_BAD_CONFIG,
+                "a new user needs a --role; for etcd's users, use `etcdctl user` instead",
+            )
+        });
         let kept = former.as_ref().and_then(|former| former.token.clone());
         let former = former.and_then(|former| former.keys).filter(|_| role != Role::Admin);
         let keys = keys.or(former).filter(|keys| !keys.is_empty());

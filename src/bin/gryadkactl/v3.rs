@@ -1,12 +1,11 @@
 //! `gryadkactl v3`: the key commands for the etcd v3 keyspace.
 
 use std::ffi::OsStr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
 use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{HistoryQuery, KeyError, KeyFormat, Revert, Selection, V3Keys, When, boxed};
+use gryadka::ctl::{KeyError, KeyFormat, V3Keys, When, boxed};
 use gryadka::process::fail;
 use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
@@ -14,6 +13,7 @@ use structopt::clap::{AppSettings, ArgMatches};
 
 use super::coordination::{self, Keyspace, parse_ttl};
 use super::keys::{Target, run_with_hint, value_up_to};
+use super::undo;
 
 /// Read, write, watch, lock and revert etcd v3 keys (Raft only)
 ///
@@ -102,91 +102,19 @@ pub enum Command {
         #[structopt(name = "REVISION")]
         revision: When,
     },
-    /// List the past changes of a key with their revisions and times, oldest first
-    #[structopt(after_help = "EXAMPLES:
-    gryadkactl v3 history --prefix /shop/ --since '1h ago'
-    gryadkactl v3 history /shop/price --from /backups/archive")]
-    History {
-        #[structopt(flatten)]
-        options: Options,
-        /// The key
-        #[structopt(name = "KEY", parse(from_os_str = bytes))]
-        key: Bytes,
-        /// List the changes of the keys that start with KEY
-        #[structopt(long)]
-        prefix: bool,
-        /// Start at this revision, or after this time (default: the oldest revision)
-        #[structopt(long, value_name = "WHEN")]
-        since: Option<When>,
-        /// End at this revision or time
-        #[structopt(long, default_value = "current", value_name = "WHEN")]
-        until: When,
-        /// List at most N changes
-        #[structopt(long, value_name = "N")]
-        limit: Option<usize>,
-        /// Read this archive instead of the cluster
-        #[structopt(long, value_name = "DIR", parse(from_os_str))]
-        from: Option<PathBuf>,
-    },
-    /// Put keys back as they were at a revision or time
-    ///
-    /// Without --yes, it only shows what it would create, change and delete. It leaves keys with
-    /// leases alone, and keys that change while it runs. If it is interrupted, run it again with
-    /// the revision that it was reverting to.
-    #[structopt(after_help = "EXAMPLES:
-    gryadkactl v3 revert /shop/price --to 41
-    gryadkactl v3 revert --prefix /shop/ --to '10m ago'
-    gryadkactl v3 revert --prefix /shop/ --to 41 --deleted-only --yes
-    gryadkactl v3 revert --pattern '/registry/*/shop/*' --from archive --to 14:05
-    gryadkactl v3 revert --prefix /shop/ --from monday.backup
-
-EXIT CODES:
-    0  the keys are reverted, or the changes are shown
-    1  incomplete, or the keys do not fit: the message says how to go on
-    2  invalid arguments, an unknown KEY, a compacted revision, or a damaged
-       source; nothing was written
-    4  some keys changed meanwhile, and are listed; all others are reverted
-    5  incomplete, and the outcome of the last writes is unknown")]
+    History(undo::History),
     #[structopt(usage = "gryadkactl v3 revert [FLAGS] [OPTIONS] --prefix <PREFIX>... --to <WHEN>
     gryadkactl v3 revert [FLAGS] [OPTIONS] <KEY> --to <WHEN>")]
-    Revert {
-        #[structopt(flatten)]
-        target: Target,
-        /// Revert only this key
-        #[structopt(name = "KEY", parse(from_os_str = bytes), conflicts_with_all = &["prefix", "pattern"])]
-        key: Option<Bytes>,
-        /// Revert the keys that start with PREFIX; may be repeated
-        #[structopt(long, value_name = "PREFIX", number_of_values = 1, parse(from_os_str = bytes))]
-        #[structopt(required_unless_one = &["pattern", "KEY"])]
-        prefix: Vec<Bytes>,
-        /// Revert the keys that match PATTERN, in which * stands for any text; may be repeated
-        #[structopt(long, value_name = "PATTERN", number_of_values = 1, parse(from_os_str = bytes))]
-        pattern: Vec<Bytes>,
-        /// The revision or time to go back to
-        #[structopt(long, value_name = "WHEN", required_unless = "from")]
-        to: Option<When>,
-        /// Take the keys from this archive, backup or etcd snapshot, not from the history
-        #[structopt(long, value_name = "PATH", parse(from_os_str))]
-        from: Option<PathBuf>,
-        /// Only bring back deleted keys, and leave all existing keys alone
-        #[structopt(long)]
-        deleted_only: bool,
-        /// Write even if the keys seem not to fit the quota, the memory or the disk
-        #[structopt(long)]
-        ignore_limits: bool,
-        /// Make the changes
-        #[structopt(long)]
-        yes: bool,
-    },
+    Revert(undo::Revert),
 }
 
 #[derive(StructOpt)]
 pub struct Options {
     #[structopt(flatten)]
-    target: Target,
+    pub target: Target,
     /// Output format (default: simple)
     #[structopt(short = "w", long, value_name = "FORMAT", possible_values = &["simple", "json"])]
-    write: Option<KeyFormat>,
+    pub write: Option<KeyFormat>,
 }
 
 #[derive(StructOpt)]
@@ -204,11 +132,15 @@ pub struct ReadOptions {
 
 /// The key of a `v3` command: the only argument that may contain arbitrary bytes.
 pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
-    let command = matches.subcommand_matches("v3")?.subcommand().1?;
+    let command = match matches.subcommand() {
+        ("v3", group) => group?.subcommand().1?,
+        ("history" | "revert", command) => command?,
+        _ => return None,
+    };
     command.value_of("KEY").or(command.value_of("PREFIX")).or(command.value_of("prefix"))
 }
 
-fn bytes(argument: &OsStr) -> Bytes {
+pub fn bytes(argument: &OsStr) -> Bytes {
     Bytes::copy_from_slice(argument.as_encoded_bytes())
 }
 
@@ -246,58 +178,27 @@ pub fn run(command: Command) -> ! {
             options.run(WRITING, |keys| boxed::v3_put(keys, key, value, ttl))
         }
         Command::Del { options, key, prefix: true, yes } => {
+            options.target.require_named();
             options.run(WRITING, |keys| boxed::v3_delete_prefix(keys, key, yes))
         }
         Command::Del { options, key, .. } => {
             options.run(WRITING, |keys| boxed::v3_delete(keys, key))
         }
         Command::Compact { options, revision } => {
+            options.target.require_named();
             options.run(WRITING, async |keys| boxed::v3_compact(keys, revision).await)
         }
-        Command::History { options, key, prefix: is_prefix, since, until, limit, from } => {
-            let count = limit.unwrap_or(usize::MAX);
-            let query = HistoryQuery { key, is_prefix, since, until, count };
-            let Some(path) = from else {
-                options.run(READING, |keys| boxed::v3_history(keys, query))
-            };
-            let format = options.write.unwrap_or(KeyFormat::Simple);
-            let list = super::in_background(move || query.of_archive(&path, format));
-            super::run(list, KeyError::exit_status, READING)
-        }
-        Command::Revert {
-            target,
-            key,
-            prefix,
-            pattern,
-            to,
-            from,
-            deleted_only,
-            ignore_limits,
-            yes,
-        } => {
-            let selection = Selection { prefixes: prefix, patterns: pattern };
-            let revert = Revert {
-                key,
-                selection,
-                ignores_limits: ignore_limits,
-                to,
-                from,
-                is_deleted_only: deleted_only,
-                is_confirmed: yes,
-            };
-            let interrupted = if yes { REVERTING } else { READING };
-            Options { target, write: None }.run(interrupted, |keys| boxed::v3_revert(keys, revert))
-        }
+        Command::History(arguments) => undo::history(arguments),
+        Command::Revert(arguments) => undo::revert(arguments),
     }
 }
 
 // What Ctrl-C prints.
-const READING: &str = "interrupted";
+pub const READING: &str = "interrupted";
 const WRITING: &str = "interrupted; the outcome is unknown";
-const REVERTING: &str = "interrupted; some keys may be reverted. To go on, repeat the command with the revision that it was reverting to";
 
 impl Options {
-    fn run(
+    pub fn run(
         self,
         interrupted: &str,
         command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,

@@ -1,6 +1,7 @@
 //! What the programs say to wrong input: the status of the process, and a message
 //! that names what is wrong.
 
+mod etcdctl;
 mod streams;
 mod targets;
 
@@ -68,8 +69,17 @@ const RAFTKVD: &[Wrong] = &[
 const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl", 2, &["SUBCOMMANDS:", "EXAMPLES:"]),
     ("gryadkactl frob", 2, &["'frob' which wasn't expected"]),
+    ("gryadkactl member list", 2, &["`etcdctl member`"]),
+    ("gryadkactl --endpoints DEAD snapshot save f", 2, &["`gryadkactl backup`"]),
+    ("gryadkactl undo", 2, &["`gryadkactl revert`"]),
+    ("gryadkactl v3 txn", 2, &["`etcdctl txn`"]),
+    ("gryadkactl revert", 2, &["gryadkactl revert [FLAGS]"]),
+    ("gryadkactl status --endpoints DEAD --cert file", 2, &["--cacert, --cert and --key"]),
+    ("gryadkactl status --endpoints DEAD --cacert none", 2, &["none: not found"]),
+    ("gryadkactl status --endpoints DEAD --user ann", 2, &["the password is missing"]),
+    ("gryadkactl status --endpoints DEAD --user :x", 2, &["name is missing"]),
     ("gryadkactl stats", 2, &["'stats' wasn't recognized", "Did you mean 'status'?"]),
-    ("gryadkactl status", 2, &["--cluster CLUSTER.json", "--endpoints"]),
+    ("gryadkactl abort-restore", 2, &["--cluster CLUSTER.json", "--endpoints"]),
     ("gryadkactl status --cluster none.json", 2, &["none.json: cannot be read"]),
     ("gryadkactl status --cluster mark.json", 2, &["mark.json: begins with a byte order mark"]),
     ("gryadkactl status --cluster c.json -w", 2, &["'--write <FORMAT>' requires a value"]),
@@ -86,7 +96,7 @@ const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl import-etcd DEAD --output c.json", 2, &["c.json exists and is not a backup"]),
     ("gryadkactl export-etcd --endpoints DEAD c.json", 2, &["is not an etcd snapshot"]),
     ("gryadkactl restore --endpoints DEAD --etcd DEAD file", 2, &["cannot be used with"]),
-    ("gryadkactl get k", 2, &["--cluster CLUSTER.json", "GRYADKA_CLUSTER"]),
+    ("gryadkactl del k --recursive", 2, &["--cluster CLUSTER.json", "GRYADKA_CLUSTER"]),
     ("gryadkactl get --endpoints h k", 2, &["--endpoints", "\"h\" is not the address of a node"]),
     ("gryadkactl get --endpoints h:0 k", 2, &["\"h:0\" is not the address of a node"]),
     ("gryadkactl get --endpoints ftp://h:1 k", 2, &["write http://HOST:PORT"]),
@@ -202,7 +212,9 @@ const PEER: &str = "127.93.0.1:8101";
 fn command(program_path: &Path, dir: &Path) -> Command {
     let mut command = Command::new(program_path);
     command.current_dir(dir).stdin(Stdio::null());
-    for name in ["GRYADKA_CLUSTER", "GRYADKA_ENDPOINTS", "GRYADKA_TIMEOUT", "RUST_LOG"] {
+    for name in
+        ["GRYADKA_CLUSTER", "GRYADKA_ENDPOINTS", "GRYADKA_TIMEOUT", "ETCDCTL_ENDPOINTS", "RUST_LOG"]
+    {
         command.env_remove(name);
     }
     command

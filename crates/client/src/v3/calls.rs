@@ -84,7 +84,9 @@ impl Client {
     #[doc(hidden)]
     pub fn login(&self) -> Option<(String, String)> {
         let header = str::from_utf8(self.metadata.get("authorization")?.as_bytes()).ok()?;
-        let (name, password) = header.strip_prefix("Bearer ")?.split_once(':')?;
+        let basic = crate::security::basic_login(header);
+        let (name, password) =
+            basic.as_deref().or(header.strip_prefix("Bearer "))?.split_once(':')?;
         Some((name.into(), password.into()))
     }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gryadka::client::{Operator, OperatorError, Security, secure};
-use gryadka::config::Role;
+use gryadka::config::{Role, secret_text};
 use gryadka::ctl::rollout::{Kind, Ordinal};
 use gryadka::tls::{Files, Tls};
 use structopt::StructOpt;
@@ -103,13 +103,18 @@ impl Release {
         self.secrets.join("passwords")
     }
 
-    /// Without the newline that a file usually ends with.
+    /// Without a byte order mark and line ends.
     pub fn password(&self, key: &str) -> Result<String> {
-        let text = fs::read_to_string(self.passwords().join(key)).unwrap_or_default();
-        match text.trim_end_matches('\n') {
+        match secret_text(&self.verbatim_password(key)) {
             "" => Err(format!("the Secret in auth.existingSecret has no key {key}")),
             password => Ok(password.into()),
         }
+    }
+
+    /// The password as releases up to 0.6.0 set it, with any byte order mark or carriage return.
+    pub fn verbatim_password(&self, key: &str) -> String {
+        let text = fs::read_to_string(self.passwords().join(key)).unwrap_or_default();
+        text.trim_end_matches('\n').into()
     }
 
     /// Each line of the file has a name, a role, and a prefix as a JSON string.
@@ -147,17 +152,23 @@ impl Release {
         if !self.kind().has_users {
             return Ok(None);
         }
-        let name = if self.is_raft() { "root:" } else { "" };
-        let token = |key| self.password(key).map(|password| format!("{name}{password}"));
-        let (current, previous) = (token("root")?, token("root-previous").ok());
-        let node = Operator::new(url).on_behalf_of(Some(&format!("Bearer {current}")));
-        let is_outdated = previous.is_some() && requires_login(&node).await == Some(true);
-        Ok(previous.filter(|_| is_outdated).or(Some(current)))
+        let mut passwords = vec![self.password("root")?, self.verbatim_password("root")];
+        if let Ok(previous) = self.password("root-previous") {
+            passwords.extend([previous, self.verbatim_password("root-previous")]);
+        }
+        passwords.dedup();
+        let mut password = &passwords[0];
+        for next in &passwords[1..] {
+            if rejects_login(url, "root", password).await != Some(true) {
+                break;
+            }
+            password = next;
+        }
+        Ok(Some(Security::login_token("root", password)))
     }
 
     pub async fn as_root(&self, url: &str) -> Result<Operator> {
-        let header = self.token(url).await?.map(|token| format!("Bearer {token}"));
-        Ok(Operator::new(url).on_behalf_of(header.as_deref()))
+        Ok(Operator::new(url).on_behalf_of(self.token(url).await?.as_deref()))
     }
 
     /// This program, with root's credentials and these pods as its endpoints.
@@ -196,6 +207,12 @@ pub async fn requires_login(node: &Operator) -> Option<bool> {
         Err(OperatorError::Refused { status: 401, .. }) => Some(true),
         Err(_) => None,
     }
+}
+
+/// [`requires_login`] for a name and a password.
+pub async fn rejects_login(url: &str, name: &str, password: &str) -> Option<bool> {
+    let header = Security::login_token(name, password);
+    requires_login(&Operator::new(url).on_behalf_of(Some(&header))).await
 }
 
 /// A probe needs no credentials.

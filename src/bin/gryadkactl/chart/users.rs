@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Result;
 use super::members::call;
-use super::release::{Release, User, requires_login};
+use super::release::{Release, User, rejects_login, requires_login};
 
 const ROLE_PREFIX: &str = "helm:";
 
@@ -23,12 +23,12 @@ pub async fn apply(release: &Release, url: &str) -> Result {
                 .into(),
         );
     }
-    set_password(release, &root, "root").await?;
+    set_password(release, url, &root, "root").await?;
     let (root, users) = (release.as_root(url).await?, release.users()?);
     grant(&root, "root", "root").await?;
     for user in &users {
         let role = format!("{ROLE_PREFIX}{}", user.name);
-        set_password(release, &root, &user.name).await?;
+        set_password(release, url, &root, &user.name).await?;
         grant(&root, &user.name, &role).await?;
         set_permission(&root, &role, user).await?;
     }
@@ -55,9 +55,18 @@ fn unless(sign: &str, result: Result<Value>) -> Result {
 }
 
 /// Creates the user if needed. An unchanged password keeps its tokens valid.
-async fn set_password(release: &Release, root: &Operator, name: &str) -> Result {
-    let user = json!({ "name": name, "password": release.password(name)? });
+async fn set_password(release: &Release, url: &str, root: &Operator, name: &str) -> Result {
+    let password = release.password(name)?;
+    let user = json!({ "name": name, "password": password });
     unless("already exists", call(root, "auth/user/add", user.clone()).await)?;
+    // If the password was set with an editor's additions, its clients send those too.
+    let verbatim = release.verbatim_password(name);
+    if verbatim != password && call(root, "auth/status", json!({})).await?["enabled"] == true {
+        let is_rejected = rejects_login(url, name, &verbatim).await;
+        if !is_rejected.ok_or_else(|| format!("{url} has not checked the password of {name}"))? {
+            return Ok(());
+        }
+    }
     call(root, "auth/user/changepw", user).await.map(drop)
 }
 

@@ -1,0 +1,74 @@
+//! The habits of etcdctl's users: options before the command, and commands that only etcdctl has.
+
+use std::ffi::OsString;
+
+use gryadka::client::Security;
+
+use super::credentials::path_variable;
+
+/// The options that may precede the command. Each takes a value.
+const GLOBAL_OPTIONS: [&str; 7] =
+    ["--cacert", "--cert", "--cluster", "--endpoints", "--key", "--password", "--user"];
+/// The commands whose subcommands take such options.
+const GROUPS: [&str; 4] = ["acceptors", "chaos", "upgrade", "v3"];
+
+/// Moves the command in front of such options. The program's name comes first.
+pub fn with_command_first(mut words: Vec<OsString>) -> Vec<OsString> {
+    move_command_to(1, &mut words);
+    if words.get(1).is_some_and(|word| GROUPS.iter().any(|group| word == group)) {
+        move_command_to(2, &mut words);
+    }
+    words
+}
+
+fn move_command_to(start: usize, words: &mut [OsString]) {
+    let mut index = start;
+    while let Some(word) = words.get(index).map(|word| word.to_string_lossy()) {
+        if !word.starts_with('-') {
+            words[start..=index].rotate_right(1);
+            return;
+        }
+        match word.split_once('=') {
+            Some((name, _)) if GLOBAL_OPTIONS.contains(&name) => index += 1,
+            None if GLOBAL_OPTIONS.contains(&&*word) => index += 2,
+            _ => return,
+        }
+    }
+}
+
+/// The error for a command that people expect here, which says what to run instead.
+pub fn redirection(words: &[OsString]) -> Option<String> {
+    let command = words.iter().skip(1).find(|word| *word != "v3" && *word != "help")?.to_str()?;
+    let advice = match command {
+        "member" | "members" => {
+            "`gryadkactl status` shows the members. To change them, use `etcdctl member` on Raft, \
+             and `gryadkactl acceptors` on CASPaxos"
+        }
+        "snapshot" => {
+            "Use `gryadkactl backup` and `gryadkactl restore`. For a file in etcd's format, use \
+             `gryadkactl export-etcd`, or `etcdctl snapshot save` on gryadka-etcd"
+        }
+        "undo" | "undelete" | "rollback" => {
+            "Find the change with `gryadkactl history`, and undo it with `gryadkactl revert`"
+        }
+        "endpoint" => "Use `gryadkactl status` or `etcdctl endpoint`",
+        "compaction" => "Use `gryadkactl v3 compact` or `etcdctl compaction`",
+        "alarm" | "auth" | "defrag" | "lease" | "move-leader" | "role" | "txn" => {
+            &format!("Use `etcdctl {command}`")
+        }
+        _ => return None,
+    };
+    Some(format!("error: there is no command `{command}`. {advice}."))
+}
+
+/// Explains the failure of a plain connection for which etcdctl would have used TLS.
+pub fn with_tls_hint(error: String) -> String {
+    let is_unused =
+        path_variable("ETCDCTL_CACERT").is_some() && Security::tls_of_process().is_none();
+    match is_unused && (error.contains("http://") || error.starts_with("not ready")) {
+        true => format!(
+            "{error}\nnote: ETCDCTL_CACERT was not used; if the nodes need TLS, add --cacert"
+        ),
+        false => error,
+    }
+}
