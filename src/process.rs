@@ -19,13 +19,15 @@ use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[doc(hidden)]
-pub use self::logging::{LIBRARY_LOG_FILTER, log_target, lost, start_audit_log};
+pub use self::logging::{LIBRARY_LOG_FILTER, LogWriter, log_target, lost, start_audit_log};
 pub use self::logging::{LogFormat, start_log};
 #[doc(hidden)]
 pub use self::panics::end_on_panic;
 #[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
-use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, Threads};
+use crate::config::{
+    Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, ReportedVersion, Threads,
+};
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
 use crate::{client, node, output};
@@ -110,14 +112,6 @@ pub fn named_path(argument: &str) -> Result<std::path::PathBuf, String> {
     }
 }
 
-/// The nodes in `GRYADKA_ENDPOINTS`; none if it is unset or empty.
-#[doc(hidden)]
-pub fn endpoints_from_environment() -> Result<Vec<client::Endpoint>, String> {
-    let list = env::var_os("GRYADKA_ENDPOINTS").unwrap_or_default();
-    let parse = |text: &str| text.parse().map_err(|error| format!("GRYADKA_ENDPOINTS: {error}"));
-    list.to_string_lossy().split_terminator(',').map(parse).collect()
-}
-
 /// The `threads` setting: from the flag, else the environment, else the file. Exits if the
 /// variable applies and is invalid.
 #[doc(hidden)]
@@ -196,7 +190,7 @@ fn with_whole_usage<Arguments: StructOpt>(message: String) -> String {
 /// Ends the process with a message on standard error.
 pub fn fail(status: i32, error: impl Display) -> ! {
     output::flush();
-    crate::ctl::warn(error);
+    crate::ctl::report_error(error);
     std::process::exit(status)
 }
 
@@ -287,13 +281,21 @@ fn prepare_for_node() {
         context().settings.grpc_keepalive_interval.get_or_init(|| interval);
         Ok(())
     });
+    apply_variable(ReportedVersion::VARIABLE, |text| {
+        let version = text.parse()?;
+        context().settings.reported_version.get_or_init(|| version);
+        Ok(())
+    });
 }
 
-/// Applies the duration in an environment variable, if it is set. Exits if it is invalid.
 fn apply_duration(variable: &str, apply: impl FnOnce(Duration) -> Result<(), String>) {
+    apply_variable(variable, |text| parse_duration(text).and_then(apply));
+}
+
+/// Applies an environment variable, if it is set. Exits if it is invalid.
+fn apply_variable(variable: &str, apply: impl FnOnce(&str) -> Result<(), String>) {
     if let Some(text) = env::var_os(variable).filter(|text| !text.is_empty()) {
-        parse_duration(&text.to_string_lossy().replace(char::is_control, "?"))
-            .and_then(apply)
+        apply(&text.to_string_lossy().replace(char::is_control, "?"))
             .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, format!("{variable}: {why}")));
     }
 }

@@ -2,13 +2,16 @@
 
 use std::env;
 use std::io::{self, IsTerminal, Write};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::str::FromStr;
 use std::time::SystemTime;
 
+use ctl::journal::{is_journal, with_priority};
 use env_logger::{Target, WriteStyle};
+use log::Level;
 use requests::clients::audit;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::audit_file::AuditFile;
 use super::{fail, log_tracing_events};
@@ -91,25 +94,58 @@ pub fn lost(count: u64) -> String {
     format!("lines that were lost here, because the log did not take them: {count}")
 }
 
+/// A file or a standard stream.
+#[doc(hidden)]
+pub trait LogWriter: Write + AsFd + Send {}
+
+impl<Writer: Write + AsFd + Send> LogWriter for Writer {}
+
 /// Writes to each of `writers` from a thread of its own, so that one that blocks stalls nothing.
 /// `marker` makes the line that stands for so many lost ones.
 #[doc(hidden)]
 pub fn log_target(
-    writers: Vec<Box<dyn Write + Send>>,
+    writers: Vec<Box<dyn LogWriter>>,
     marker: impl Fn(u64) -> String + Clone + Send + 'static,
 ) -> Target {
-    let start = |writer| Output::start("main", writer, Box::new(marker.clone()));
+    let start = |writer: Box<dyn LogWriter>| {
+        let is_journal = is_journal(writer.as_fd());
+        let marker = marker.clone();
+        let marker =
+            move |count| if is_journal { for_journal(&marker(count)) } else { marker(count) };
+        Output::start("main", writer, Box::new(marker))
+            .map(|output| Destination { output, is_journal })
+    };
     let outputs = writers.into_iter().map(start).collect::<io::Result<_>>();
     Target::Pipe(Box::new(Outputs(outputs.unwrap_or_else(|error| {
         fail(1, format!("error: the thread of the log cannot start: {error}"))
     }))))
 }
 
-struct Outputs(Vec<Output>);
+/// Marks a record with its priority. env_logger hands over only the formatted record, which is a
+/// JSON object or starts with `[TIME LEVEL`.
+fn for_journal(record: &str) -> String {
+    let object: Value = serde_json::from_str(record).unwrap_or_default();
+    let level = object["level"].as_str().or_else(|| record.split(' ').nth(1));
+    with_priority(level.and_then(|name| name.parse().ok()).unwrap_or(Level::Info), record)
+}
+
+struct Destination {
+    output: Output,
+    is_journal: bool,
+}
+
+struct Outputs(Vec<Destination>);
 
 impl Write for Outputs {
     fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
-        self.0.iter().for_each(|output| output.push_and_wait(lines));
+        for Destination { output, is_journal } in &self.0 {
+            match is_journal {
+                true => {
+                    output.push_and_wait(for_journal(&String::from_utf8_lossy(lines)).as_bytes())
+                }
+                false => output.push_and_wait(lines),
+            }
+        }
         Ok(lines.len())
     }
 

@@ -43,6 +43,10 @@ pub fn end_on_panic() {
             end()
         });
         output::flush();
+        // The journal gives the standard report the priority of ordinary output.
+        if ctl::journal::is_journal(std::io::stderr()) {
+            ctl::report_error(panic);
+        }
         report(panic);
         end();
     }));

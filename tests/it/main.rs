@@ -43,6 +43,7 @@ mod monitoring;
 mod names;
 mod node;
 mod original_steps;
+mod package;
 mod perseus;
 mod raftkvd;
 mod raw_conditions;

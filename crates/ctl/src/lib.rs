@@ -30,6 +30,8 @@ mod destination;
 mod dump;
 mod error;
 mod import;
+#[doc(hidden)]
+pub mod journal;
 mod keys;
 mod layout;
 mod listing;
@@ -81,9 +83,9 @@ pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
 #[doc(hidden)]
 pub use other_keyspace::{hint_at_v2, hint_at_v3};
-#[doc(hidden)]
-pub use output::warn;
 pub use output::{output_failure, say};
+#[doc(hidden)]
+pub use output::{report_error, warn};
 pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
 #[doc(hidden)]
 pub use recover::describe_loss;

@@ -4,6 +4,10 @@ use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 use std::sync::{LazyLock, OnceLock};
 
+use log::Level;
+
+use crate::journal::{is_journal, with_priority};
+
 static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
 
 /// The first thing that went wrong.
@@ -60,7 +64,22 @@ pub(super) fn is_output_closed() -> bool {
 /// Prints a line on standard error. Unlike `eprintln!`, it never panics.
 pub fn warn(line: impl std::fmt::Display) {
     let line = line.to_string();
-    let line = if io::stderr().is_terminal() { for_terminal(&line) } else { line.as_str().into() };
+    write_error_line(if line.starts_with("warning:") { Level::Warn } else { Level::Info }, &line);
+}
+
+/// Like [`warn`], for the reason why a process fails.
+pub fn report_error(line: impl std::fmt::Display) {
+    write_error_line(Level::Error, &line.to_string());
+}
+
+fn write_error_line(level: Level, line: &str) {
+    let line = if io::stderr().is_terminal() {
+        for_terminal(line)
+    } else if is_journal(io::stderr()) {
+        with_priority(level, line).into()
+    } else {
+        line.into()
+    };
     let _ = writeln!(io::stderr(), "{line}");
 }
 

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::time::SystemTime;
 
-use gryadka::process::{LIBRARY_LOG_FILTER, log_target, log_tracing_events, lost};
+use gryadka::process::{LIBRARY_LOG_FILTER, LogWriter, log_target, log_tracing_events, lost};
 use log::{LevelFilter, Record};
 use serde_json::Value;
 
@@ -119,7 +119,7 @@ fn with_etcds_ids(message: String, is_from_raft: bool) -> String {
     words.join(" ")
 }
 
-fn open(name: &str) -> io::Result<Box<dyn Write + Send>> {
+fn open(name: &str) -> io::Result<Box<dyn LogWriter>> {
     Ok(match name {
         "stderr" => Box::new(io::stderr()),
         "stdout" => Box::new(io::stdout()),
