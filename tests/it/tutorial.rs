@@ -1,13 +1,6 @@
 //! docs/start/tutorial.md: its `console` blocks run in one shell, and print what the page shows.
 
-use std::fs;
-
-use gryadka::perseus::cluster::ends_with_stdin;
-use serde_json::{Value, json};
-
-use crate::support::{
-    directory, own_address, program, require, start, wait_for_end, with_long_timeouts,
-};
+use crate::support::hosts::run_on_own_host;
 
 /// `step` reads a command, and then the lines that it must print. It repeats the command until it
 /// prints them, because a reader's pauses give the nodes time. A command without such lines runs
@@ -16,19 +9,24 @@ use crate::support::{
 /// `mask` replaces the fields that differ between runs, in the page and in the output: who leads,
 /// terms, indices, times, sizes, fencing tokens and the release.
 const STEP: &str = r#"
+set +e
+export ETCD_HEARTBEAT_INTERVAL=200 ETCD_ELECTION_TIMEOUT=2000 ETCD_BCRYPT_COST=4
+
 mask() {
   sed -E 's/ +/ /g
-    s/^(r[0-9] yes) (leader|follower) r[0-9] [0-9]+ [0-9]+ [0-9]+ [0-9ms]+ /\1 ROLE LEADER TERM INDEX LAG UP /
+    s/^(m[0-9] yes) (leader|follower) m[0-9] [0-9]+ [0-9]+ [0-9]+ [0-9ms]+ /\1 ROLE LEADER TERM INDEX LAG UP /
     s/[0-9.]+ [kMGT]B/SIZE/g
     s/for [0-9.]+ s/for TIME/
-    s/[0-9-]+T[0-9:]+\.[0-9]{3}[+-][0-9:]+/TIME/
-    s/on the disk of r[0-9]/on the disk of NODE/
+    s/[0-9-]+T[0-9:.]+[+-][0-9:]+/TIME/g
+    s/TIME \([^)]*\)/TIME/
+    s/on the disk of m[0-9]/on the disk of NODE/
     s/^token [0-9]+$/token TOKEN/
     s/ [0-9]+\.[0-9]+\.[0-9]+$/ RELEASE/'
 }
 
 step() {
-  read -r command
+  # Without -r, a backslash continues the line.
+  read command
   mapfile -t expected < <(mask)
   echo "\$ $command"
   if ((${#expected[@]} == 0)); then
@@ -67,21 +65,8 @@ fn steps(page: &str) -> String {
 
 #[test]
 fn the_commands_print_what_the_page_shows() {
-    for name in ["curl", "etcdctl"] {
-        require(name);
-    }
-    let (dir, address) = (directory(), own_address());
-    let file = include_str!("../../configs/raft-cluster.json").replace("127.0.0.1", &address);
-    let mut file: Value = serde_json::from_str(&file).unwrap();
-    file["raft"] = json!({});
-    fs::write(dir.path().join("cluster.json"), with_long_timeouts(file).to_string()).unwrap();
-    let page = include_str!("../../docs/start/tutorial.md").replace("127.0.0.1", &address);
-    let script = format!("{STEP}{}", steps(&page));
-    let path = format!("{}:{}", program("").display(), std::env::var("PATH").unwrap());
-    let mut shell = ends_with_stdin("bash");
-    shell.arg("-c").arg(script).current_dir(dir.path());
-    shell.env("PATH", path).env("no_proxy", "*");
-    let mut shell = start(shell, &dir.path().join("log"));
-    assert!(wait_for_end(&mut shell).success(), "{}", shell.log());
-    assert!(shell.log().contains("2 keys written"), "{}", shell.log());
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/start/tutorial.md");
+    let page = std::fs::read_to_string(page).unwrap();
+    let output = run_on_own_host(&format!("{STEP}{}", steps(&page)));
+    assert!(output.contains("2 keys written"), "{output}");
 }
