@@ -29,15 +29,17 @@ use super::requests::{Inbox, open};
 use super::responses::{advise_http1, send_error, send_reply};
 use super::server::{Endpoint, Metadata, Server};
 use super::socket::Socket;
+use super::turns::{MAX_LONG_CALLS, Turns};
 use super::unsent::Unsent;
 use crate::serving::connection::connections::Connection;
 use crate::serving::{SEND_TIMEOUT, Stream};
 use crate::tls::Caller;
 
-/// Calls in flight on a connection. More are rejected.
-const MAX_CALLS: u32 = 10_000;
-/// Above [`MAX_CALLS`], because clients queue calls beyond HTTP/2's limit without an error.
-const MAX_STREAMS: u32 = MAX_CALLS + 1000;
+/// Above [`MAX_LONG_CALLS`], because clients queue calls beyond HTTP/2's limit without an error.
+const MAX_STREAMS: u32 = MAX_LONG_CALLS + 1000;
+/// Calls in flight on a connection. More are rejected. A canceled call briefly outlives its stream,
+/// and a client may replace all its calls at once.
+const MAX_CALLS: u32 = 2 * MAX_STREAMS;
 /// What a call that waits for memory holds at most.
 const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// Practically unlimited, so that streams whose requests wait cannot block the others, such as
@@ -71,9 +73,16 @@ pub async fn serve(
     certificate: Option<Caller>,
     others: Option<Others>,
 ) {
-    let (identities, unsent, calls) = Default::default();
-    let client =
-        Rc::new(Client { server, connection, certificate, others, identities, unsent, calls });
+    let client = Rc::new(Client {
+        server,
+        connection,
+        certificate,
+        others,
+        identities: IdentityCache::default(),
+        unsent: Unsent::default(),
+        turns: Turns::default(),
+        calls: Cell::new(0),
+    });
     let (socket, should_close) = (Socket::new(stream), Cell::new(false));
     let mut serving = pin!(accept_calls(&client, socket.clone(), &should_close));
     tokio::select! {
@@ -106,7 +115,7 @@ async fn accept_calls(
     socket: Socket,
     should_close: &Cell<bool>,
 ) -> Result<(), h2::Error> {
-    let max_streams = client.server.max_streams.filter(|it| *it < MAX_CALLS);
+    let max_streams = client.server.max_streams.filter(|it| *it < MAX_LONG_CALLS);
     let max_header_bytes =
         client.others.as_ref().map_or(MAX_HEADER_BYTES, |_| MAX_RELAYED_HEADER_BYTES);
     let mut connection = Builder::new()
@@ -151,6 +160,7 @@ struct Client {
     others: Option<Others>,
     identities: IdentityCache,
     unsent: Unsent,
+    turns: Turns,
     calls: Cell<u32>,
 }
 
@@ -282,6 +292,15 @@ async fn respond(
         identities: &client.identities,
         requires_leader: route.requires_leader,
         deadline: route.deadline,
+    };
+    let turn = tokio::select! {
+        biased;
+        turn = client.turns.take(route.endpoint.method.shape, route.deadline) => turn,
+        reset = poll_fn(|context| response.poll_reset(context)) => return Err(reset?.into()),
+    };
+    let _turn = match turn {
+        Ok(turn) => turn,
+        Err(error) => return send_error(response, &error),
     };
     // A call that waited at a paused node arrives together with its cancellation.
     if let Poll::Ready(reset) = response.poll_reset(&mut Context::from_waker(Waker::noop())) {

@@ -56,7 +56,7 @@ pub fn all() -> Vec<Method> {
 
         unary("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"],
             Anyone, auth::authenticate),
-        unary("/etcdserverpb.Auth/AuthStatus", &["auth/status"], AnyUser, auth::status),
+        unary("/etcdserverpb.Auth/AuthStatus", &["auth/status"], Anyone, auth::status),
         unary("/etcdserverpb.Auth/AuthEnable", &["auth/enable"], Operator, auth::enable),
         unary("/etcdserverpb.Auth/AuthDisable", &["auth/disable"], Operator, auth::disable),
         unary("/etcdserverpb.Auth/UserAdd", &["auth/user/add"], Operator, auth::add_user),
@@ -126,6 +126,11 @@ pub fn backlog_budget(path: &str) -> Arc<Budget> {
 
 /// The error for a gRPC or gateway path that is not in the table.
 pub fn unimplemented(path: &str) -> Error {
+    if ["/etcdserverpb.Maintenance/Downgrade", "maintenance/downgrade"].contains(&path) {
+        let why = "no downgrade is needed: etcd 3.4 to 3.7 all restore the snapshots of \
+                   gryadka-etcd, and GRYADKA_REPORTED_VERSION sets the version that clients see";
+        return Error::new(Code::Unimplemented, why);
+    }
     let why = format!(
         "unknown method {path:.100}; docs/reference/etcd-v3.md lists the supported methods"
     );

@@ -55,6 +55,8 @@ pub struct MethodMetrics {
     /// Only with extensive metrics.
     handling: Option<Histogram>,
     latency: OnceCell<Histogram>,
+    /// Of the calls that failed, and of those that succeeded.
+    etcd_latencies: [OnceCell<Histogram>; 2],
 }
 
 impl MethodMetrics {
@@ -69,6 +71,8 @@ impl MethodMetrics {
         };
         let api = if matches!(method.access, Access::Keys(_)) { "v3" } else { "admin" };
         let (labels, api) = ([kind, service, name], (method.shape == Shape::Unary).then_some(api));
+        // Without a series of failures, etcd's dashboard shows no data instead of a rate of zero.
+        HANDLED.with_label_values(&[kind, service, name, "Unavailable"]);
         Rc::new(MethodMetrics {
             node: state.metrics.clone(),
             labels,
@@ -77,12 +81,27 @@ impl MethodMetrics {
             succeeded: HANDLED.with_label_values(&[kind, service, name, "OK"]),
             handling: state.etcd().extensive_metrics.then(|| HANDLING.with_label_values(&labels)),
             latency: OnceCell::new(),
+            etcd_latencies: Default::default(),
         })
     }
 
     pub fn begin(self: &Rc<Self>) -> Measurement {
         self.started.inc();
         Measurement { method: self.clone(), began: Instant::now(), has_ended: false }
+    }
+
+    fn etcd_latency(&self, succeeded: bool) -> &Histogram {
+        self.etcd_latencies[usize::from(succeeded)].get_or_init(|| {
+            // etcd names a request after its entry in the Raft log.
+            let request_type = match self.labels {
+                [.., "Compact"] => "Compaction".into(),
+                [_, "etcdserverpb.Auth", name] if !name.starts_with("Auth") => {
+                    format!("Auth{name}")
+                }
+                [.., name] => name.into(),
+            };
+            self.node.etcd_latency(&request_type, succeeded)
+        })
     }
 
     fn handled(&self, code: &str) -> IntCounter {
@@ -120,6 +139,7 @@ impl Measurement {
                 None => method.latency.get_or_init(latency).observe(took.as_secs_f64()),
                 Some(_) => latency().observe(took.as_secs_f64()),
             }
+            method.etcd_latency(error.is_none()).observe(took.as_secs_f64());
             method.node.warn_if_slow(labels, took);
         }
         if let Some(Error::AuthFailed | Error::InvalidAuthToken) = error {

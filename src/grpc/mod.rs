@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `http2`, `requests`, `responses`, `gateway` | the two transports |
 //! | `socket`, `authority` | the bytes below HTTP/2 |
+//! | `turns` | bounds the calls that a connection runs at a time |
 //! | `server` | admits a call, runs its handler and encodes the result |
 //! | `methods`, `method` | the table of methods, and the shape of a row |
 //! | `services` | the handlers, which know nothing of transports |
@@ -43,6 +44,7 @@ mod server;
 mod services;
 mod socket;
 mod subjects;
+mod turns;
 mod unsent;
 
 pub(crate) use authority::authority_of;

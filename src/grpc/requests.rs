@@ -38,7 +38,11 @@ async fn reserve(bytes: usize) -> Result<Reservation, Error> {
 }
 
 pub fn too_large(max_bytes: usize) -> Error {
-    let why = format!("grpc: received message larger than max ({max_bytes} bytes)");
+    let mut why = format!("grpc: received message larger than max ({max_bytes} bytes)");
+    let highest = mvcc::RequestLimits::HIGHEST.bytes;
+    if max_bytes > highest {
+        why = format!("{why}; --max-request-bytes is capped at {highest}");
+    }
     Error::new(Code::ResourceExhausted, why)
 }
 

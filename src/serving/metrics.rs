@@ -28,6 +28,7 @@ const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "other"];
 pub struct Metrics {
     registry: Registry,
     requests: HistogramVec,
+    etcd_requests: HistogramVec,
     connections: IntGauge,
     since: Instant,
     /// A request that takes longer is written to the log, one a second at most.
@@ -59,10 +60,20 @@ impl Metrics {
             &["api", "method", "outcome"],
         );
         let requests = requests.expect(sound);
+        // The buckets are etcd's.
+        let etcd_requests = HistogramVec::new(
+            HistogramOpts::new("etcd_server_request_duration_seconds", "Latency of v3 requests.")
+                .buckets(exponential_buckets(0.001, 2.0, 14).expect("they grow")),
+            &["type", "success"],
+        );
+        let etcd_requests = etcd_requests.expect(sound);
         let connections = IntGauge::new("gryadka_client_connections", "Open client connections.");
         let connections = connections.expect(sound);
-        let mut collectors: Vec<Box<dyn Collector>> =
-            vec![Box::new(requests.clone()), Box::new(connections.clone())];
+        let mut collectors: Vec<Box<dyn Collector>> = vec![
+            Box::new(requests.clone()),
+            Box::new(etcd_requests.clone()),
+            Box::new(connections.clone()),
+        ];
         if let Some(disk) = disk {
             let help = "Latency of a write to the store, including fsync.";
             let syncs =
@@ -92,6 +103,7 @@ impl Metrics {
         Metrics {
             registry,
             requests,
+            etcd_requests,
             connections,
             since,
             slow,
@@ -123,6 +135,12 @@ impl Metrics {
     /// All of these histograms.
     pub(crate) fn latencies(&self) -> Vec<MetricFamily> {
         self.requests.collect()
+    }
+
+    /// The histogram of one type of v3 request, under the name that it has in etcd.
+    pub(crate) fn etcd_latency(&self, request_type: &str, succeeded: bool) -> Histogram {
+        let success = if succeeded { "true" } else { "false" };
+        self.etcd_requests.with_label_values(&[request_type, success])
     }
 
     /// Logs a slow request that has no URL to show.

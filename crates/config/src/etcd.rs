@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::ReportedVersion;
+
 /// How a node serves etcd's API. The default is that of `gryadka` and `raftkvd`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -44,6 +46,9 @@ pub struct EtcdOptions {
     /// Holds root's first password. With it, no other client is served while authentication is off.
     #[doc(hidden)]
     pub root_password_file: Option<PathBuf>,
+    /// Replaces the release of etcd that the node reports.
+    #[doc(hidden)]
+    pub reported_version: Option<ReportedVersion>,
 }
 
 impl Default for EtcdOptions {
@@ -66,6 +71,7 @@ impl Default for EtcdOptions {
             client_cert_auth: false,
             serves_v2: false,
             root_password_file: None,
+            reported_version: None,
         }
     }
 }

@@ -58,6 +58,8 @@ pub mod raftkv;
 mod redis_conf;
 mod redis_order;
 mod replicas;
+mod reported_version;
+mod secret;
 #[cfg(test)]
 mod tests;
 mod threads;
@@ -86,5 +88,9 @@ pub use names::parse_acceptor_id;
 pub use options::NodeOptions;
 pub use raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
 pub use redis_order::RedisOrder;
+#[doc(hidden)]
+pub use reported_version::ReportedVersion;
+#[doc(hidden)]
+pub use secret::secret_text;
 pub use threads::Threads;
 pub use users::{Role, Token, User, Users};

@@ -23,9 +23,14 @@ packages!(authpb, mvccpb, etcdserverpb, v3lockpb, v3electionpb);
 
 pub use error::{Code, Error};
 
-/// The etcd release whose behavior the server follows. Clients enable features by it: Kubernetes
-/// trusts watch progress only from 3.5.13 on.
-pub const SERVER_VERSION: &str = "3.5.30";
+/// The etcd release that a server reports by default. Clients act on it: etcd's Go client can reject
+/// a server that is two minor releases behind, and Kubernetes trusts watch progress from 3.5.13 on.
+pub const SERVER_VERSION: &str = "3.7.4";
 
 /// The cluster version that goes with [`SERVER_VERSION`].
-pub const CLUSTER_VERSION: &str = "3.5.0";
+pub const CLUSTER_VERSION: &str = "3.7.0";
+
+/// The etcd release whose format snapshots have, whichever version the server reports. etcd 3.4 to
+/// 3.7 all read it.
+#[doc(hidden)]
+pub const STORAGE_VERSION: &str = "3.5.0";

@@ -14,7 +14,8 @@ use crate::context::{Context, MAX_TIMEOUT};
 use crate::memory::Queue;
 use crate::permit::Permit;
 
-pub(crate) const MAX_COMMANDS: usize = 4096;
+/// How many commands a node runs at a time.
+pub const MAX_COMMANDS: usize = 4096;
 pub(crate) const MAX_LISTINGS: usize = 4;
 /// A command keeps this much of its time for running, or half if it has less than twice that. One
 /// that started later would risk an unknown outcome instead of a rejection.

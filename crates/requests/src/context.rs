@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use config::MemoryBudget;
+use config::{MemoryBudget, ReportedVersion};
 use kv::Refusal;
 use tokio::sync::oneshot;
 
@@ -71,6 +71,7 @@ pub struct Settings {
     /// The least time for a heartbeat or a vote.
     pub least_control_timeout: OnceLock<Duration>,
     pub grpc_keepalive_interval: OnceLock<Duration>,
+    pub reported_version: OnceLock<ReportedVersion>,
 }
 
 impl Context {

@@ -10,6 +10,7 @@ mod fitting;
 mod leases;
 mod login;
 mod pages;
+mod password_file;
 mod passwords;
 pub mod queue;
 mod quota;
@@ -28,7 +29,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use config::EtcdOptions;
+use config::{EtcdOptions, ReportedVersion};
 use etcd_proto::times::TimeMark;
 use etcd_proto::{Code, Error, ResponseHeader};
 use identity::{ClusterId, OwnCluster};
@@ -171,6 +172,13 @@ impl V3 {
         &self.member.etcd
     }
 
+    /// The release of etcd that this member tells its clients.
+    #[doc(hidden)]
+    pub fn reported_version(&self) -> ReportedVersion {
+        let from_variable = self.context().settings.reported_version.get().copied();
+        self.member.etcd.reported_version.or(from_variable).unwrap_or_default()
+    }
+
     pub fn request_limits(&self) -> RequestLimits {
         let (default, highest) = (RequestLimits::DEFAULT, RequestLimits::HIGHEST);
         RequestLimits {
@@ -217,11 +225,23 @@ impl V3 {
 
     /// Validates and encodes a command, unless its client may not add what it carries.
     fn prepare(&self, command: &Command) -> Result<Proposal, Error> {
-        let proposal = Proposal::within(command, self.request_limits())?;
+        let proposal = Proposal::within(command, self.request_limits())
+            .map_err(|error| self.with_real_limit(command, error))?;
         match self.admit_growth(command) {
             Err(error) if !self.replica().unblocks_compaction(&proposal) => Err(error),
             _ => Ok(proposal),
         }
+    }
+
+    /// Clients match etcd's text, so it changes only if the configured limit is not the real one.
+    fn with_real_limit(&self, command: &Command, error: Error) -> Error {
+        let bytes = self.request_limits().bytes;
+        let is_lowered = self.member.etcd.max_request_bytes > Some(bytes)
+            && matches!(command, Command::Put(_) | Command::Txn(_) | Command::DeleteRange(_));
+        if error != Error::RequestTooLarge || !is_lowered {
+            return error;
+        }
+        Error::new(error.code(), format!("{error}; --max-request-bytes is capped at {bytes}"))
     }
 
     fn admit_growth(&self, command: &Command) -> Result<(), Error> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::PathBuf;
+use std::str::FromStr;
 use std::time::Duration;
 
 use crate::settings::{Setting, Treatment};
@@ -80,6 +81,12 @@ impl Given {
 
     pub fn path(&self, name: &str) -> Option<PathBuf> {
         Some(self.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
+    }
+
+    /// `None` for an empty value.
+    pub fn parsed<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<T>, String> {
+        let text = Some(self.text(name)).filter(|text| !text.is_empty());
+        text.map(str::parse::<T>).transpose().map_err(|why| invalid(name, why))
     }
 
     pub fn is_on(&self, name: &str) -> bool {

@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use gryadka::config::ReportedVersion;
+
 use crate::settings::{NO_DISCOVERY, SETTINGS, Treatment};
 use crate::values::Kind;
 
@@ -44,9 +46,8 @@ EXIT CODES:
     74  disk failure";
 
 /// Deployers read the first line to learn which API they get.
-pub fn version() -> String {
-    let (api, own) = (etcd_proto::SERVER_VERSION, gryadka::process::version());
-    format!("etcd Version: {api}\ngryadka Version: {own}")
+pub fn version(reported: ReportedVersion) -> String {
+    format!("etcd Version: {reported}\ngryadka Version: {}", gryadka::process::version())
 }
 
 pub fn help() -> String {

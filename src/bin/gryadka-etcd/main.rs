@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `settings`, `values` | the table of etcd's settings, and Go's notation for values |
 //! | `sources`, `yaml`, `given` | what the operator gave |
-//! | `plan`, `addresses`, `certificates`, `bootstrap`, `logging` | its translation |
+//! | `plan`, `addresses`, `certificates`, `bootstrap`, `gates`, `logging` | its translation |
 //! | `layout`, `identity`, `survey` | the data directory, the member's ID, and the facts about them |
 //! | `conversion` | a store from etcd's files |
 //! | `bootstrapping` | the calls by which a majority [agrees on a new cluster](etcd_bootstrap) |
@@ -20,6 +20,7 @@ mod bootstrapping;
 mod certificates;
 mod check;
 mod conversion;
+mod gates;
 mod given;
 mod help;
 mod identity;
@@ -94,7 +95,7 @@ fn read_arguments() -> Result<(Action, Given), String> {
     let action = Action::take(&mut words)?;
     match sources::read(words, env::vars_os(), read_file)? {
         Request::Help => process::show(&help::help()),
-        Request::Version => process::show(&help::version()),
+        Request::Version(reported) => process::show(&help::version(reported)),
         Request::Serve(given) => Ok((action, given)),
     }
 }

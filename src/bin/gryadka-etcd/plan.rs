@@ -15,10 +15,11 @@ use mvcc::RequestLimits;
 use crate::addresses::{self, urls};
 use crate::bootstrap::{self, Bootstrap};
 use crate::certificates::{self, Certificates, Side};
+use crate::gates::Gates;
 use crate::given::{Given, Note, invalid};
 use crate::layout::Layout;
 use crate::logging::Logging;
-use crate::settings::{FEATURE_GATES, NO_DISCOVERY, Treatment};
+use crate::settings::{NO_DISCOVERY, Treatment};
 use crate::values;
 
 /// The name of every cluster. Random IDs tell clusters apart.
@@ -108,9 +109,7 @@ impl Plan {
         node.await_restore = given.is_on("await-restore");
         let too_high = |_| invalid("leader-priority", format!("expected at most {}", u32::MAX));
         node.priority = Some(given.number("leader-priority").try_into().map_err(too_high)?);
-        let threads = Some(given.text("threads")).filter(|text| !text.is_empty());
-        node.threads =
-            threads.map(str::parse).transpose().map_err(|why| invalid("threads", why))?;
+        node.threads = given.parsed("threads")?;
         Ok(Plan {
             bootstrap: bootstrap::plan(given, &member.name, &peer_urls),
             forces_new_cluster: given.is_on("force-new-cluster"),
@@ -203,24 +202,9 @@ fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> 
             Treatment::Needless(why) => why,
             Treatment::Discovery => NO_DISCOVERY,
         };
-        if setting.name == "feature-gates" {
-            check_feature_gates(value).map_err(|why| invalid(setting.name, why))?;
-        }
         notes.push((Level::Info, format!("--{} has no effect: {why}", setting.name)));
     }
     Ok(())
-}
-
-/// A gate of a later etcd might affect security or durability.
-fn check_feature_gates(gates: &str) -> Result<(), String> {
-    gates.split(',').filter(|gate| !gate.trim().is_empty()).try_for_each(|gate| {
-        let (name, value) = gate.split_once('=').unwrap_or((gate, ""));
-        match (FEATURE_GATES.contains(&name.trim()), values::boolean(value.trim())) {
-            (true, Some(_)) => Ok(()),
-            (true, None) => Err(format!("{gate:?} is not NAME=true or NAME=false")),
-            (false, _) => Err(format!("unknown gate {name:?}")),
-        }
-    })
 }
 
 fn raft_settings(given: &Given) -> Result<RaftSettings, String> {
@@ -279,6 +263,7 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     let mut api = EtcdOptions::default();
     api.is_etcd = true;
     api.root_password_file = given.path("root-password-file");
+    api.reported_version = given.parsed("reported-version")?;
     api.serves_v2 = given.is_on("enable-v2");
     if let Some((_, stage)) = given.iter().find(|(it, _)| it.name == "v2-deprecation")
         && api.serves_v2
@@ -294,8 +279,10 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     api.max_txn_ops = limit("max-txn-ops", RequestLimits::DEFAULT.ops);
     let RequestLimits { bytes, ops } = RequestLimits::HIGHEST;
     if api.max_request_bytes > Some(bytes) {
-        return Err(invalid("max-request-bytes", format!("cannot be raised above {bytes}")));
-    } else if api.max_txn_ops > Some(ops) {
+        let line = format!("--max-request-bytes: using {bytes}; larger requests are rejected");
+        notes.push((Level::Warn, line));
+    }
+    if api.max_txn_ops > Some(ops) {
         notes.push((Level::Warn, format!("--max-txn-ops: using {ops}")));
     }
     api.max_streams =
@@ -305,7 +292,8 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");
     api.scrub_interval = given.duration("corrupt-check-time").filter(|it| !it.is_zero());
     let interval = given.duration("compact-hash-check-time").or(Some(Duration::from_secs(60)));
-    let is_enabled = given.is_on("compact-hash-check-enabled");
+    let gates = Gates::plan(given, notes)?;
+    let is_enabled = given.is_on("compact-hash-check-enabled") || gates.compact_hash_check;
     api.compaction_check_interval = interval.filter(|_| is_enabled);
     api.extensive_metrics = given.text("metrics") == "extensive";
     if let Err(why) = given.choice("metrics", &[("basic", ()), ("extensive", ())]) {

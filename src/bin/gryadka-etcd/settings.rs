@@ -75,21 +75,20 @@ const NO_TRACING: Str = "no traces are exported";
 const NO_PROXY: Str = "it applies only to the v2 proxy";
 const DISCOVERING: Str = "it applies only to discovery";
 const NO_DOWNGRADE: Str = "etcd's version negotiation does not apply";
+const INTERNALS: Str = "it tunes etcd's internals";
 const OBSOLETE: Str = "etcd ignores it too";
 
-/// The gates of etcd 3.6 and 3.7. None changes anything here.
-pub const FEATURE_GATES: [Str; 11] = [
-    "AllAlpha",
-    "AllBeta",
-    "CompactHashCheck",
-    "FastLeaseKeepAlive",
-    "InitialCorruptCheck",
-    "LeaseCheckpoint",
-    "LeaseCheckpointPersist",
-    "PriorityRequest",
-    "SetMemberLocalAddr",
-    "StopGRPCServiceOnDefrag",
-    "TxnModeWriteWithSharedBuffer",
+/// The gates of etcd 3.6 and 3.7 that change nothing here, each with the reason.
+pub const NEEDLESS_GATES: [(Str, Str); 9] = [
+    ("AllBeta", INTERNALS),
+    ("FastLeaseKeepAlive", INTERNALS),
+    ("InitialCorruptCheck", CHECKSUMS),
+    ("LeaseCheckpoint", CHECKPOINTS),
+    ("LeaseCheckpointPersist", CHECKPOINTS),
+    ("PriorityRequest", INTERNALS),
+    ("SetMemberLocalAddr", "the system chooses the source address of calls to peers"),
+    ("StopGRPCServiceOnDefrag", NO_FILES),
+    ("TxnModeWriteWithSharedBuffer", NO_BOLT),
 ];
 
 #[rustfmt::skip]
@@ -117,6 +116,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("corrupt-check-time", Time, "0", "Interval at which stored bytes are verified and the members compare their states; 0 verifies daily"),
     honoured("compact-hash-check-enabled", Bool, "false", "Have the members compare their states after compactions"),
     honoured("compact-hash-check-time", Time, "0", "Shortest interval of those comparisons; 0 means 1m"),
+    honoured("feature-gates", Text, "", "List of GATE=true and GATE=false; CompactHashCheck is the same as --compact-hash-check-enabled, AllAlpha includes it, and the others have no effect"),
     honoured("threads", Text, "", "Threads that serve clients, 1 to 64; by default GRYADKA_THREADS, else one less than the cores, at most 8; etcd lacks this flag"),
     honoured("listen-dashboard-urls", Text, "", "Where to serve the dashboard, under the TLS and login rules of clients; etcd lacks this flag"),
     honoured("advertise-client-urls", Text, "http://localhost:2379", "Client URLs in the member list"),
@@ -127,14 +127,15 @@ pub const SETTINGS: &[Setting] = &[
     honoured("initial-cluster-state", Text, "new", "new, or existing after `etcdctl member add`"),
     honoured("initial-cluster-token", Text, "etcd-cluster", "Must be the same on all initial members"),
     // The API
+    honoured("reported-version", Text, "", "Release of etcd that clients are told, 3.4 to 3.7; by default GRYADKA_REPORTED_VERSION, else 3.7; etcd lacks this flag"),
     honoured("enable-v2", Bool, "false", "Also serve the v2 API"),
     honoured("enable-grpc-gateway", Bool, "true", "Serve the JSON gateway"),
     honoured("auto-compaction-mode", Text, "periodic", "periodic, revision, or fit (keep what fits)"),
     honoured("auto-compaction-retention", Text, "0", "History to keep; 0 keeps all of it"),
     honoured("quota-backend-bytes", Signed, "0", "Raise NOSPACE above this size; 0 means no quota"),
-    honoured("max-request-bytes", Count, "1572864", "Largest request, up to 10 MiB"),
+    honoured("max-request-bytes", Count, "1572864", "Largest request; more than 10 MiB counts as 10 MiB"),
     honoured("max-txn-ops", Count, "128", "Most operations in a transaction, up to 65536"),
-    honoured("max-concurrent-streams", Count, "0", "Most calls in flight on a connection or in the gateway; 0 means 10,000, which is also the most"),
+    honoured("max-concurrent-streams", Count, "0", "Most calls in flight on a connection or in the gateway; 0, or 10,000 and more, means 11,000 on a connection"),
     honoured("grpc-keepalive-interval", Time, "2h", "Ping a gRPC client that has been quiet for this long; 0 turns pings off"),
     honoured("grpc-keepalive-timeout", Time, "20s", "Close its connection if it does not respond in this time; 0 turns pings off"),
     honoured("watch-progress-notify-interval", Time, "0", "Time between progress notifications; 0 means 5s"),
@@ -184,7 +185,6 @@ pub const SETTINGS: &[Setting] = &[
     needless("max-wals", Count, NO_FILES),
     needless("unsafe-no-fsync", Bool, "writes are always synced"),
     needless("initial-corrupt-check", Bool, CHECKSUMS),
-    needless("feature-gates", Text, "these gates tune etcd's internals"),
     needless("enable-lease-checkpoint", Bool, CHECKPOINTS),
     needless("enable-lease-checkpoint-persist", Bool, CHECKPOINTS),
     needless("compaction-batch-limit", Signed, PACED),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use gryadka::config::Threads;
+use gryadka::config::{ReportedVersion, Threads};
 
 use crate::given::{Given, invalid};
 use crate::settings::Setting;
@@ -16,8 +16,14 @@ use crate::yaml;
 /// What the command line asks for.
 pub enum Request {
     Help,
-    Version,
+    Version(ReportedVersion),
     Serve(Given),
+}
+
+/// A flag that prints a text instead of starting the member.
+enum Question {
+    Help,
+    Version,
 }
 
 /// `arguments` excludes the program's name.
@@ -27,10 +33,12 @@ pub fn read(
     read_file: impl FnOnce(&Path) -> Result<String, String>,
 ) -> Result<Request, String> {
     let (mut given, mut spelled) = (Given::default(), BTreeSet::new());
-    if let Some(request) = read_flags(arguments, &mut given, &mut spelled)? {
-        return Ok(request);
-    }
     let environment = Vec::from_iter(environment);
+    match read_flags(arguments, &mut given, &mut spelled)? {
+        Some(Question::Help) => return Ok(Request::Help),
+        Some(Question::Version) => return version(&given, &environment).map(Request::Version),
+        None => {}
+    }
     let threads = environment.iter().find(|it| it.0 == Threads::VARIABLE).map(|it| it.1.clone());
     let variables = Variable::all(environment);
     let named = variables.iter().find(|it| it.flag == "config-file");
@@ -39,7 +47,7 @@ pub fn read(
         let mut file = file.map_err(|why| format!("{}: {why}", path.display()))?;
         set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut file)?;
         let switches = ["self-repair", "await-restore"].into_iter().filter(|it| given.is_on(it));
-        let valued = ["leader-priority", "audit-log", "root-password-file"]
+        let valued = ["leader-priority", "audit-log", "root-password-file", "reported-version"]
             .into_iter()
             .filter(|it| given.has(it));
         let overrides = switches.map(|name| (name, "true"));
@@ -63,6 +71,7 @@ pub fn read(
             "leader-priority",
             "audit-log",
             "root-password-file",
+            "reported-version",
         ];
         let is_replaced = |flag: &&String| !kept.contains(&flag.as_str());
         let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
@@ -98,6 +107,20 @@ pub fn read(
     Ok(Request::Serve(given))
 }
 
+/// What `--version` reports. As in etcd, it does not read the configuration file.
+fn version(flags: &Given, environment: &[(OsString, OsString)]) -> Result<ReportedVersion, String> {
+    if let Some(version) = flags.parsed("reported-version")? {
+        return Ok(version);
+    }
+    for variable in ["ETCD_REPORTED_VERSION", ReportedVersion::VARIABLE] {
+        let found = environment.iter().find(|(name, value)| name == variable && !value.is_empty());
+        if let Some((_, value)) = found {
+            return value.to_string_lossy().parse().map_err(|why| format!("{variable}: {why}"));
+        }
+    }
+    Ok(ReportedVersion::default())
+}
+
 /// Sets `threads` to the flag's value or, if that is empty, to the variable's.
 fn set_threads(flag: String, variable: Option<&OsStr>, given: &mut Given) -> Result<(), String> {
     let value = match flag.is_empty() {
@@ -113,7 +136,7 @@ fn read_flags(
     arguments: impl IntoIterator<Item = OsString>,
     given: &mut Given,
     spelled: &mut BTreeSet<String>,
-) -> Result<Option<Request>, String> {
+) -> Result<Option<Question>, String> {
     let text = |word: OsString| word.into_string().map_err(|it| format!("{it:?} is not UTF-8"));
     let mut words = arguments.into_iter().map(text).peekable();
     let mut request = None;
@@ -132,12 +155,12 @@ fn read_flags(
         };
         let (name, value) = flag.split_once('=').map_or((flag, None), |it| (it.0, Some(it.1)));
         if ["h", "help"].contains(&name) {
-            return Ok(Some(Request::Help));
+            return Ok(Some(Question::Help));
         }
         if name == "version" {
             let is_on = Kind::Bool.normalize(value.unwrap_or("true"));
             request =
-                (is_on.map_err(|why| invalid(name, why))? == "true").then_some(Request::Version);
+                (is_on.map_err(|why| invalid(name, why))? == "true").then_some(Question::Version);
             continue;
         }
         let source = format!("--{name}");

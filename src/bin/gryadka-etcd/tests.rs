@@ -28,7 +28,7 @@ fn given(line: &str, file: &str) -> Result<Given, String> {
     match sources::read(flags.iter().map(OsString::from), variables, |_| Ok(file.into()))? {
         Request::Serve(given) => Ok(given),
         Request::Help => Err("help".into()),
-        Request::Version => Err("version".into()),
+        Request::Version(_) => Err("version".into()),
     }
 }
 
@@ -78,14 +78,43 @@ fn every_honoured_setting_is_read_and_every_needless_one_is_logged_once() {
                 assert_eq!(setting.kind.normalize(default), Ok(read));
             }
             Treatment::Needless(why) => {
-                let value = if setting.name == "feature-gates" { "AllBeta=true" } else { "0" };
-                let plan = plan(&format!("--experimental-{}={value}", setting.name));
+                let plan = plan(&format!("--experimental-{}=0", setting.name));
                 assert_eq!(notes(&plan), [format!("--{} has no effect: {why}", setting.name)]);
             }
             Treatment::Rejected { .. } | Treatment::Discovery => {
                 assert!(error(&format!("--{}=1", setting.name), "").contains(setting.name));
             }
         }
+    }
+}
+
+#[test]
+fn a_gate_turns_on_the_check_after_compactions() {
+    for (gates, is_on) in [
+        ("InitialCorruptCheck=true,CompactHashCheck=true", true),
+        ("AllAlpha=true", true),
+        ("CompactHashCheck=false,AllAlpha=true", false),
+        ("CompactHashCheck=true,CompactHashCheck=false", false),
+        ("AllBeta=true", false),
+        ("AllAlpha=false --compact-hash-check-enabled", true),
+    ] {
+        let plan = plan(&format!("--feature-gates={gates}"));
+        assert_eq!(plan.api.compaction_check_interval.is_some(), is_on, "{gates}");
+    }
+    let plan = plan("--feature-gates=CompactHashCheck=true,LeaseCheckpoint=true");
+    assert!(matches!(notes(&plan)[..], [note] if note.contains("LeaseCheckpoint has no effect")));
+}
+
+#[test]
+fn the_reported_version_comes_from_the_flag_then_the_file() {
+    for (line, expected) in [
+        ("ETCD_REPORTED_VERSION=v3.4.31", "3.4.31"),
+        ("--config-file f", "3.5.30"),
+        ("--config-file f --reported-version 3.7", etcd_proto::SERVER_VERSION),
+    ] {
+        let plan = Plan::new(&given(line, "reported-version: 3.5").unwrap()).unwrap();
+        assert_eq!(plan.api.reported_version.unwrap().to_string(), expected);
+        assert!(plan.notes.is_empty(), "{line}");
     }
 }
 
@@ -200,7 +229,10 @@ fn bad_flags_name_the_setting_and_the_reason() {
         ("--listen-peer-urls http://:0", "\"http://:0\" is not"),
         ("--initial-advertise-peer-urls ,", "lists no URL"),
         ("--listen-metrics-urls http://127.0.0.1:2379", "give each its own port"),
-        ("--max-request-bytes 10485761", "cannot be raised above 10485760"),
+        ("--reported-version 3.8", "is not a release of etcd 3.4 to 3.7"),
+        ("--reported-version 3.5.x", "is not a release"),
+        ("GRYADKA_REPORTED_VERSION=3 --version", "GRYADKA_REPORTED_VERSION: \"3\" is not"),
+        ("--feature-gates CompactHashCheck", "is not NAME=true"),
         ("--feature-gates Encrypt=true", "unknown gate \"Encrypt\""),
         ("--auth-token jwt,pub-key=k", "another issuer"),
         ("--bcrypt-cost 17", "4 to 16"),

@@ -32,7 +32,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     let applied = replica.state().summary().applied.index().unwrap_or_default();
     Ok(ExtendedStatusResponse {
         header: Some(call.header()),
-        version: etcd_proto::SERVER_VERSION.into(),
+        version: call.v3().reported_version().to_string(),
         db_size: allocated_bytes as i64,
         db_size_in_use: used_bytes as i64,
         leader: leader.unwrap_or_default(),
@@ -41,8 +41,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
         raft_applied_index: applied,
         errors: alarms.chain(leader.is_none().then(|| Error::NoLeader.to_string())).collect(),
         is_learner: replica.state().members().is_learner(metrics.id),
-        // Snapshots have the format of this version.
-        storage_version: etcd_proto::CLUSTER_VERSION.into(),
+        storage_version: etcd_proto::STORAGE_VERSION.into(),
         db_size_quota: call.v3().size_limit(call.state().metrics.free_bytes()).unwrap_or(0) as i64,
         downgrade_info: Some(DowngradeInfo::default()),
     })

@@ -40,6 +40,12 @@ impl ClientState {
         });
     }
 
+    /// Whether authentication is still off, for another reason than a restore that root may run.
+    pub(crate) fn lacks_users(&self) -> bool {
+        let Some(v3) = self.service.v3().filter(V3::awaits_users) else { return false };
+        self.check_no_restore_began(true).is_ok() || v3.root_password().is_err()
+    }
+
     /// Other members may do the same at the same time, so each step can be repeated.
     async fn enable_authentication(&self, v3: &V3) -> Result<(), String> {
         self.restore_mark().await.map_err(|refusal| refusal.to_string())?;
@@ -47,12 +53,15 @@ impl ClientState {
         if !v3.awaits_users() {
             return Ok(());
         }
-        let password = v3.root_password().map_err(|why| format!("--root-password-file: {why}"))?;
+        let file = v3.root_password().map_err(|why| format!("--root-password-file: {why}"))?;
         let text = |error: Error| error.to_string();
         self.check_not_restoring().await.map_err(|refusal| refusal.to_string())?;
         self.upgrader().require(AUTH_LEVEL).await.map_err(|error| error.to_string())?;
-        let hash = v3.password_hash(password.clone(), Vec::new()).await.map_err(text)?;
-        let is_set = v3.has_password(ROOT, &password, &hash).await.map_err(text)?;
+        let hash = v3.password_hash(file.password().into(), Vec::new()).await.map_err(text)?;
+        let mut is_set = false;
+        for password in file.readings() {
+            is_set |= v3.has_password(ROOT, password, &hash).await.map_err(text)?;
+        }
         let user = User { name: ROOT.into(), password: hash, ..User::default() };
         let changes = [
             Some(AuthChange::AddUser(user.clone())),

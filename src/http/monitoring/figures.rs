@@ -21,7 +21,8 @@ use crate::http::ClientState;
 
 /// `GET /metrics`.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
-    let description = complete(debug::with_redundancy(&state).await, health::etcd_versions(&state));
+    let (server, cluster) = health::etcd_versions(&state);
+    let description = complete(debug::with_redundancy(&state).await, (&server, &cluster));
     let mut families = state.metrics.gather();
     families.extend(FIGURES.iter().filter_map(|figure| figure.read(&description)));
     if state.etcd().is_etcd {

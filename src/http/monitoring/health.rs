@@ -147,6 +147,9 @@ pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
         "protocol": state.protocol,
         "pid": std::process::id(),
     });
+    if state.service.v3().is_some() {
+        shown["storage"] = etcd_proto::STORAGE_VERSION.into();
+    }
     if let Some(address) = state.service.redis_address {
         shown["redis"] = address.to_string().into();
     }
@@ -154,18 +157,19 @@ pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
 }
 
 /// The server and cluster versions, by which etcd's clients choose an API.
-pub(super) fn etcd_versions(state: &ClientState) -> (&'static str, &'static str) {
-    /// The last release with the v2 API alone.
-    const V2_ONLY: (&str, &str) = ("2.3.8", "2.3.0");
-    let Some(v3) = state.service.v3() else { return V2_ONLY };
+pub(super) fn etcd_versions(state: &ClientState) -> (String, String) {
+    // The last release with the v2 API alone.
+    let v2_only = || ("2.3.8".into(), "2.3.0".into());
+    let Some(v3) = state.service.v3() else { return v2_only() };
+    let version = v3.reported_version();
     let replica = v3.replica();
     // In this order, because a level stops being due when it is applied.
     if replica.level_due().unwrap_or_else(|| replica.state().feature_level()) >= TREE_LEVEL {
-        (etcd_proto::SERVER_VERSION, etcd_proto::CLUSTER_VERSION)
+        (version.to_string(), version.cluster().to_string())
     } else if replica.state().members().membership.nodes().next().is_none() {
         // As in etcd. A client that starts with its cluster must not settle for v2.
-        (etcd_proto::SERVER_VERSION, "not_decided")
+        (version.to_string(), "not_decided".into())
     } else {
-        V2_ONLY
+        v2_only()
     }
 }

@@ -21,7 +21,7 @@ use super::{Clients, Listener, bind, bind_socket, serve};
 use crate::http::routes::etcd::{
     DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
 };
-use crate::http::{self, Guard, PeerState, member_list};
+use crate::http::{self, ClientState, Guard, PeerState, member_list};
 use crate::node::error::StartError;
 use crate::node::front::{Endpoint, EtcdFront, Serves};
 use crate::node::threads::Pool;
@@ -47,7 +47,7 @@ pub fn listen_as_etcd(
 ) -> Result<Vec<Listener>, StartError> {
     let (descriptors, local) = (Descriptors::available(clients.pool.size()), Pool::local());
     let (peers, scrapers) = (descriptors.cap(), descriptors.cap());
-    let has_joined = watch_joining(replica.clone());
+    let has_joined = watch_joining(replica.clone(), clients.state.clone());
     let peer_parts = (web::Data::new(peer_state), disk, replica);
     let listen = |endpoint: &Endpoint| {
         let Endpoint { serves, is_tls, .. } = *endpoint;
@@ -128,7 +128,7 @@ pub fn listen_while_founding(
 
 /// Becomes true for good when the replica has caught up with a leader. Before that it is true while
 /// the replica is alone with its data, so that an operator can ask for its status or a snapshot.
-fn watch_joining(replica: Replica) -> watch::Receiver<bool> {
+fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> {
     let (sender, has_joined) = watch::channel(false);
     actix::spawn(async move {
         let catch_up = async {
@@ -142,7 +142,7 @@ fn watch_joining(replica: Replica) -> watch::Receiver<bool> {
         }
         sender.send_replace(true);
         // Launchers wait for etcd's words, and may then look for its client URLs in the member list.
-        while !replica.is_published() {
+        while !replica.is_published() || state.lacks_users() {
             sleep(JOIN_PAUSE).await;
         }
         log::info!("ready to serve client requests");

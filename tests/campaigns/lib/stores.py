@@ -132,6 +132,14 @@ class Store:
         self._wait_until_healthy()
 
     @contextmanager
+    def stopped(self, node: int) -> Iterator[None]:
+        self.processes[node].terminate()
+        self.processes[node].wait(self.start_seconds)
+        yield
+        self._start(node)
+        self._wait_until_healthy()
+
+    @contextmanager
     def paused(self, node: int) -> Iterator[None]:
         self.processes[node].send_signal(signal.SIGSTOP)
         yield

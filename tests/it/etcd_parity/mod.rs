@@ -1,5 +1,6 @@
 //! What etcd accepts and rejects, in its settings, certificates and changes of members.
 
+mod applications;
 mod balancers;
 mod certificates;
 mod clients;

@@ -78,7 +78,7 @@ async fn one_listener_serves_grpc_the_gateway_and_raw_keys() {
     let raw = format!("{}/v3/kv/range", cluster.url(0));
     assert_eq!(put(&raw, b"raw").status, 204);
     assert_eq!(get(&raw).text(), "raw");
-    assert_eq!(get(&format!("{}/version", cluster.url(0))).json()["etcdcluster"], "3.5.0");
+    assert_eq!(get(&format!("{}/version", cluster.url(0))).json()["etcdcluster"], "3.7.0");
     assert!(etcdctl(&cluster, 0, "user get ann").contains("user name not found"));
 
     let client = Client::connect(&cluster.url(0)).await.unwrap();

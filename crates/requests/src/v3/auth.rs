@@ -11,6 +11,7 @@ use mvcc::{Auth, AuthChange, Principal, Proposal, Rights};
 use tokio::sync::watch;
 
 use super::login::Login;
+use super::password_file::PasswordFile;
 use super::passwords::check_hash;
 use super::tokens::Tokens;
 use super::{Caller, V3};
@@ -46,14 +47,10 @@ impl V3 {
         self.member.etcd.root_password_file.is_some() || self.auth().is_enabled()
     }
 
-    /// What `--root-password-file` holds now, without the newline that a file usually ends with.
-    pub fn root_password(&self) -> Result<String, String> {
-        let path =
-            self.member.etcd.root_password_file.as_ref().ok_or("there is no password file")?;
-        let text = std::fs::read_to_string(path)
-            .map_err(|error| format!("{}: {error}", path.display()))?;
-        let password = Some(text.trim_end_matches('\n')).filter(|it| !it.is_empty());
-        password.map(String::from).ok_or_else(|| format!("{} is empty", path.display()))
+    /// What `--root-password-file` holds now.
+    pub fn root_password(&self) -> Result<PasswordFile, String> {
+        let path = self.member.etcd.root_password_file.as_ref();
+        PasswordFile::read(path.ok_or("there is no password file")?)
     }
 
     /// Signals when users or roles may have changed.

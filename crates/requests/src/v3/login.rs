@@ -11,6 +11,7 @@ use etcd_proto::Error;
 use mvcc::{Auth, Principal};
 use tokio::time::Instant;
 
+use super::password_file::PasswordFile;
 use super::passwords::Passwords;
 use super::tokens::Tokens;
 use crate::clients;
@@ -70,15 +71,16 @@ impl Login {
     /// The same while there are no users yet, and only root's first password counts.
     pub(super) fn check_first_root(
         &self,
-        password: impl FnOnce() -> Option<String>,
+        file: impl FnOnce() -> Option<PasswordFile>,
     ) -> Result<(), Error> {
         if self.is_optional() {
             return Ok(());
         }
         let given = self.credentials.as_deref().and_then(without_scheme).ok_or(Error::UserEmpty)?;
+        let file = file().ok_or(Error::AuthFailed)?;
         // Hashes are compared, so that the time tells nothing about the password.
-        let expected = password().map(|password| Token::of(&format!("root:{password}")));
-        if expected == Some(Token::of(&given)) { Ok(()) } else { Err(Error::AuthFailed) }
+        let expected = file.readings().map(|password| Token::of(&format!("root:{password}")));
+        if expected.contains(&Token::of(&given)) { Ok(()) } else { Err(Error::AuthFailed) }
     }
 
     /// Verifies a token, `NAME:PASSWORD`, or either of them behind an HTTP scheme.
@@ -98,7 +100,13 @@ impl Login {
                     auth.account(name).ok().inspect(|_| clients::note_login_attempt(name));
                 let account = account.filter(|it| it.epoch != self.failed_epoch.load(Relaxed));
                 let account = account.ok_or(Error::AuthFailed)?;
-                let verified = Box::pin(passwords.verify(password, &account.user.password)).await;
+                let mut verified =
+                    Box::pin(passwords.verify(password, &account.user.password)).await;
+                // A tool may have been given the contents of the file from which it was set.
+                let cleaned = config::secret_text(password);
+                if verified == Err(Error::AuthFailed) && cleaned != password {
+                    verified = Box::pin(passwords.verify(cleaned, &account.user.password)).await;
+                }
                 if verified == Err(Error::AuthFailed) {
                     self.failed_epoch.store(account.epoch, Relaxed);
                 }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::KeyError;
 use crate::output::say;
-use crate::v3_data::nodes::{Nodes, etcd_error, is_rejection};
+use crate::v3_data::nodes::{Nodes, is_rejection};
 use crate::v3_data::sorter::Keys;
 use crate::v3_data::spool::{detached, explain, size_bytes};
 use crate::v3_keys::format::text;
@@ -108,7 +108,8 @@ impl Tally {
         let (count, problem) = match client.call(transaction(step)).await {
             Ok(response) if has_state_of(&response, step) => (&self.written, None),
             Ok(_) => (&self.conflicts, Some("conflict")),
-            Err(status) if etcd_error(&status) == Error::RequestTooLarge => {
+            // The server may add its limit to the text.
+            Err(status) if status.message().starts_with(&Error::RequestTooLarge.to_string()) => {
                 (&self.too_large, Some("too large"))
             }
             Err(status) => return Err(status),

@@ -1,0 +1,60 @@
+//! The release of etcd that a server tells its clients.
+
+use std::fmt;
+use std::str::FromStr;
+
+/// The minor releases that can be reported, oldest first. Each has the patch release that applies
+/// if none is given, which must be one whose progress notifications Kubernetes trusts.
+const RELEASES: [ReportedVersion; 4] = [
+    ReportedVersion { minor: 4, patch: 37 },
+    ReportedVersion { minor: 5, patch: 30 },
+    ReportedVersion { minor: 6, patch: 17 },
+    ReportedVersion { minor: 7, patch: 4 },
+];
+
+/// A release of etcd 3, by default the newest. It changes what a server says, not what it serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReportedVersion {
+    minor: u16,
+    patch: u16,
+}
+
+impl ReportedVersion {
+    /// The environment variable that every server reads.
+    pub const VARIABLE: &str = "GRYADKA_REPORTED_VERSION";
+
+    /// The version of a cluster whose members have this release.
+    pub fn cluster(self) -> ReportedVersion {
+        ReportedVersion { patch: 0, ..self }
+    }
+}
+
+impl Default for ReportedVersion {
+    fn default() -> Self {
+        RELEASES[RELEASES.len() - 1]
+    }
+}
+
+impl fmt::Display for ReportedVersion {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "3.{}.{}", self.minor, self.patch)
+    }
+}
+
+impl FromStr for ReportedVersion {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let parts = text.strip_prefix('v').unwrap_or(text).split('.');
+        let numbers: Option<Vec<u16>> = parts.map(|part| part.parse().ok()).collect();
+        let known = |minor| RELEASES.into_iter().find(|release| release.minor == minor);
+        let version = match numbers.as_deref() {
+            Some(&[3, minor]) => known(minor),
+            Some(&[3, minor, patch]) => known(minor).and(Some(ReportedVersion { minor, patch })),
+            _ => None,
+        };
+        version.ok_or_else(|| {
+            format!("{text:?} is not a release of etcd 3.4 to 3.7, such as 3.5 or 3.5.30")
+        })
+    }
+}

@@ -1,0 +1,7 @@
+//! Files that hold a password or a token.
+
+/// The secret in a file with these contents. An editor may add a byte order mark and line ends,
+/// which are dropped. Spaces are kept, because a password may begin or end with one.
+pub fn secret_text(contents: &str) -> &str {
+    contents.strip_prefix('\u{feff}').unwrap_or(contents).trim_end_matches(['\r', '\n'])
+}

@@ -1,0 +1,58 @@
+//! Bounds the calls that one connection runs at a time. The others wait in their order of arrival.
+//!
+//! A client may open as many streams as the server advertises, so a burst of that size must not
+//! fail. The member's request timeout starts only when a call has its turn.
+
+use etcd_proto::Error;
+use requests::admission::MAX_COMMANDS;
+use requests::clients;
+use requests::context::context;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+use super::deadline::Deadline;
+use super::method::Shape;
+
+/// Calls that may never end, such as watches, that a connection runs at a time.
+pub const MAX_LONG_CALLS: u32 = 10_000;
+
+/// The turns of one connection.
+pub struct Turns {
+    /// No more than the member admits, so that a burst does not overload it.
+    unary: Semaphore,
+    long: Semaphore,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        Turns { unary: Semaphore::new(MAX_COMMANDS), long: Semaphore::new(MAX_LONG_CALLS as usize) }
+    }
+}
+
+impl Turns {
+    /// The call runs until the result is dropped.
+    pub async fn take(
+        &self,
+        shape: Shape,
+        deadline: Deadline,
+    ) -> Result<SemaphorePermit<'_>, Error> {
+        let turns = if shape == Shape::Unary { &self.unary } else { &self.long };
+        match turns.try_acquire() {
+            Ok(turn) => Ok(turn),
+            // Boxed to keep the futures of ordinary requests small.
+            Err(_) => Box::pin(deadline.limit(wait(turns, shape))).await,
+        }
+    }
+}
+
+/// Every unary call ends in time, so the next one gets its turn. A long call might wait for ever.
+async fn wait(turns: &Semaphore, shape: Shape) -> Result<SemaphorePermit<'_>, Error> {
+    let turn = async { turns.acquire().await.expect("it is never closed") };
+    if shape == Shape::Unary {
+        return Ok(turn.await);
+    }
+    timeout(context().timeout(), turn).await.map_err(|_| {
+        clients::note_rejection("streams of a connection");
+        Error::TooManyRequests
+    })
+}
