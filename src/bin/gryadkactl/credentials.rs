@@ -15,19 +15,19 @@ use structopt::StructOpt;
 #[derive(StructOpt)]
 pub struct Credentials {
     /// The CA certificate to trust; addresses without a scheme then use https
-    #[structopt(long, value_name = "FILE", parse(from_os_str))]
+    #[structopt(long, value_name = "FILE", empty_values = false, parse(from_os_str))]
     cacert: Option<PathBuf>,
     /// A client certificate
-    #[structopt(long, value_name = "FILE", parse(from_os_str))]
+    #[structopt(long, value_name = "FILE", empty_values = false, parse(from_os_str))]
     cert: Option<PathBuf>,
     /// The private key of the client certificate
-    #[structopt(long, value_name = "FILE", parse(from_os_str))]
+    #[structopt(long, value_name = "FILE", empty_values = false, parse(from_os_str))]
     key: Option<PathBuf>,
     /// Log in as this user; without a password, ask for it
     #[structopt(long, value_name = "NAME[:PASSWORD]")]
     user: Option<String>,
     /// The user's password
-    #[structopt(long, value_name = "PASSWORD")]
+    #[structopt(long, value_name = "PASSWORD", allow_hyphen_values = true)]
     password: Option<String>,
 }
 
@@ -37,6 +37,8 @@ pub enum Fallback {
     None,
     /// Only a name with a password, which a cluster without users ignores.
     Login,
+    /// Only the certificates, which reveal no secret to the server.
+    Certificates,
     All,
 }
 
@@ -66,15 +68,20 @@ impl Credentials {
         self.cacert.is_some() || self.cert.is_some() || self.key.is_some()
     }
 
+    /// The CA that an option or our variable names.
+    pub fn own_authority(&self) -> Option<PathBuf> {
+        self.cacert.clone().or_else(|| path_variable("GRYADKA_CACERT"))
+    }
+
     pub fn load(&self, fallback: Fallback) -> Result<Security, Error> {
         let tls = self.files(fallback)?.map(Tls::load).transpose()?;
         Ok(Security { tls, token: self.token(fallback)? })
     }
 
     fn files(&self, fallback: Fallback) -> Result<Option<Files>, Error> {
-        let etcdctls = |name| path_variable(name).filter(|_| fallback == Fallback::All);
-        let authorities = self.cacert.clone().or_else(|| path_variable("GRYADKA_CACERT"));
-        let authorities = authorities.or_else(|| etcdctls("ETCDCTL_CACERT"));
+        let falls_back = matches!(fallback, Fallback::Certificates | Fallback::All);
+        let etcdctls = |name| path_variable(name).filter(|_| falls_back);
+        let authorities = self.own_authority().or_else(|| etcdctls("ETCDCTL_CACERT"));
         // Our certificate is never paired with etcdctl's key.
         let pair = match ["GRYADKA_CERT", "GRYADKA_KEY"].map(path_variable) {
             [None, None] => ["ETCDCTL_CERT", "ETCDCTL_KEY"].map(etcdctls),
@@ -95,7 +102,8 @@ impl Credentials {
         if !has_option && (ours.is_some() || path_variable("GRYADKA_CERT").is_some()) {
             return Ok(ours);
         }
-        let etcdctls = |name| variable(name).filter(|_| fallback != Fallback::None);
+        let falls_back = matches!(fallback, Fallback::Login | Fallback::All);
+        let etcdctls = |name| variable(name).filter(|_| falls_back);
         let Some(user) = self.user.clone().or_else(|| etcdctls("ETCDCTL_USER")) else {
             return if has_option { Err(Error::NoName) } else { Ok(None) };
         };

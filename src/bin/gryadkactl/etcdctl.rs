@@ -6,9 +6,23 @@ use gryadka::client::Security;
 
 use super::credentials::path_variable;
 
-/// The options that may precede the command. Each takes a value.
-const GLOBAL_OPTIONS: [&str; 7] =
-    ["--cacert", "--cert", "--cluster", "--endpoints", "--key", "--password", "--user"];
+/// The options that may precede the command. Each takes a value. Those that only etcdctl has are
+/// listed too, so that its commands still get their [`redirection`].
+const GLOBAL_OPTIONS: [&str; 13] = [
+    "--cacert",
+    "--cert",
+    "--cluster",
+    "--command-timeout",
+    "--dial-timeout",
+    "--endpoints",
+    "--key",
+    "--password",
+    "--timeout",
+    "--user",
+    "--write",
+    "--write-out",
+    "-w",
+];
 /// The commands whose subcommands take such options.
 const GROUPS: [&str; 4] = ["acceptors", "chaos", "upgrade", "v3"];
 
@@ -53,7 +67,9 @@ pub fn redirection(words: &[OsString]) -> Option<String> {
         }
         "endpoint" => "Use `gryadkactl status` or `etcdctl endpoint`",
         "compaction" => "Use `gryadkactl v3 compact` or `etcdctl compaction`",
-        "alarm" | "auth" | "defrag" | "lease" | "move-leader" | "role" | "txn" => {
+        "compact" if words[1] == "compact" => "Use `gryadkactl v3 compact`",
+        "version" => "Use `gryadkactl --version`",
+        "alarm" | "auth" | "defrag" | "lease" | "make-mirror" | "move-leader" | "role" | "txn" => {
             &format!("Use `etcdctl {command}`")
         }
         _ => return None,

@@ -17,6 +17,7 @@ use super::credentials::{Credentials, Fallback, path_variable, variable};
 
 const OUR_ENDPOINTS: &str = "GRYADKA_ENDPOINTS";
 const ETCDCTL_ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
+const ETCDCTL_DISCOVERY: &str = "ETCDCTL_DISCOVERY_SRV";
 /// As in etcdctl.
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 const HOW_TO_NAME: &str = "give --cluster CLUSTER.json or --endpoints HOST:PORT, or set \
@@ -139,6 +140,11 @@ impl Nodes {
             (_, Err(why)) => fail(EXIT_BAD_CONFIG, format!("{name}: {why}")),
             (_, Ok(addresses)) if !addresses.is_empty() => self.at(&addresses),
             (Some(file), _) => self.of_file(&file),
+            // etcdctl would reach another cluster than the one at the default endpoint.
+            (None, _) if variable(ETCDCTL_DISCOVERY).is_some() => fail(
+                EXIT_BAD_CONFIG,
+                format!("no nodes; {HOW_TO_NAME} ({ETCDCTL_DISCOVERY} is not supported)"),
+            ),
             (None, _) => self.at(&[DEFAULT_ENDPOINT.parse().expect("it is valid")]),
         }
     }
@@ -194,18 +200,29 @@ impl Nodes {
         if self.ignores_etcdctl {
             return Fallback::None;
         }
-        let lacks_authority = path_variable("GRYADKA_CACERT").is_none()
-            && !urls.is_empty()
-            && urls.iter().all(|url| url.starts_with("https:"));
-        if self.follows_etcdctl() || lacks_authority || self.credentials.has_tls_option() {
+        if self.follows_etcdctl() {
             return Fallback::All;
         }
-        match addresses_in(ETCDCTL_ENDPOINTS) {
-            Ok(theirs) if theirs.is_empty() || urls.iter().any(|url| includes(&theirs, url)) => {
-                Fallback::Login
-            }
-            _ => Fallback::None,
+        let lacks_authority = self.credentials.own_authority().is_none();
+        let is_https = !urls.is_empty() && urls.iter().all(|url| url.starts_with("https:"));
+        let needs_certificates = self.credentials.has_tls_option() || lacks_authority && is_https;
+        match (needs_certificates, may_be_etcdctls(urls)) {
+            (true, true) => Fallback::All,
+            // Only a server that etcdctl's CA vouches for gets the password.
+            (true, false) if lacks_authority && is_https => Fallback::All,
+            (true, false) => Fallback::Certificates,
+            (false, true) => Fallback::Login,
+            (false, false) => Fallback::None,
         }
+    }
+}
+
+/// False if etcdctl's variables name only other nodes.
+fn may_be_etcdctls(urls: &[&str]) -> bool {
+    match addresses_in(ETCDCTL_ENDPOINTS) {
+        Ok(theirs) if theirs.is_empty() => variable(ETCDCTL_DISCOVERY).is_none(),
+        Ok(theirs) => urls.iter().any(|url| includes(&theirs, url)),
+        Err(_) => false,
     }
 }
 

@@ -63,6 +63,8 @@ make_host 4 $operator
 for n in 1 2 3; do make_host $n $operator/hosts/$n; done
 
 {
+  # Hardened machines have this mask, and tar takes the resulting modes to the hosts.
+  echo 'umask 077'
   # A reader pauses between the blocks.
   awk '/^```/ { is_code = $0 == "```sh"; if (is_code) print "sleep 3"; next } is_code' "$page"
   cat <<'END'

@@ -22,6 +22,8 @@ fn the_default_endpoint_serves_all_but_destructive_commands() {
             'upgrade finish' 'import 127.0.0.1:1' 'import-etcd 127.0.0.1:1'; do
           fails 'no nodes' gryadkactl $words
         done
+        [[ $(gryadkactl -w json --password -x --user ann v3 get k) == {* ]]
+        ETCDCTL_DISCOVERY_SRV=other.invalid fails 'not supported' gryadkactl v3 put k lost
         export ETCDCTL_ENDPOINTS=127.0.0.1:2379
         fails 'may name the source' gryadkactl import-etcd 127.0.0.1:1
         gryadkactl revert k --to 2 --yes
@@ -64,6 +66,12 @@ fn options_beat_our_variables_which_beat_those_of_etcdctl() {
         GRYADKA_TOKEN=wrong gryadkactl v3 get k --user "root:$password"
         GRYADKA_CERT=root.pem GRYADKA_KEY=root.key gryadkactl v3 get k
         ETCDCTL_CACERT=none GRYADKA_CACERT=ca.pem gryadkactl v3 get k --password "$password"
+
+        # The password for other nodes goes only to a server that their CA vouches for.
+        export ETCDCTL_ENDPOINTS=https://127.0.0.1:1
+        fails 'authentication failed' gryadkactl v3 get k --endpoints $url
+        ETCDCTL_CACERT=none gryadkactl v3 get k --endpoints $url \
+          --cacert ca.pem --cert root.pem --key root.key
     "#);
 }
 

@@ -49,3 +49,28 @@ tests:
           - {labels: '{alertname="GryadkaAcceptorBlocksWrites"}', value: 1}
           - {labels: '{alertname="GryadkaMemoryLow"}', value: 1}
           - {labels: '{alertname="GryadkaMemoryFull"}', value: 1}
+  # A long history needs no alert if it is compacted, or kept because it fits.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_v3_versions{job="gryadka-never"}', values: 2000000+0x40}
+      - {series: 'gryadka_v3_keys{job="gryadka-never"}', values: 10+0x40}
+      - {series: 'etcd_debugging_mvcc_compact_revision{job="gryadka-never"}', values: 0+0x40}
+      - {series: 'gryadka_v3_fits_history{job="gryadka-never"}', values: 0+0x40}
+      - {series: 'gryadka_v3_versions{job="gryadka-fit"}', values: 2000000+0x40}
+      - {series: 'gryadka_v3_keys{job="gryadka-fit"}', values: 10+0x40}
+      - {series: 'etcd_debugging_mvcc_compact_revision{job="gryadka-fit"}', values: 0+0x40}
+      - {series: 'gryadka_v3_fits_history{job="gryadka-fit"}', values: 1+0x40}
+      - {series: 'gryadka_v3_versions{job="gryadka-periodic"}', values: 2000000+0x40}
+      - {series: 'gryadka_v3_keys{job="gryadka-periodic"}', values: 10+0x40}
+      - {series: 'etcd_debugging_mvcc_compact_revision{job="gryadka-periodic"}', values: 0+9x40}
+      - {series: 'gryadka_v3_fits_history{job="gryadka-periodic"}', values: 0+0x40}
+      # Release 0.6.0 lacks the metric for the mode.
+      - {series: 'gryadka_v3_versions{job="gryadka-old"}', values: 2000000+0x40}
+      - {series: 'gryadka_v3_keys{job="gryadka-old"}', values: 10+0x40}
+      - {series: 'etcd_debugging_mvcc_compact_revision{job="gryadka-old"}', values: 0+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="GryadkaHistoryNotCompacted",alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{job="gryadka-never"}', value: 1}
+          - {labels: '{job="gryadka-old"}', value: 1}
