@@ -54,7 +54,7 @@ impl Session {
                 biased;
                 response = self.stream.next() => Some(response?),
                 Ok(()) = self.auth_changes.changed() => None,
-                Some(request) = self.requests.next() => {
+                Some(request) = self.requests.next(), if !self.watchers.is_split() => {
                     self.submit(request?).await?;
                     continue;
                 }

@@ -80,6 +80,11 @@ impl Watchers {
         std::mem::take(&mut self.revoked)
     }
 
+    /// Whether a revision is partly sent. All other responses wait for its last fragment.
+    pub fn is_split(&self) -> bool {
+        self.is_split
+    }
+
     /// Follows a response of the hub, and returns whether the client may have it.
     pub fn admit(
         &mut self,

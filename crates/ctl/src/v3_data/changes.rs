@@ -22,6 +22,17 @@ pub enum WatchEnd {
     Failed(Status),
 }
 
+impl WatchEnd {
+    pub(super) fn canceled(compact_revision: i64, reason: String) -> Self {
+        match compact_revision {
+            1.. if reason.is_empty() => WatchEnd::Compacted(compact_revision),
+            // The member lacks the memory for these events, but they still exist.
+            1.. => Status::unavailable(reason).into(),
+            _ => Status::failed_precondition(reason).into(),
+        }
+    }
+}
+
 impl From<Status> for WatchEnd {
     fn from(status: Status) -> Self {
         WatchEnd::Failed(status)
@@ -70,13 +81,10 @@ impl Changes {
             response = self.stream.next().await?;
         }
         response.events.splice(..0, std::mem::take(&mut self.fragments));
-        match response.compact_revision {
-            oldest @ 1.. => Err(WatchEnd::Compacted(oldest)),
-            _ if response.canceled => {
-                Err(Status::failed_precondition(response.cancel_reason).into())
-            }
-            _ => Ok(response),
+        if response.canceled || response.compact_revision > 0 {
+            return Err(WatchEnd::canceled(response.compact_revision, response.cancel_reason));
         }
+        Ok(response)
     }
 
     /// Asks for a response without events, which follows all events up to its revision.

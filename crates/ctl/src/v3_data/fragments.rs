@@ -63,10 +63,8 @@ impl Fragments {
     pub async fn next(&mut self) -> Result<Fragment, WatchEnd> {
         loop {
             let response = self.0.next().await?;
-            if response.compact_revision > 0 {
-                return Err(WatchEnd::Compacted(response.compact_revision));
-            } else if response.canceled {
-                return Err(Status::failed_precondition(response.cancel_reason).into());
+            if response.canceled || response.compact_revision > 0 {
+                return Err(WatchEnd::canceled(response.compact_revision, response.cancel_reason));
             } else if !response.events.is_empty() {
                 return Ok(response);
             }
