@@ -87,7 +87,7 @@ pub enum Acceptors {
         #[structopt(flatten)]
         options: Options,
         /// Output format: table or json (default: table)
-        #[structopt(short = "w", long, value_name = "FORMAT")]
+        #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
         write: Option<Format>,
     },
     /// List an acceptor's keys with modified index and ballot

@@ -26,7 +26,7 @@ pub struct Arguments {
     #[structopt(long, value_name = "N")]
     limit: Option<usize>,
     /// Output format: table or json (default: table)
-    #[structopt(short = "w", long, value_name = "FORMAT")]
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
     write: Option<Format>,
     /// Close the connections of this user
     #[structopt(long, value_name = "NAME", conflicts_with_all = &["limit", "write"])]

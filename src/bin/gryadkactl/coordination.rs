@@ -39,7 +39,8 @@ pub struct Watch {
     #[structopt(long, value_name = "N")]
     count: Option<usize>,
     /// Output format (default: simple)
-    #[structopt(short = "w", long, value_name = "FORMAT", possible_values = &["simple", "json"])]
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
+    #[structopt(possible_values = &["simple", "json"])]
     write: Option<KeyFormat>,
 }
 

@@ -54,6 +54,9 @@ fn move_command_to(start: usize, words: &mut [OsString]) {
 pub fn redirection(words: &[OsString]) -> Option<String> {
     let command = words.iter().skip(1).find(|word| *word != "v3" && *word != "help")?.to_str()?;
     let advice = match command {
+        "user" if words.len() == 3 && words[2] == "list" => {
+            return Some("error: give a users file, or use `etcdctl user list`.".into());
+        }
         "member" | "members" => {
             "`gryadkactl status` shows the members. To change them, use `etcdctl member` on Raft, \
              and `gryadkactl acceptors` on CASPaxos"

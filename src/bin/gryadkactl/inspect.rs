@@ -33,7 +33,7 @@ pub struct Status {
     #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
     watch: Option<Duration>,
     /// Output format: table or json (default: table)
-    #[structopt(short = "w", long, value_name = "FORMAT")]
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
     write: Option<Format>,
     /// Omit the lines about the whole cluster, as does GRYADKA_NO_SUMMARY=1
     #[structopt(long)]

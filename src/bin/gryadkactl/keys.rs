@@ -40,7 +40,7 @@ pub struct KeyOptions {
     target: Target,
     /// Output format: simple (default; adds a newline to text values), raw (exact bytes), json
     /// or table (both replace invalid UTF-8 with U+FFFD)
-    #[structopt(short = "w", long, value_name = "FORMAT")]
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
     write: Option<KeyFormat>,
 }
 

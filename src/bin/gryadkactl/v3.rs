@@ -113,7 +113,8 @@ pub struct Options {
     #[structopt(flatten)]
     pub target: Target,
     /// Output format (default: simple)
-    #[structopt(short = "w", long, value_name = "FORMAT", possible_values = &["simple", "json"])]
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
+    #[structopt(possible_values = &["simple", "json"])]
     pub write: Option<KeyFormat>,
 }
 
@@ -123,7 +124,7 @@ pub struct ReadOptions {
     target: Target,
     /// Output format: simple (default), raw (exact bytes), json (keys and values in base64) or
     /// table
-    #[structopt(short = "w", long, value_name = "FORMAT")]
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
     write: Option<KeyFormat>,
     /// Read at this revision or time
     #[structopt(long, default_value = "current", value_name = "WHEN")]

@@ -23,6 +23,7 @@ fn the_default_endpoint_serves_all_but_destructive_commands() {
           fails 'no nodes' gryadkactl $words
         done
         [[ $(gryadkactl -w json --password -x --user ann v3 get k) == {* ]]
+        [[ $(gryadkactl --write-out=json v3 get k) == {* ]]
         ETCDCTL_DISCOVERY_SRV=other.invalid fails 'not supported' gryadkactl v3 put k lost
         export ETCDCTL_ENDPOINTS=127.0.0.1:2379
         fails 'may name the source' gryadkactl import-etcd 127.0.0.1:1

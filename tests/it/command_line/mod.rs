@@ -74,6 +74,7 @@ const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl -w table member list", 2, &["`etcdctl member`"]),
     ("gryadkactl --write-out=table --dial-timeout 1s snapshot status", 2, &["`gryadkactl backup`"]),
     ("gryadkactl compact 2", 2, &["`gryadkactl v3 compact`"]),
+    ("gryadkactl user list", 2, &["`etcdctl user list`"]),
     ("gryadkactl version", 2, &["--version"]),
     ("gryadkactl status --endpoints DEAD --cacert=", 2, &["'--cacert <FILE>' requires a value"]),
     ("gryadkactl undo", 2, &["`gryadkactl revert`"]),
