@@ -23,6 +23,9 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// How often an unchanged warning is repeated, and how long memory must be ample to end it.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(600);
 const CALM_TIME: Duration = Duration::from_secs(10);
+const PROMPT_RELEASE_INTERVAL: Duration = Duration::from_millis(100);
+/// How long after its start a member may still be replaying and cleaning its log.
+const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// The parts of a node that hold data or know its peers.
 pub struct MemoryWatch {
@@ -46,6 +49,7 @@ impl MemoryWatch {
     pub fn start(self) {
         actix::spawn(context().headroom.clone().keep_releasing());
         if let Some(replica) = self.replica() {
+            actix::spawn(release_promptly(replica.clone()));
             actix::spawn(async move {
                 loop {
                     sleep(context().headroom.release_interval()).await;
@@ -152,6 +156,19 @@ impl MemoryWatch {
                 *warned = Some(Warned { severity, logged_at: now, seen_at: now });
             }
         }
+    }
+}
+
+/// A start and a compaction free many buffers, which would otherwise add a third to the memory of
+/// a long history until the next regular release.
+async fn release_promptly(replica: Replica) {
+    let started_at = Instant::now();
+    loop {
+        let v3 = replica.state().v3_status();
+        if started_at.elapsed() < SETTLING_TIME || v3.reclaimed < v3.compacted {
+            release_freed_memory();
+        }
+        sleep(PROMPT_RELEASE_INTERVAL).await;
     }
 }
 
