@@ -28,6 +28,8 @@ pub use self::tracing_events::log_tracing_events;
 use crate::config::{
     Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, ReportedVersion, Threads,
 };
+use crate::http::admin::page::ACCEPTS_V3_WRITES;
+use crate::http::request::form::parse_flag;
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
 use crate::{client, node, output};
@@ -52,8 +54,10 @@ pub fn arguments_from<Arguments: StructOpt>(
     if let Some(first) = invalid.next() {
         let lossy = words.iter().map(|word| word.to_string_lossy().into_owned().into());
         let matches = matches(Arguments::clap(), lossy.collect()).ok();
-        let is_allowed =
-            matches.as_ref().and_then(binary_argument) == Some(&first.to_string_lossy());
+        let word = first.to_string_lossy();
+        let attached = word.strip_prefix("--").and_then(|it| Some(it.split_once('=')?.1));
+        let binary = matches.as_ref().and_then(binary_argument);
+        let is_allowed = binary.is_some_and(|value| value == word || Some(value) == attached);
         if let Some(bad) = if is_allowed { invalid.next() } else { Some(first) } {
             fail(EXIT_BAD_CONFIG, format!("error: the argument {bad:?} is not UTF-8"));
         }
@@ -284,6 +288,11 @@ fn prepare_for_node() {
     apply_variable(ReportedVersion::VARIABLE, |text| {
         let version = text.parse()?;
         context().settings.reported_version.get_or_init(|| version);
+        Ok(())
+    });
+    apply_variable("GRYADKA_DASHBOARD_WRITES", |text| {
+        let is_on = parse_flag(text).ok_or("expected true or false")?;
+        ACCEPTS_V3_WRITES.get_or_init(|| is_on);
         Ok(())
     });
 }

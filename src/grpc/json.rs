@@ -1,5 +1,6 @@
 //! The spellings of protobuf's JSON mapping that pbjson does not accept by itself.
 
+use serde::Serializer;
 use serde_json::Value;
 
 /// From here on, a floating-point number may differ from the integer that was written.
@@ -26,6 +27,11 @@ pub fn normalize(value: &mut Value) {
         }
         _ => {}
     }
+}
+
+/// Writes a 64-bit integer as a string, which JavaScript does not round.
+pub fn quoted<S: Serializer>(number: &i64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(number)
 }
 
 fn whole(number: f64) -> Option<i64> {

@@ -10,7 +10,8 @@ use requests::v3::Requirement;
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
 use super::method::{Method, duplex, server_stream, unary};
 use super::services::{
-    auth, cluster, election, health, kv, lease, lock, maintenance, range_stream, snapshot, watch,
+    auth, cluster, election, health, history, kv, lease, lock, maintenance, range_stream, snapshot,
+    watch,
 };
 use crate::config::Role::{Read, Write};
 
@@ -27,6 +28,9 @@ pub fn all() -> Vec<Method> {
         unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
 
         unary(etcd_proto::times::PATH, &[], Keys(Read), kv::times),
+        unary("/gryadka.Dashboard/Changes", &["dashboard/changes"], Keys(Read), history::changes),
+        unary("/gryadka.Dashboard/Intervals", &["dashboard/intervals"],
+            Keys(Read), history::intervals),
 
         // As in etcd, each create request is checked instead.
         duplex("/etcdserverpb.Watch/Watch", &["watch"], Keys(Read), watch::watch)

@@ -2,7 +2,6 @@
 //! browser shows it.
 
 mod dashboard;
-mod editor;
 mod health;
 
 use std::path::Path;
@@ -132,9 +131,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
         shown.matches("● up").count() == 3 && shown.contains("<canvas")
     });
     shows("tolerates 1 more failure");
-    page.click("#to-keys");
-    editor::values_survive_get_and_set(&page, &cluster.url(0));
-    change_keys(&page, &cluster.url(0));
+    dashboard::v2::edit_keys(&page, &cluster.url(0));
     show_ttls_and_watchers(&page, &cluster);
     if protocol == Protocol::Raft {
         show_v3(&page, &cluster);
@@ -200,10 +197,6 @@ fn show_ttls_and_watchers(page: &Browser, cluster: &Cluster) {
     let mut watch = Command::new(program("gryadkactl"));
     watch.args(["watch", "fruit/apple", "--endpoints", &cluster.host(0)]);
     let _watch = start(watch, &cluster.dir.path().join("watch.log"));
-    page.fill("#ttl", "172800");
-    page.click("[value=set]");
-    let list = || page.run("return document.querySelector('#list tbody')?.innerText").to_string();
-    wait_until("it lists the TTL", || list().contains(r"/fruit/apple\tyellow\t6 B\t2.0 d"));
     page.click("#to-cluster");
     for column in ["watchers", "TTL keys"] {
         let cell = format!(
@@ -213,29 +206,6 @@ fn show_ttls_and_watchers(page: &Browser, cluster: &Cluster) {
         );
         wait_until(&format!("it counts {column}"), || page.run(&cell) == "1");
     }
-}
-
-/// Sets, compares and reads a key on the page.
-fn change_keys(page: &Browser, url: &str) {
-    let said = |what: &str| {
-        wait_until(what, || page.run("return document.querySelector('#said').textContent") == what);
-    };
-    page.fill("#name", "fruit/apple");
-    page.fill("#value", "green");
-    page.click("[value=set]");
-    said("set");
-    assert_eq!(get(&format!("{url}/fruit/apple")).text(), "green");
-    page.fill("#value", "red");
-    write(&format!("{url}/fruit/apple"), b"yellow");
-    page.click("[value=swap]");
-    said("failed: Compare failed");
-    page.click("[value=get]");
-    wait_until("it reads the key", || {
-        page.run("return document.querySelector('#value').value") == "yellow"
-    });
-    let console = page.console();
-    assert!(!console.is_empty(), "the browser reports the failed comparison");
-    assert!(console.iter().all(|line| line.contains("412")), "{console:?}");
 }
 
 fn who_does_not_answer_is_named(protocol: Protocol) {

@@ -138,7 +138,7 @@ pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
         ("history" | "revert", command) => command?,
         _ => return None,
     };
-    command.value_of("KEY").or(command.value_of("PREFIX")).or(command.value_of("prefix"))
+    ["KEY", "PREFIX", "prefix", "pattern"].into_iter().find_map(|name| command.value_of(name))
 }
 
 pub fn bytes(argument: &OsStr) -> Bytes {

@@ -1,6 +1,7 @@
 //! The page of a cluster, at `/` of the admin listener: it is in the program, and asks
 //! nobody but this node.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
@@ -20,8 +21,16 @@ use crate::http::resources::{JSON, otherwise};
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
+/// jsdiff 10.0.1 as the npm package `diff` has it, after its licence. It defines `Diff`.
+const JSDIFF: &str = concat!(
+    "/*\n",
+    include_str!("page/jsdiff/LICENSE"),
+    "*/\n",
+    include_str!("page/jsdiff/diff.min.js")
+);
+
 /// Path, content and type of each file.
-const FILES: [(&str, &str, &str); 14] = [
+const FILES: [(&str, &str, &str); 24] = [
     ("/", include_str!("page/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("page/page.css"), "text/css; charset=utf-8"),
     ("/views.js", include_str!("page/views.js"), SCRIPT),
@@ -30,16 +39,26 @@ const FILES: [(&str, &str, &str); 14] = [
     ("/page.js", include_str!("page/page.js"), SCRIPT),
     ("/keys.js", include_str!("page/keys.js"), SCRIPT),
     ("/editor.js", include_str!("page/editor.js"), SCRIPT),
+    ("/values.js", include_str!("page/values.js"), SCRIPT),
+    ("/compare.js", include_str!("page/compare.js"), SCRIPT),
+    ("/history.js", include_str!("page/history.js"), SCRIPT),
+    ("/dialogs.js", include_str!("page/dialogs.js"), SCRIPT),
+    ("/writes.js", include_str!("page/writes.js"), SCRIPT),
+    ("/detail.js", include_str!("page/detail.js"), SCRIPT),
+    ("/undo.js", include_str!("page/undo.js"), SCRIPT),
+    ("/changes.js", include_str!("page/changes.js"), SCRIPT),
+    ("/activity.js", include_str!("page/activity.js"), SCRIPT),
     ("/locks.js", include_str!("page/locks.js"), SCRIPT),
     ("/usage.js", include_str!("page/usage.js"), SCRIPT),
     ("/clients.js", include_str!("page/clients.js"), SCRIPT),
     ("/start.js", include_str!("page/start.js"), SCRIPT),
     ("/uplot.css", uplot::STYLE, "text/css; charset=utf-8"),
     ("/uplot.js", uplot::SCRIPT, SCRIPT),
+    ("/diff.js", JSDIFF, SCRIPT),
 ];
 
-/// The v3 methods that the dashboard's listener serves. None of them changes anything.
-pub const V3_READS: [&str; 7] = [
+/// The v3 methods that the dashboard's listener always serves. None of them changes anything.
+pub const V3_READS: [&str; 9] = [
     "kv/range",
     "kv/rangestream",
     "watch",
@@ -47,7 +66,20 @@ pub const V3_READS: [&str; 7] = [
     "lease/timetolive",
     "auth/user/get",
     "auth/role/get",
+    "dashboard/changes",
+    "dashboard/intervals",
 ];
+
+/// The method with which the page writes, since each of its writes has a condition.
+const V3_WRITE: &str = "kv/txn";
+
+/// Whether the dashboard's listener serves [`V3_WRITE`]. A program sets it before its node starts.
+pub static ACCEPTS_V3_WRITES: OnceLock<bool> = OnceLock::new();
+
+/// Whether the dashboard's listener serves this method of the gateway.
+pub fn serves_v3(method: &str) -> bool {
+    V3_READS.contains(&method) || method == V3_WRITE && ACCEPTS_V3_WRITES.get() == Some(&true)
+}
 
 /// How long another node may take to tell its figures, which includes probing its acceptors.
 const TIMEOUT: Duration = Duration::from_millis(1400);
@@ -95,6 +127,8 @@ pub async fn viewer(request: HttpRequest, state: web::Data<ClientState>) -> Http
         "replacesEtcd": etcd.is_etcd,
         "v2": !etcd.is_etcd || etcd.serves_v2,
         "v3": state.service.v3().is_some() && state.service.has_keyspace(),
+        "v3Writes": serves_v3(V3_WRITE),
+        "clientUrl": members::client_urls(&state).get(&state.node),
     }))
 }
 

@@ -8,8 +8,10 @@
 //!
 //! Beyond etcd's: a read that accepts `application/octet-stream` is answered with the
 //! value alone, byte for byte; `dir=true` asks for the directory where a key has the
-//! same name; `hidden=true` lists the hidden keys too; `after` lists in pages.
+//! same name; `hidden=true` lists the hidden keys too; `after` lists in pages;
+//! `keepTtl=true` changes only the value.
 
+mod keep_ttl;
 mod listing;
 mod parameters;
 mod watch;
@@ -93,12 +95,15 @@ async fn handle(
         state.metrics.operations().count(None, is_found);
         return response;
     }
-    let no_value = parameters.no_value_on_success;
+    let (no_value, keeps_ttl) = (parameters.no_value_on_success, parameters.keep_ttl);
     let write = parameters.into_write(name, &form, request)?;
     let action = write.operation.action();
-    let event = apply(request, state, write).await;
-    state.metrics.operations().count(Some(action), event.is_ok());
-    Ok(answerer.event(&event?, no_value))
+    let response = match keeps_ttl {
+        true => Box::pin(keep_ttl::swap(state, answerer, write)).await,
+        false => apply(request, state, write).await.map(|event| answerer.event(&event, no_value)),
+    };
+    state.metrics.operations().count(Some(action), response.is_ok());
+    response
 }
 
 /// Lets a write that could delete a key or shorten its life end with its client.

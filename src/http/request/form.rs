@@ -14,7 +14,7 @@ const MAX_PARAMETERS: usize = 100;
 /// clients of it: its own Go client and `etcdctl`, go-etcd, python-etcd, node-etcd.
 /// All others are refused, where etcd ignores them: a condition with a misspelt name
 /// would become a write without one.
-const KNOWN: [&str; 22] = [
+const KNOWN: [&str; 23] = [
     "value",
     "prevExist",
     "prevIndex",
@@ -38,6 +38,7 @@ const KNOWN: [&str; 22] = [
     "limit",
     "after",
     "values",
+    "keepTtl",
     // The cache buster of jQuery and others; ignored.
     "_",
 ];

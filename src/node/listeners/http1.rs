@@ -25,7 +25,7 @@ use super::hosts;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
-use crate::http::admin::page::V3_READS;
+use crate::http::admin::page::{V3_READS, serves_v3};
 use crate::http::root_access::{Gate, require_root};
 use crate::http::{
     self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
@@ -69,7 +69,7 @@ pub struct Site {
     pub has_grpc: bool,
     /// Whether it serves the v3 API by the JSON gateway.
     pub has_gateway: bool,
-    /// Whether the gateway has only the reads that the dashboard needs.
+    /// Whether the gateway has only the methods that the dashboard needs.
     pub is_dashboard: bool,
     /// Unless empty, the only values of `Host` that it serves without TLS.
     pub hosts: Vec<String>,
@@ -130,13 +130,15 @@ impl Checks {
     fn gateway(&self, head: &RequestHead) -> Option<&Rc<grpc::Server>> {
         let apis = self.apis.as_ref().filter(|_| self.site.has_gateway)?;
         let path = gateway::path(head)?;
-        (!self.site.is_dashboard || V3_READS.contains(&path)).then_some(&apis.grpc)
+        (!self.site.is_dashboard || serves_v3(path)).then_some(&apis.grpc)
     }
 
     /// The gateway checks access per v3 method.
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
-        self.site.guard.check_as(request.head(), self.site.is_dashboard && is_v3)?;
+        let only_reads = self.site.is_dashboard
+            && gateway::path(request.head()).is_some_and(|path| V3_READS.contains(&path));
+        self.site.guard.check_as(request.head(), only_reads)?;
         if request.conn_data::<WithTls>().is_none() {
             hosts::check_host(&self.site.hosts, request.head())?;
         }

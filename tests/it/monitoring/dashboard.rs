@@ -1,8 +1,13 @@
-//! The dashboard's keys, locks, leases and usage, in a real browser. With `SCREENSHOTS=DIRECTORY`,
-//! each view is saved there.
+//! The dashboard's views, in a real browser. With `SCREENSHOTS=DIRECTORY`, each view is saved there.
 
+mod access;
+mod changes;
+mod editing;
 mod redis;
+mod scale;
 mod sick;
+pub mod v2;
+mod values;
 
 use std::path::Path;
 use std::process::Command;
@@ -20,6 +25,11 @@ use crate::support::{
 };
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
+const WRITES: &str = " GRYADKA_DASHBOARD_WRITES=true";
+// WebDriver's codes for keys.
+const TAB: &str = "\u{e004}";
+const ENTER: &str = "\u{e007}";
+const ESCAPE: &str = "\u{e00c}";
 /// The statuses that a slow machine can cause.
 const OVERLOAD: [u16; 3] = [429, 503, 504];
 
@@ -30,11 +40,14 @@ struct Node {
 }
 
 impl Node {
-    /// `HOST` in the flags stands for its address.
+    /// `HOST` in the flags stands for its address. [`WRITES`] among them sets that variable.
     fn start(directory: &Path, name: &str, flags: &str) -> Node {
         let host = own_address();
         let mut command = Command::new(program(name));
-        command.current_dir(directory).args(flags.replace("HOST", &host).split(' '));
+        command.env("GRYADKA_AUDIT_LOG", format!("{name}.audit"));
+        command.envs(WRITES.trim().split_once('=').filter(|_| flags.contains(WRITES)));
+        let flags = flags.replace(WRITES, "").replace("HOST", &host);
+        command.current_dir(directory).args(flags.split(' '));
         let process = start(command, &directory.join(format!("{name}.log")));
         let ready = format!("http://{host}:12379/readyz");
         wait_until("it serves", || request("GET", &ready, None).is_ok_and(|it| it.status == 200));
@@ -71,6 +84,43 @@ impl Node {
         body
     }
 
+    /// Returns the revision.
+    fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> i64 {
+        revision(&self.v3("", "kv/put", pair(key, value)))
+    }
+
+    /// Puts a key on a new lease.
+    fn put_leased(&self, key: &str, lease: i64) {
+        self.v3("", "lease/grant", json!({ "ID": lease.to_string(), "TTL": 9000 }));
+        let mut put = pair(key, "held");
+        put["lease"] = lease.to_string().into();
+        self.v3("", "kv/put", put);
+    }
+
+    /// Puts keys in transactions of 125.
+    fn put_many(&self, count: usize, key: impl Fn(usize) -> String) {
+        for first in (0..count).step_by(125) {
+            let put = |at| json!({ "request_put": pair(key(at), "v") });
+            let puts: Vec<_> = (first..count.min(first + 125)).map(put).collect();
+            self.v3("", "kv/txn", json!({ "success": puts }));
+        }
+    }
+
+    /// Returns the revision.
+    fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> i64 {
+        let end = STANDARD.encode([prefix.as_ref(), b"\xff"].concat());
+        let range = json!({ "key": STANDARD.encode(prefix), "range_end": end });
+        revision(&self.v3("", "kv/deleterange", range))
+    }
+
+    fn stored(&self, key: impl AsRef<[u8]>) -> Value {
+        self.v3("", "kv/range", json!({ "key": STANDARD.encode(key) }))["kvs"][0].clone()
+    }
+
+    fn value(&self, key: impl AsRef<[u8]>) -> Option<Vec<u8>> {
+        self.stored(key)["value"].as_str().map(|value| STANDARD.decode(value).unwrap())
+    }
+
     fn v2(&self, user: &str, key: &str, form: &str) {
         let (status, body) = self.send(user, "PUT", &format!("12379/v2/keys/{key}"), form);
         assert!([200, 201].contains(&status), "{key}: {body}");
@@ -88,6 +138,10 @@ impl Node {
 
 fn pair(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Value {
     json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(value) })
+}
+
+fn revision(response: &Value) -> i64 {
+    response["header"]["revision"].as_str().unwrap().parse().unwrap()
 }
 
 /// The visible text of an element, with single spaces.
@@ -143,6 +197,70 @@ fn complaints(page: &Browser) -> Vec<String> {
 
 fn visit(page: &Browser, fragment: &str) {
     assert!(navigate(page, &format!("location.hash = '{fragment}'")));
+}
+
+fn count(page: &Browser, selector: &str) -> Value {
+    page.run(&format!("return document.querySelectorAll(`{selector}`).length"))
+}
+
+fn has_focus(page: &Browser, selector: &str) -> bool {
+    page.run(&format!("return document.activeElement.matches(`{selector}`)")) == true
+}
+
+fn tab_to(page: &Browser, selector: &str) {
+    wait_until(&format!("{selector} is shown"), || !text(page, selector).is_empty());
+    wait_until(&format!("Tab reaches {selector}"), || {
+        has_focus(page, selector) || {
+            page.press(TAB);
+            false
+        }
+    });
+}
+
+/// Uses a link or a button by keyboard alone.
+fn activate(page: &Browser, selector: &str) {
+    tab_to(page, selector);
+    page.press(ENTER);
+}
+
+/// Opens the editor on the current version of a key, with the caret at the start of the value.
+fn edit(page: &Browser, space: &str, key: &str) {
+    visit(page, "keys?prefix=none");
+    visit(page, &format!("keys?prefix=none&in={space}&key={key}"));
+    click(page, "[name=edit]");
+}
+
+/// Clicks on a dialog's button, and waits for the notice of its write.
+fn commit(page: &Browser, button: &str, notice: &str) {
+    click(page, button);
+    notifies(page, notice);
+}
+
+/// Keeps notices from fading, which a slow test could miss.
+fn keep_notices(page: &Browser) {
+    page.run(
+        "new MutationObserver(() => clearTimeout(noticeTimer))
+           .observe($('notice'), { childList: true })",
+    );
+}
+
+fn notifies(page: &Browser, notice: &str) {
+    shows(page, "#notice", notice);
+    page.run("$('notice').replaceChildren()");
+}
+
+#[test]
+fn an_operator_edits_keys_and_puts_them_back() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::raftkvd(directory.path(), WRITES);
+    let page = Browser::open(&format!("http://{}:18200/#keys", node.host));
+    keep_notices(&page);
+    values::check(&page, &node);
+    editing::check(&page, &node);
+    changes::check(&page, &node);
+    access::other_sites_cannot_write(&node);
+    assert_eq!(count(&page, "img"), 0);
+    assert_eq!(complaints(&page).iter().find(|line| !line.contains("status of 40")), None);
 }
 
 fn thousands(count: usize) -> String {
@@ -226,12 +344,24 @@ fn follow_history(page: &Browser, node: &Node) {
     shows(page, "#detail", "This key does not exist.");
     put("third");
     let at = |offset: i64| second.as_str().unwrap().parse::<i64>().unwrap() + offset;
-    let recent = format!("{} created third {} deleted {} set second", at(2), at(1), at(0));
-    shows(page, "#detail tbody", &format!("{recent} {} created first", at(-1)));
+    let has_row = |row: i64, words: &str| {
+        shows(
+            page,
+            &format!("#detail tbody tr:nth-child({row})"),
+            &format!("{} {words}", at(3 - row)),
+        );
+    };
+    let recent = [(1, "created third"), (2, "deleted"), (3, "set second")];
+    recent.iter().for_each(|(row, words)| has_row(*row, words));
+    has_row(4, "created first");
+    shows(page, "#detail", WRITES);
+    assert_eq!(count(page, "[name=edit], [name=delete], [name=restore]"), 0);
+    assert_eq!(node.send("", "POST", "18200/v3/kv/txn", "{}").0, 404);
     page.screenshot("history");
     node.v3("", "kv/compaction", json!({ "revision": second }));
     visit(page, "keys?in=v3&key=/settings/mode&prefix=/settings");
-    shows(page, "#detail", &format!("{recent} Earlier history has been compacted."));
+    shows(page, "#detail", "set second compare Earlier history has been compacted.");
+    recent.iter().for_each(|(row, words)| has_row(*row, words));
 }
 
 fn find_other_keyspace_and_expiry(page: &Browser, node: &Node) {
@@ -239,14 +369,8 @@ fn find_other_keyspace_and_expiry(page: &Browser, node: &Node) {
     shows(page, "#detail", "exists in the v2 keyspace: /config/color");
     visit(page, "keys?space=v2&prefix=/settings");
     shows(page, "#list", "exist in the v3 keyspace");
-    page.fill("#name", "settings/mode");
-    // The editor does not repeat a read that fails.
-    wait_until("the editor names the v3 key", || {
-        page.run("document.querySelector('#said').replaceChildren()");
-        click(page, "[value=get]");
-        wait_until("the editor has an answer", || !text(page, "#said").is_empty());
-        text(page, "#said").contains("exists in the v3 keyspace: /settings/mode")
-    });
+    visit(page, "keys?in=v2&key=settings/mode");
+    shows(page, "#detail", "exists in the v3 keyspace: /settings/mode");
     visit(page, "keys?in=v2&key=/config");
     shows(page, "#detail", "This is a directory.");
     click(page, "#detail .warning a");
@@ -287,7 +411,19 @@ fn find_lock_holders(page: &Browser, node: &Node, directory: &Path) {
     shows(page, "#locks article:last-of-type", "scheduler/ election or service registration");
     shows(page, "#locks", "oldest (leader) host-a");
     shows(page, "#locks", "holder host-b");
+    let _own =
+        node.client(program("gryadkactl"), "v3 lock --ttl 600s own", &directory.join("own.log"));
+    shows(page, "#locks", "own/ lock, 0 waiting");
     page.screenshot("locks");
+    wait_until("both tables count the watchers of the waiters", || {
+        page.run(
+            "const [all, ofV3] = ['nodes', 'v3'].map(id => {
+               const [head, row] = $(id).rows;
+               return row.cells[[...head.cells].findIndex(it => it.textContent === 'watchers')];
+             }).map(cell => Number(cell.textContent));
+             return ofV3 >= 2 && all >= ofV3",
+        ) == true
+    });
     holder.signal("INT");
     shows(page, "#locks article", &format!("holder {}", key(&next)));
 
@@ -322,15 +458,17 @@ fn users_see_only_their_own_keys() {
     let users = json!({
         "root": { "role": "admin", "token": Token::of("secret") },
         "ann": { "role": "read", "keys": "shop", "token": Token::of("first") },
+        "bob": { "role": "write", "keys": "shop", "token": Token::of("second") },
     });
     std::fs::write(directory.path().join("users.json"), users.to_string()).unwrap();
-    let listed = Node::raftkvd(directory.path(), " --users users.json");
+    let listed = Node::raftkvd(directory.path(), &format!(" --users users.json{WRITES}"));
     let flags = "--listen-client-urls=http://HOST:12379 --advertise-client-urls=http://HOST:12379 \
                  --listen-peer-urls=http://HOST:12380 --initial-advertise-peer-urls=http://HOST:12380 \
                  --listen-dashboard-urls=http://HOST:18200 --bcrypt-cost=4 --enable-v2";
-    let etcd = Node::start(directory.path(), "gryadka-etcd", flags);
+    let etcd = Node::start(directory.path(), "gryadka-etcd", &format!("{flags}{WRITES}"));
     let (key, range_end) = (STANDARD.encode("shop/"), STANDARD.encode("shop0"));
     let permission = json!({ "name": "shop", "perm": { "key": key, "range_end": range_end } });
+    let writing = json!({ "permType": "READWRITE", "key": key, "range_end": range_end });
     for (method, request) in [
         ("user/add", json!({ "name": "root", "password": "secret" })),
         ("user/add", json!({ "name": "ann", "password": "first" })),
@@ -338,6 +476,10 @@ fn users_see_only_their_own_keys() {
         ("role/grant", permission),
         ("user/grant", json!({ "user": "root", "role": "root" })),
         ("user/grant", json!({ "user": "ann", "role": "shop" })),
+        ("user/add", json!({ "name": "bob", "password": "second" })),
+        ("role/add", json!({ "name": "clerk" })),
+        ("role/grant", json!({ "name": "clerk", "perm": writing })),
+        ("user/grant", json!({ "user": "bob", "role": "clerk" })),
         ("enable", json!({})),
     ] {
         etcd.v3("", &format!("auth/{method}"), request);
@@ -357,6 +499,7 @@ fn users_see_only_their_own_keys() {
             ("GET", "18200/v2/keys/shopping/a", [401, 403, 200]),
             ("POST", "18200/v3/kv/range", [400, 403, 200]),
             ("POST", "18200/v3/kv/rangestream", [400, 403, 200]),
+            ("POST", "18200/v3/dashboard/changes", [400, 403, 200]),
             ("POST", "18200/v3/kv/deleterange", [401, 403, 404]),
         ] {
             let send = |user| node.send(user, method, target, &foreign).0;
@@ -366,7 +509,7 @@ fn users_see_only_their_own_keys() {
         page.go(&format!("http://ann:first@{}:18200/", node.host));
         shows(&page, "#viewer", "to ann");
         wait_until(expected, || text(&page, "#list tbody") == expected);
-        assert_eq!(page.run("return document.querySelector('#editor').hidden"), true);
+        access::a_reader_cannot_write(&page, node);
         visit(&page, "keys?in=v3&key=shopping/b");
         shows(&page, "#detail", "This user may not read this key.");
         page.screenshot("limited-user");
@@ -380,4 +523,8 @@ fn users_see_only_their_own_keys() {
     etcd.v3("root:secret", "kv/put", leased);
     click(&page, "#to-leases");
     shows(&page, "#leases", "Listing leases needs read access to all leased keys.");
+
+    for (node, log) in [(&listed, "raftkvd.audit"), (&etcd, "gryadka-etcd.audit")] {
+        access::a_writer_is_limited_and_audited(&page, node, &directory.path().join(log));
+    }
 }

@@ -175,6 +175,14 @@ impl Browser {
         self.command(&format!("{}/click", self.element(selector)), &json!({}));
     }
 
+    /// Presses keys one after another, wherever the focus is.
+    pub fn press(&self, keys: &str) {
+        let stroke = |key| ["keyDown", "keyUp"].map(|kind| json!({ "type": kind, "value": key }));
+        let strokes: Vec<_> = keys.chars().flat_map(stroke).collect();
+        let keyboard = json!({ "type": "key", "id": "keyboard", "actions": strokes });
+        self.command("actions", &json!({ "actions": [keyboard] }));
+    }
+
     /// Gives a field another text.
     pub fn fill(&self, selector: &str, text: &str) {
         let element = self.element(selector);

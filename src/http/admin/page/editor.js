@@ -1,125 +1,126 @@
 "use strict";
-// The editor of v2 keys. Values are bytes; a text area holds only Unicode with LF line
-// ends, so any other value is shown percent-encoded.
+// The dialog that creates or edits a key of any keyspace.
 
-const escapeByte = byte => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
-const percentEncode = (value, plain) => Array.from(value, byte =>
-  plain.test(String.fromCharCode(byte)) ? String.fromCharCode(byte) : escapeByte(byte)).join("");
+// `seen` is the entry that a save replaces, `original` the value that the text began as, and
+// `notation` how the text stands for bytes.
+let draft = null;
 
-// The value as text, or null if a text area would alter it or hide part of it.
-function asText(value) {
-  try {
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(value);
-    return /[\0-\x08\x0b-\x1f\x7f]/.test(text) ? null : text;
-  } catch {
-    return null;
-  }
+const draftValue = () => draft.notation.read($("value").value);
+const isDraftChanged = () => $("editor").open && $("value").value !== draft.notation.show(draft.original);
+
+function showDraft(value, notation = notationOf(value)) {
+  draft.notation = notation;
+  $("encoded").checked = notation === ESCAPES;
+  $("value").value = notation.show(value);
+  $("value").setSelectionRange(0, 0);
 }
 
-function showValue(value, encoded = false) {
-  const text = encoded ? null : asText(value);
-  $("encoded").checked = text === null;
-  $("value").value = text ?? percentEncode(value, /[\n -$&-~]/);
+// Makes the next save conditional on an entry, or on the key's absence.
+function baseDraftOn(seen, action = seen ? "Save" : "Create") {
+  draft.seen = seen;
+  $("save").textContent = action;
+  $("said").textContent = "";
+  $("ttl").disabled = $("ttl").parentElement.hidden = $("target").value === "v3";
+  $("ttl").placeholder = seen?.ttl == null ? "none" : "unchanged";
+  fill($("conflict"));
+  fill($("about"),
+    seen?.lease && remark(`The key keeps its lease, ${seen.lease}.`),
+    seen?.ttl != null && remark("The key keeps its TTL, unless you enter another, or 0 for none."),
+    seen && lockName(seen) && warning("This key may be a lock, whose holder may rely on its value."),
+    !$("target").disabled && viewer.v3 && whyReadOnly("v3") && remark(whyReadOnly("v3")));
 }
 
-// The bytes in the editor, or null after reporting an invalid escape.
-function editedValue(encoded) {
-  const [text, encoder] = [$("value").value, new TextEncoder()];
-  if (!encoded) return encoder.encode(text);
-  if (/%(?![0-9a-f]{2})/i.test(text)) {
-    $("said").textContent = "invalid value: % must be followed by two hex digits";
-    return null;
-  }
-  return Uint8Array.from(text.split(/%(..)/).flatMap((part, at) =>
-    at % 2 ? parseInt(part, 16) : [...encoder.encode(part)]));
+function openDraft(title, { space, key, value }, seen) {
+  draft = { original: value, isSaving: false };
+  $("editor-title").textContent = title;
+  $("target").replaceChildren(...writableSpaces().map(each => new Option(each, each, false, each === space)));
+  $("target").disabled = $("name").readOnly = seen !== null;
+  [$("name").value, $("ttl").value] = [escaped(key), ""];
+  showDraft(value);
+  baseDraftOn(seen);
+  $("editor").showModal();
+  $(seen ? "value" : "name").focus();
 }
 
-$("encoded").onchange = () => {
-  const wanted = $("encoded").checked;
-  const value = editedValue(!wanted);
-  if (!value) return void ($("encoded").checked = true);
-  showValue(value, wanted);
-  $("said").textContent = $("encoded").checked === wanted ? "" : "this value is not plain text";
-};
+const openEditor = entry => openDraft("Edit key", entry, entry);
+const openCreator = (space, prefix) => openDraft("New key", { space, key: prefix, value: "" }, null);
 
-let shown = null;            // The key that was read last: { key, modifiedIndex }.
-
-function show(node) {
-  shown = node && { key: node.key.slice(1), modifiedIndex: node.modifiedIndex };
-  $("about").textContent = node
-    ? `value as of ${clock(Date.now())}, modified index ${node.modifiedIndex}, created index ${node.createdIndex}` : "";
-  if (node?.ttl != null) $("about").textContent += `, expires in ${seconds(node.ttl)}`;
-  if (node && !viewer.isLimited && !viewer.replacesEtcd) showCopies(shown.key);
-  document.querySelector("[value=swap]").disabled = !node;
+function describeConflict(seen, current) {
+  if (!seen) return "This key already exists.";
+  if (current) return "The key has changed since you opened it.";
+  if (!seen.lease && seen.ttl == null) return "The key has been deleted since you opened it.";
+  return `The key has expired or been deleted. If you create it again, it will not have its ${seen.lease ? "lease" : "TTL"}.`;
 }
 
-// What each acceptor holds of the key; of a Raft cluster, what this node does.
-async function showCopies(key) {
-  const copies = Object.entries(await ask(`copies?key=${encodeURIComponent(key)}`).catch(() => ({})));
-  if (shown?.key !== key || copies.length === 0) return;
-  $("about").textContent += "; " + copies.map(([name, copy]) =>
-    `${name} ${copy ? `has index ${copy.modifiedIndex}` : "is unreachable"}`).join(", ");
+function showConflict({ seen, value }, current) {
+  baseDraftOn(current, current ? "Overwrite" : "Create again");
+  // An earlier attempt with an unknown outcome may have written it.
+  const isSame = current?.value === value;
+  $("said").textContent = isSame ? "The key has changed, and now has the same value as your text."
+    : `${describeConflict(seen, current)} Your text is kept above.`;
+  fill($("conflict"), current && !isSame && [
+    element("h3", {}, "Stored now"), drawBytes(current.value), comparison(["stored now", current], ["your text", { value }]),
+  ]);
+  // A repeated key press must not overwrite what the user has yet to read.
+  $("value").focus();
+  $("said").scrollIntoView({ block: "nearest" });
 }
 
-// The key that was read, until its name is edited: the input field drops line breaks.
-let selected = null;
-
-async function read(key) {
-  selected = key;
-  $("name").value = key;
-  const told = await ask(`${address(key)}?limit=1`).catch(error => error);
-  const isKey = told.node && !told.node.dir;
-  const hint = told.status === 404 && await elsewhere("v2", fromText(key)).catch(() => null);
-  const value = isKey && await exactValue(key, told.node.value);
-  if (selected !== key) return;
-  if (value === null) {
-    show(null);
-    $("said").textContent = "the value could not be read; try again";
-    return;
-  }
-  if (isKey) showValue(value);
-  // A write without a TTL would make the key permanent.
-  if (isKey) $("ttl").value = told.node.ttl == null ? "" : Math.max(told.node.ttl, 1);
-  show(isKey ? told.node : null);
-  $("said").replaceChildren(...hint || [isKey ? "" : told.message ?? "it is a directory"]);
+async function saveDraft() {
+  const [space, name] = [$("target").value, strictlyUnescaped($("name").value)];
+  const key = space === "v2" ? rooted(name) : name;
+  const obstacle = name === "" && !draft.seen ? "Enter a key." : whyReadOnly(space, key);
+  if (obstacle) throw new Error(obstacle);
+  const ttl = $("ttl").value === "" ? null : $("ttl").valueAsNumber;
+  const change = { space, key, seen: draft.seen, value: draftValue(), ttl };
+  if (!await write(change)) return showConflict(change, await keyspaces[space].get(key));
+  $("editor").close();
+  showWritten(`Saved ${brief(key)}.`, { in: space, key });
 }
 
-function openEditor({ in: space, key }) {
-  $("editor").hidden = !viewer.v2 || viewer.role === "read" || space === "v3" || isRedis(space);
-  if (!$("editor").hidden && key && v2.mayRead(key)) read(toText(rooted(key)).slice(1));
+// Reports a write, and shows the current state of its key without waiting for a refresh.
+function showWritten(words, selection) {
+  notify(words);
+  const { tab, parameters } = place();
+  if (tab !== "keys") return;
+  const current = fragment(tab, { ...parameters, ...selection, revision: 0, base: 0, until: 0 });
+  if (location.hash === current) reopen();
+  else location.hash = current;
+}
+
+async function closeEditor(event) {
+  event.preventDefault();
+  if (draft.isSaving) return;
+  if (!isDraftChanged() || await showDialog("Discard your text?", [], "Discard", "danger")) $("editor").close();
 }
 
 $("key").onsubmit = async event => {
   event.preventDefault();
-  const [key, what] = [selected ?? $("name").value.replace(/^\/+/, ""), event.submitter?.value ?? "get"];
-  if (what === "get") return read(key);
-  if (what === "delete" && !confirm(`Delete ${key}?`)) return;
-  const condition = what === "swap" ? `?prevIndex=${shown.modifiedIndex}` : "";
-  let request = { method: "DELETE" };
-  if (what !== "delete") {
-    const value = editedValue($("encoded").checked);
-    if (!value) return;
-    const ttl = $("ttl").value === "" ? "" : `&ttl=${$("ttl").valueAsNumber}`;
-    const headers = { "content-type": "application/x-www-form-urlencoded" };
-    request = { method: "PUT", headers, body: `value=${percentEncode(value, /\w/)}${ttl}` };
-  }
-  $("said").textContent = "sending…";
-  let answer, told;
+  if (draft.isSaving) return;
+  const setSaving = isSaving => draft.isSaving = $("value").readOnly = $("key").ariaBusy = isSaving;
+  setSaving(true);
+  $("said").textContent = "";
+  await saveDraft().catch(error => $("said").textContent = error.message);
+  setSaving(false);
+};
+
+$("encoded").onchange = ({ target: { checked } }) => {
   try {
-    answer = await fetch(here(address(key) + condition), request);
-    told = await answer.json();
+    showDraft(draftValue(), checked ? ESCAPES : undefined);
+    $("said").textContent = $("encoded").checked === checked ? "" : "This value is not plain text.";
   } catch (error) {
-    $("said").textContent = `outcome unknown: ${error.message}`;
-    return;
+    $("encoded").checked = true;
+    $("said").textContent = error.message;
   }
-  const failure = answer.status === 504 ? "outcome unknown" : "failed";
-  $("said").textContent = answer.ok ? `${what === "delete" ? "deleted" : "set"}` : `${failure}: ${told.message}`;
-  if ([209, 300].includes(told.errorCode)) $("said").textContent += `: ${told.cause}`;
-  if (answer.ok) show(what === "delete" ? null : told.node);
 };
-$("name").oninput = () => {
-  selected = null;
-  if (!shown || $("name").value === shown.key) return;
-  show(null);
-  $("ttl").value = "";
+
+$("name").oninput = $("target").onchange = () => baseDraftOn(null);
+// The second click of a double click could otherwise land on "Overwrite".
+$("save").onclick = event => event.detail < 2;
+$("cancel").onclick = $("editor").oncancel = closeEditor;
+$("editor").onkeydown = event => {
+  // A browser lets a page prevent only the first of several `cancel` events.
+  if (event.key === "Escape" && !event.isComposing) closeEditor(event);
+  if (event.key === "Enter" && (event.ctrlKey || event.metaKey) && !event.repeat) $("key").requestSubmit();
 };
+addEventListener("beforeunload", event => isDraftChanged() && event.preventDefault());

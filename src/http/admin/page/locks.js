@@ -28,6 +28,9 @@ function lockName(entry) {
   return lease && key.endsWith(`/${lease}`) ? key.slice(0, -lease.length) : null;
 }
 
+// etcd's locks have no value, and `gryadkactl v3 lock` names its process.
+const isProclamation = ({ value }) => !/^(pid \d+ on \S*)?$/.test(value);
+
 // Passes over a keyspace again and again, a page at a time, and counts each lock's contenders.
 class LockSearch {
   names = new Map();
@@ -38,8 +41,8 @@ class LockSearch {
   searched = 0;
   after = "";
   // A later pass over v3 asks only for keys that were created since the previous one began.
-  since = 0;
-  began = 0;
+  since = 0n;
+  began = 0n;
   // When this pass began, and when the last complete one did.
   passTime = null;
   coveredTime = null;
@@ -60,13 +63,13 @@ class LockSearch {
     if (next && this.searched < SEARCHED_KEYS) return;
     this.isPartial ||= Boolean(next);
     this.coveredTime = this.passTime;
-    Object.assign(this, { isFirstPass: false, searched: 0, after: "", since: this.began, began: 0 });
+    Object.assign(this, { isFirstPass: false, searched: 0, after: "", since: this.began, began: 0n });
   }
 
   async v3Page(signal) {
     const entries = [];
     for (const [from, to] of readable(this.prefix, this.after)) {
-      const request = { ...span(from, to), keys_only: true, limit: SEARCH_PAGE_KEYS, min_create_revision: this.since + 1 };
+      const request = { ...span(from, to), keys_only: true, limit: SEARCH_PAGE_KEYS, min_create_revision: this.since + 1n };
       const found = await range(request, signal);
       this.began ||= found.revision;
       entries.push(...found.entries);
@@ -80,7 +83,7 @@ class LockSearch {
     const queue = await (this.space === "v3" ? v3Queue(name, signal) : v2Queue(this.space, name, signal));
     if (queue.count > 0) this.names.set(name, queue.count);
     else this.names.delete(name);
-    const hasValues = this.space === "v3" && queue.count > 0 && queue.entries.some(({ value }) => value !== "");
+    const hasValues = this.space === "v3" && queue.count > 0 && queue.entries.some(isProclamation);
     if (hasValues) this.valued.add(name);
     else this.valued.delete(name);
     return { space: this.space, name, hasValues, ...queue };
@@ -110,7 +113,7 @@ function drawLock({ space, name, entries, count, hasValues }, times) {
     entry.lease ? leaseLink(entry.lease) : "", isRedis(space) ? "" : String(entry.created), expiry(entry, times),
   ]);
   const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };
-  return element("article", {},
+  return element("article", { "data-id": `${space} ${name}` },
     element("h3", { class: "key" }, badge(space), " ", link(brief(name), "locks", { space, prefix: name }), " ",
       element("span", { class: "remark" }, kind)),
     table(columns, rows), count > entries.length && remark(`${number(count - entries.length)} more ${hasValues ? "are not shown" : "are waiting"}.`));

@@ -85,8 +85,7 @@ function draw(kind) {
   const into = $(kind);
   if (charts[kind]?.series.length !== data.length) {
     charts[kind]?.destroy();
-    const grey = getComputedStyle(document.body).color;
-    const axis = { stroke: grey, grid: { stroke: "#8883" }, ticks: { stroke: "#8883" } };
+    const axis = chartAxis();
     const time = { ...axis, values: (_, ticks) => ticks.map(tick => new Date(tick * 1000).toLocaleTimeString("en-GB")), space: 80 };
     charts[kind] = new uPlot({
       title: titles[kind], width: into.clientWidth, height: 210,
@@ -109,20 +108,37 @@ addEventListener("resize", resizeCharts);
 
 // ---- Nodes ----
 
+// For how many seconds a member has not responded to a node, if that is unusually long.
+const silence = (figures, kind, member) => all(figures, `gryadka_${kind}_silent_seconds`)
+  .find(({ labels, value }) => labels[kind] === member && value >= 0.5)?.value;
+
 // The members that a node cannot use.
 function unavailable(figures, kind) {
   return all(figures, "gryadka_member_serving").filter(({ value }) => !value).map(({ labels: { member } }) => {
-    const silence = all(figures, `gryadka_${kind}_silent_seconds`).find(({ labels }) => labels[kind] === member);
+    const silent = silence(figures, kind, member);
+    const isFull = all(figures, "gryadka_member_full").some(({ labels, value }) => value && labels.member === member);
     const name = all(figures, "gryadka_member_info").find(({ labels }) => labels.member === member)?.labels.name;
-    return `${name ?? `${kind} ${member}`} ${silence?.value >= 0.5 ? `unresponsive for ${seconds(silence.value)}` : "not serving"}`;
+    return `${name ?? `${kind} ${member}`} ${silent ? `unresponsive for ${seconds(silent)}` : isFull ? "full" : "not serving"}`;
   });
+}
+
+// Whether a node sees too few members with room for new data.
+const rejectsWrites = figures => one(figures, "gryadka_fault_tolerance") < 0;
+
+// The fault tolerance counts full members as failed, but they still vote and serve reads.
+function lacksQuorum(figures) {
+  const kind = own.isRaft ? "replica" : "acceptor";
+  const full = all(figures, "gryadka_member_full").filter(({ labels }) => !silence(figures, kind, labels.member));
+  return one(figures, "gryadka_fault_tolerance") + sum(full) < 0;
 }
 
 // The most cautious view among the nodes that have a quorum.
 function drawTolerance(nodes) {
   const views = nodes.flatMap(({ figures }) => (figures && one(figures, "gryadka_fault_tolerance")) ?? []);
   const spare = Math.min(...views.filter(view => view >= 0));
-  $("tolerance").textContent = views.length === 0 ? "" : spare === Infinity ? "no quorum"
+  const isFull = nodes.some(({ figures }) => figures && rejectsWrites(figures) && !lacksQuorum(figures));
+  const outage = isFull ? "memory or disks are full, so new data is rejected" : "no quorum";
+  $("tolerance").textContent = views.length === 0 ? "" : spare === Infinity ? outage
     : spare === 0 ? "the next failure stops the cluster"
     : `tolerates ${spare} more failure${spare > 1 ? "s" : ""}`;
   $("tolerance").className = spare > 0 && spare < Infinity ? "good" : spare === 0 && nodes.length === 1 ? "remark" : "bad";
@@ -178,7 +194,8 @@ function drawNodes(nodes) {
       make("td", error, row, "words").colSpan = columns.length - 2;
       continue;
     }
-    if (one(figures, "gryadka_fault_tolerance") < 0) make("td", "○ no quorum", row, "words bad");
+    if (lacksQuorum(figures)) make("td", "○ no quorum", row, "words bad");
+    else if (rejectsWrites(figures)) make("td", "◐ no room", row, "words bad");
     else make("td", "● up", row, "words good");
     const troubles = unavailable(figures, isRaft ? "replica" : "acceptor").sort();
     troubles.push(...alarms(figures).map(name => `alarm ${name}`));
@@ -196,8 +213,9 @@ function drawNodes(nodes) {
       ...[one(figures, "gryadka_raft_term"), applied, newest - (applied ?? 0)].map(number)] : [];
     const release = all(figures, "gryadka_build_info")[0]?.labels.version ?? "-";
     const age = Date.now() / 1000 - one(figures, "process_start_time_seconds");
+    const watchers = sum([...all(figures, "gryadka_watchers"), ...all(figures, "gryadka_v3_watchers")]);
     cells.push(point?.p99 == null ? "-" : point.p99.toFixed(1),
-      number(one(figures, "gryadka_watchers")), number(one(figures, "gryadka_ttl_keys")),
+      number(watchers), number(one(figures, "gryadka_ttl_keys")),
       bytes(one(figures, "gryadka_log_written_bytes")), bytes(one(figures, "gryadka_disk_free_bytes")),
       bytes(one(figures, "process_resident_memory_bytes")), seconds(Math.max(age, 0)), release);
     cells.forEach(cell => make("td", cell, row));
@@ -251,7 +269,7 @@ function takeIn(answers) {
   });
   nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
   const figures = nodes.find(({ name }) => name === own.name)?.figures;
-  if (figures) own.lacksQuorum = one(figures, "gryadka_fault_tolerance") < 0;
+  if (figures) own.lacksQuorum = lacksQuorum(figures);
   nodesSource.updated(`Each row is that node's own view, fetched by ${own.name}.`);
   v3Source.updated("Each row is that node's own copy.");
   drawNodes(nodes);
@@ -259,7 +277,7 @@ function takeIn(answers) {
   drawV3(nodes);
   note(time, points);
   const up = nodes.filter(({ figures, error }) =>
-    figures ? !(one(figures, "gryadka_fault_tolerance") < 0) : isGuarded(error) && !own.lacksQuorum).length;
+    figures ? !lacksQuorum(figures) : isGuarded(error) && !own.lacksQuorum).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
   $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests/s`;
   $("summary").className = !drawAlarms(nodes) && up === nodes.length ? "good" : "bad";

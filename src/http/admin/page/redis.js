@@ -36,6 +36,8 @@ function redisDatabase(space, directory) {
       const rest = await this.page(prefix, `${REDIS_ROOT}.dc`, Math.max(limit - entries.length, 1), signal);
       return { entries: [...entries, ...rest.entries], next: rest.next };
     },
+    stored,
+    past: folder => v2.past(stored(folder)),
     mayRead: key => v2.mayRead(stored(key)),
     async get(key, signal) {
       const entry = await v2.get(stored(key), signal);
@@ -59,7 +61,7 @@ keyspaces.v2 = {
     const first = found.entries.find(({ key }) => isInside(key));
     const entries = found.entries.flatMap(entry => !isInside(entry.key) ? entry
       : entry === first && !isInside(after) ? { space: "v2", key: REDIS_ROOT, value: "", isDirectory: true } : []);
-    const end = REDIS_ROOT + fromText("\u{10ffff}");
+    const end = v2.past(REDIS_ROOT);
     if (!isInside(found.next) || found.next >= end) return { entries, next: found.next };
     const rest = await this.page(prefix, end, Math.max(limit - entries.length, 1), signal);
     return { entries: [...entries, ...rest.entries], next: rest.next };

@@ -7,30 +7,30 @@ function showTab() {
   leaving.abort();
   leaving = new AbortController();
   const { tab: wanted, parameters } = place();
-  const { space, prefix = "" } = parameters;
-  const offered = { cluster: !viewer.isLimited, keys: true, locks: true, leases: viewer.v3, usage: true,
+  const { space, by, prefix = "" } = parameters;
+  const offered = { cluster: !viewer.isLimited, keys: true, changes: viewer.v3, locks: true, leases: viewer.v3, usage: true,
     clients: !viewer.isLimited && (viewer.role ?? "admin") === "admin" };
   const tab = offered[wanted] === true ? wanted : viewer.isLimited ? "keys" : "cluster";
-  const hasSearch = name => ["keys", "locks", "usage"].includes(name);
+  const hasSearch = name => ["keys", "changes", "locks", "usage"].includes(name);
   for (const name in offered) {
     const anchor = $(`to-${name}`);
     anchor.hidden = !offered[name];
     anchor.ariaCurrent = name === tab ? "page" : null;
     // The prefix of a single key is of no use in another tab.
-    anchor.href = fragment(name, hasSearch(name) && prefix !== parameters.key ? { space, prefix } : {});
+    const search = hasSearch(name) && prefix !== parameters.key ? { space, prefix } : {};
+    anchor.href = fragment(name, { ...search, by: name === "keys" && (by || (viewer.redis ? ":" : "/")) });
     $(`${name}-tab`).hidden = name !== tab;
   }
   $("search").hidden = !hasSearch(tab);
   $("prefix").value = escaped(prefix);
   $("space").value = isRedis(space) ? "redis" : space ?? "";
-  $("space").hidden = spacesOf({}).length < 2 && !space;
+  $("space").hidden = tab === "changes" || spacesOf({}).length < 2 && !space;
   [$("redis-space").hidden, $("v3-space").hidden] = [!viewer.redis, !viewer.v3];
   $("search").onsubmit = $("space").onchange = event => {
     if (event.type === "submit") event.preventDefault();
-    location.hash = fragment(tab, { space: $("space").value, prefix: unescaped($("prefix").value) });
+    location.hash = fragment(tab, { space: $("space").value, by, prefix: unescaped($("prefix").value) });
   };
   if (tab === "cluster") resizeCharts();
-  if (tab === "keys") openEditor(parameters);
   views[tab]?.forEach(each => follow(each, parameters, leaving.signal));
 }
 

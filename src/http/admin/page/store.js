@@ -1,7 +1,8 @@
 "use strict";
 // Reads both keyspaces through the v2 API and the v3 gateway, within the viewer's permissions.
 // An entry is { space, key, value, created, modified }, with { version, lease } in v3 and
-// { ttl, isDirectory } in v2. A v2 key has its leading slash. Lease IDs are hexadecimal.
+// { ttl, isDirectory } in v2. A v2 key has its leading slash. Lease IDs are hexadecimal, and
+// revisions are BigInts.
 
 const TIMEOUT_MS = 20000;
 // A page of keys ends after about this much.
@@ -12,7 +13,7 @@ const END = "\u0100";
 // A page that was opened with a password in its URL may not fetch relative URLs.
 const here = path => new URL(path, location.origin + location.pathname);
 
-// Runs `use` on a successful response. Errors have the HTTP `status`, if there was a response.
+// Runs `use` on a successful response. Errors have the `status` and the body, `told`, of any other.
 async function call(path, options, use) {
   const done = new AbortController();
   const signal = AbortSignal.any([done.signal, AbortSignal.timeout(TIMEOUT_MS), options.signal ?? []].flat());
@@ -22,7 +23,7 @@ async function call(path, options, use) {
     const told = await response.json().catch(() => ({}));
     const { status } = response;
     const message = told.message ?? told.error?.message ?? `HTTP status ${status}`;
-    throw Object.assign(new Error(message), { status, isDenied: status === 401 || status === 403 });
+    throw Object.assign(new Error(message), { status, told, isDenied: status === 401 || status === 403 });
   } catch (error) {
     throw error.status ? error : new Error(`${own.name} is not responding`);
   } finally {
@@ -31,9 +32,10 @@ async function call(path, options, use) {
 }
 
 const ask = (path, signal) => call(path, { signal }, response => response.json());
+const quoted = (_, value) => typeof value === "bigint" ? String(value) : value;
 const post = (signal, ...messages) => ({
   method: "POST", signal, headers: { "content-type": "application/json" },
-  body: messages.map(message => JSON.stringify(message)).join(""),
+  body: messages.map(message => JSON.stringify(message, quoted)).join(""),
 });
 const gateway = (method, request, signal) =>
   call(`v3/${method}`, post(signal, request), response => response.json());
@@ -54,7 +56,7 @@ const stream = (method, requests, signal, take) => call(`v3/${method}`, post(sig
 
 // ---- The viewer ----
 
-// GET /viewer, with the readable v3 `ranges`, sorted and disjoint.
+// GET /viewer, with the readable v3 `ranges`, sorted and disjoint, and the `writable` ones.
 let viewer = null;
 
 function prefixEnd(prefix) {
@@ -72,8 +74,9 @@ async function readViewer() {
   } else if (found.etcdUser) {
     const roles = found.etcdRoles ?? {};
     found.isLimited = !roles.root;
-    if (found.isLimited) [found.v2, ranges] = [false, rangesOf(roles)];
+    if (found.isLimited) [found.v2, ranges] = [false, rangesOf(roles, "READ")];
   }
+  found.writable = found.etcdUser && found.isLimited ? rangesOf(found.etcdRoles ?? {}, "WRITE") : ranges;
   if (found.redis) Object.assign(found, await usedDatabases());
   found.ranges = [];
   for (const [from, to] of ranges.sort(([one], [other]) => one < other ? -1 : 1)) {
@@ -84,12 +87,14 @@ async function readViewer() {
   return found;
 }
 
-function rangesOf(roles) {
-  return Object.values(roles).flat().filter(({ permType }) => permType !== "WRITE").map(permission => {
+function rangesOf(roles, access) {
+  return Object.values(roles).flat().filter(({ permType = "READ" }) => permType.includes(access)).map(permission => {
     const [from, to] = [atob(permission.key ?? ""), atob(permission.range_end ?? "")];
     return [from === "\0" ? "" : from, to === "\0" ? END : to || `${from}\0`];
   });
 }
+
+const isWithin = (ranges, key) => ranges.some(([from, to]) => from <= key && key < to);
 
 const spacesOf = ({ space }) => Object.keys(keyspaces).sort()
   .filter(each => viewer[each] && (!space || space === each || space === "redis" && isRedis(each)));
@@ -97,8 +102,8 @@ const spacesOf = ({ space }) => Object.keys(keyspaces).sort()
 // ---- v3 ----
 
 const v3Entry = kv => ({
-  space: "v3", key: atob(kv.key), value: atob(kv.value ?? ""), created: Number(kv.create_revision ?? 0),
-  modified: Number(kv.mod_revision), version: Number(kv.version ?? 0),
+  space: "v3", key: atob(kv.key), value: atob(kv.value ?? ""), created: BigInt(kv.create_revision ?? 0),
+  modified: BigInt(kv.mod_revision), version: Number(kv.version ?? 0),
   lease: kv.lease ? BigInt(kv.lease).toString(16) : null,
 });
 const span = (from, to) => ({ key: btoa(from || "\0"), range_end: btoa(to === END ? "\0" : to) });
@@ -106,14 +111,19 @@ const span = (from, to) => ({ key: btoa(from || "\0"), range_end: btoa(to === EN
 async function range(request, signal) {
   const told = await gateway("kv/range", { serializable: readsLocally(), ...request }, signal);
   const entries = (told.kvs ?? []).map(v3Entry);
-  return { entries, more: told.more, count: Number(told.count ?? 0), revision: Number(told.header.revision) };
+  return { entries, more: told.more, count: Number(told.count ?? 0), revision: BigInt(told.header.revision) };
 }
 
 // The readable parts of a prefix that follow a key.
 function readable(prefix, after) {
   const [start, end] = [after && after >= prefix ? `${after}\0` : prefix, prefixEnd(prefix)];
-  return viewer.ranges.map(([from, to]) => [from < start ? start : from, to > end ? end : to])
+  return viewer.ranges.map(([from, to]) => [max(from, start), min(to, end)])
     .filter(([from, to]) => from < to);
+}
+
+async function countKeys(ranges, signal, revision) {
+  const parts = await mapFew(ranges, ([from, to]) => range({ ...span(from, to), count_only: true, revision }, signal));
+  return parts.reduce((total, { count }) => total + count, 0);
 }
 
 const v3 = {
@@ -138,13 +148,12 @@ const v3 = {
     return { entries, next: more ? entries.at(-1).key : null };
   },
 
-  async count(prefix, signal) {
-    const parts = await mapFew(readable(prefix), ([from, to]) => range({ ...span(from, to), count_only: true }, signal));
-    return parts.reduce((total, { count }) => total + count, 0);
-  },
+  // An `after` that skips the keys of a folder.
+  past: folder => folder + "\xff".repeat(4),
 
-  mayRead: key => key !== "" && viewer.ranges.some(([from, to]) => from <= key && key < to),
-  get: async (key, signal) => (await range({ key: btoa(key) }, signal)).entries[0] ?? null,
+  count: (prefix, signal) => countKeys(readable(prefix), signal),
+  mayRead: key => key !== "" && isWithin(viewer.ranges, key),
+  get: async (key, signal, revision) => (await range({ key: btoa(key), revision }, signal)).entries[0] ?? null,
 };
 
 // Null if the lease has ended.
@@ -173,11 +182,11 @@ const v2Entry = node => ({
 });
 const rooted = key => key.replace(/^\/*/, "/");
 const hasOddSegment = key => /\/\.{0,2}\//.test(key);
+const v2Consistency = () => readsLocally() ? "consistency=stale" : "quorum=true";
 
 async function v2Read(key, query, signal) {
-  const consistency = readsLocally() ? "consistency=stale" : "quorum=true";
   try {
-    return await ask(`${address(toText(key))}?${consistency}${query}`, signal);
+    return await ask(`${address(toText(key))}?${v2Consistency()}${query}`, signal);
   } catch (error) {
     if (error.status === 404) return {};
     throw error;
@@ -185,12 +194,12 @@ async function v2Read(key, query, signal) {
 }
 
 // JSON replaces invalid UTF-8 with U+FFFD, so such a value is read again as bytes.
-async function exactValue(key, text) {
-  if (!text.includes("\ufffd")) return new TextEncoder().encode(text);
+async function exactValue(key, signal) {
   const type = "application/octet-stream";
-  return call(address(key), { headers: { accept: type } }, async answer =>
-    answer.headers.get("content-type") === type ? new Uint8Array(await answer.arrayBuffer()) : null)
-    .catch(() => null);
+  const value = await call(`${address(key)}?${v2Consistency()}`, { signal, headers: { accept: type } }, answer =>
+    answer.headers.get("content-type") === type && answer.arrayBuffer());
+  if (!value) throw new Error("the key has become a directory");
+  return fromArray(new Uint8Array(value));
 }
 
 // A cursor just before the names that start with `stem`.
@@ -220,6 +229,11 @@ const v2 = {
     return { entries, next: next && (next < prefix || next.startsWith(prefix)) ? next : null };
   },
 
+  past: folder => folder + fromText("\u{10ffff}"),
+
+  // The name of a key in the v2 API.
+  stored: rooted,
+
   mayRead: key => toText(key) !== null && key.length <= 4096 && !hasOddSegment(`${rooted(key)}/`)
     && (!viewer.keys || `${rooted(key)}/`.startsWith(`/${viewer.keys}/`)),
 
@@ -228,8 +242,7 @@ const v2 = {
   async get(key, signal) {
     const { node } = await v2Read(key, "&limit=1", signal);
     if (!node || node.dir) return null;
-    const exact = node.value.includes("\ufffd") && await exactValue(node.key, node.value);
-    return { ...v2Entry(node), ...exact && { value: fromArray(exact) } };
+    return { ...v2Entry(node), ...node.value.includes("\ufffd") && { value: await exactValue(node.key, signal) } };
   },
 };
 

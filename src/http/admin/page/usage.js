@@ -98,7 +98,7 @@ view("usage", "usage", (parameters, signal) => {
     if (!dataset.scan) return;
     if (dataset.scan === "continue") continued = scans;
     continued?.forEach(scan => scan.rounds += 1);
-    dispatchEvent(new Event("hashchange"));
+    reopen();
   };
   return async () => {
     const until = Date.now() + 1000;

@@ -20,26 +20,54 @@ function make(tag, words, into, style) {
 const remark = (...children) => element("p", { class: "remark" }, ...children);
 const warning = (...children) => element("p", { class: "warning" }, ...children);
 
-// `columns` maps each heading to the class of its cells.
+function button(words, onclick, attributes = {}) {
+  return Object.assign(element("button", { type: "button", ...attributes }, words), { onclick });
+}
+
+// `columns` maps each heading to the class of its cells. A row is its cells, or { cells, id, style }.
 function table(columns, rows) {
   const styles = Object.values(columns);
-  const row = (tag, cells) =>
-    element("tr", {}, cells.map((cell, at) => element(tag, { class: styles[at] }, cell)));
-  return element("table", { class: "data" }, element("thead", {}, row("th", Object.keys(columns))),
-    element("tbody", {}, rows.map(cells => row("td", cells))));
+  const row = (tag, { cells, id, style }) => element("tr", { "data-id": id, class: style },
+    cells.map((cell, at) => element(tag, { class: styles[at] }, cell)));
+  const headings = Object.keys(columns);
+  return element("table", { class: "data", "data-id": headings.join() },
+    element("thead", {}, row("th", { cells: headings })),
+    element("tbody", {}, rows.map(each => row("td", each.cells ? each : { cells: each }))));
 }
 
 // Changes only what differs, so that a refresh keeps the selection, the focus and a begun click.
+// An element with a `data-id` also survives when others come or go before it.
 function patch(parent, wanted) {
-  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
-  const shell = node => node.cloneNode(false);
-  wanted.forEach((node, at) => {
-    const old = parent.childNodes[at];
-    if (!old) parent.append(node);
-    else if (shell(old).isEqualNode(shell(node))) patch(old, [...node.childNodes]);
-    else old.replaceWith(node);
-  });
+  const idOf = node => node.dataset?.id;
+  const named = new Map([...parent.children].filter(idOf).map(node => [idOf(node), node]));
+  let old = parent.firstChild;
+  const pass = () => {
+    const passed = old;
+    old = old.nextSibling;
+    named.delete(idOf(passed));
+    return passed;
+  };
+  for (const node of wanted) {
+    while (named.has(idOf(node)) && idOf(old) !== idOf(node)) pass().remove();
+    if (old?.nodeName === node.nodeName && idOf(old) === idOf(node)) update(pass(), node);
+    else parent.insertBefore(node, old);
+  }
+  while (old) pass().remove();
 }
+
+function update(old, node) {
+  if (old.nodeValue !== node.nodeValue) old.nodeValue = node.nodeValue;
+  if (!(old instanceof Element)) return;
+  for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name);
+  for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  old.onclick = node.onclick;
+  patch(old, [...node.childNodes]);
+}
+
+const fill = (parent, ...content) => patch(parent, content.flat(Infinity).filter(Boolean));
+
+const chartAxis = () =>
+  ({ stroke: getComputedStyle(document.body).color, grid: { stroke: "#8883" }, ticks: { stroke: "#8883" } });
 
 // ---- Numbers and text ----
 
@@ -52,6 +80,12 @@ const bytes = count => count == null ? "-" : count < 1e3 ? `${count} B`
 const number = value => value == null ? "-" : value.toLocaleString("en");
 const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
 const clock = time => new Date(time).toLocaleTimeString("en-GB");
+const day = time => new Date(time).toLocaleDateString("sv");
+const moment = time => day(time) === day(Date.now()) ? clock(time) : `${day(time)} ${clock(time)}`;
+
+// Unlike those of Math, these also take a BigInt or a string.
+const max = (one, other) => one > other ? one : other;
+const min = (one, other) => one < other ? one : other;
 
 const fromArray = array => Array.from(array, byte => String.fromCharCode(byte)).join("");
 const toArray = data => Uint8Array.from(data, byte => byte.charCodeAt(0));
@@ -61,6 +95,7 @@ const unhex = (_, digits) => String.fromCharCode(parseInt(digits, 16));
 
 // Null unless the bytes are UTF-8.
 function toText(data) {
+  if (!/[^\0-\x7f]/.test(data)) return data;
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toArray(data));
   } catch {
@@ -105,11 +140,17 @@ const keyLink = (space, key, words = brief(key)) => link(words, "keys", { prefix
 const leaseLink = id => link(id, "leases", { id });
 const badge = space => element("span", { class: `badge ${isRedis(space) ? "redis" : space}` }, space);
 
+// Links of which one is in effect. `options` maps their words to the values of the parameter `name`.
+const choice = (tab, parameters, name, options) => element("span", { class: "choice", "data-id": name },
+  Object.entries(options).map(([words, value]) => element("a", {
+    href: fragment(tab, { ...parameters, [name]: value }), "aria-current": (parameters[name] ?? "") === value && "true",
+  }, words)));
+
 // The prefix, with a link to each of its parents.
-function parents(tab, { space, prefix = "" }) {
-  const parts = prefix.match(/\/?[^/]+\/?|\/+/g) ?? [];
-  return element("p", { class: "parents" }, prefix !== "" && link("all", tab, { space }), parts.map((part, at) =>
-    [" › ", link(brief(part), tab, { space, prefix: parts.slice(0, at + 1).join("") })]));
+function parents(tab, { space, by, prefix = "" }) {
+  const parts = prefix.match(by === ":" ? /:?[^:]+:?|:+/g : /\/?[^/]+\/?|\/+/g) ?? [];
+  return element("p", { class: "parents" }, prefix !== "" && link("all", tab, { space, by }), parts.map((part, at) =>
+    [" › ", link(brief(part), tab, { space, by, prefix: parts.slice(0, at + 1).join("") })]));
 }
 
 // ---- Views ----
@@ -173,7 +214,7 @@ async function follow(shown, parameters, signal) {
   const body = source.section.querySelector(".content");
   const read = open(parameters, signal);
   source.section.hidden = !read;
-  const subject = JSON.stringify(Object.entries(parameters).filter(([name]) => name && !minor.includes(name)));
+  const subject = JSON.stringify(Object.entries(parameters).filter(([name]) => name && !minor.includes(name)).sort());
   if (minor.length === 0 || subject !== shown.subject) {
     source.reset();
     body.replaceChildren();
@@ -188,7 +229,7 @@ async function follow(shown, parameters, signal) {
           : `Quorum read through ${own.name}.`;
         const { content, isBusy, isFinal, origin } = await read();
         if (signal.aborted) return;
-        patch(body, content.flat().filter(Boolean));
+        fill(body, content);
         source.updated(origin ?? whose, !isFinal, isLocal && !origin);
         source.line.classList.toggle("warning", isLocal && !origin);
         if (isFinal) return;
@@ -206,6 +247,9 @@ async function follow(shown, parameters, signal) {
     await pause(Math.min(1000 + Date.now() - began, 3000));
   }
 }
+
+// Opens the views of the current tab again.
+const reopen = () => dispatchEvent(new Event("hashchange"));
 
 const readsLocally = () => own.isRaft && own.lacksQuorum;
 

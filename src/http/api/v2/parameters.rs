@@ -21,6 +21,7 @@ pub struct Parameters {
     pub values: bool,
     pub no_value_on_success: bool,
     pub wait: bool,
+    pub keep_ttl: bool,
     condition: Condition,
     ttl_seconds: Option<u32>,
     refresh: bool,
@@ -76,6 +77,7 @@ impl Parameters {
             values: flag(form, "values")?.unwrap_or(true),
             no_value_on_success,
             wait,
+            keep_ttl: flag(form, "keepTtl")?.unwrap_or(false),
             condition,
             ttl_seconds,
             refresh,
@@ -104,6 +106,7 @@ impl Parameters {
             (has_cursor && !(self.wait && self.recursive), "\"cursor\" requires a recursive watch"),
             (self.wait && self.limit.is_some(), "\"limit\" cannot be used with a watch"),
             (self.ttl_seconds.is_some() && !stores, "\"ttl\" can only be used with PUT and POST"),
+            (self.keep_ttl && *method != Method::PUT, "\"keepTtl\" can only be used with PUT"),
             (self.recursive && stores, "\"recursive\" can only be used with GET and DELETE"),
             (self.dir && stores && has_value, "a directory cannot have a value"),
         ])

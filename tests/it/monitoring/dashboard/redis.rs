@@ -55,7 +55,55 @@ fn redis_keys_and_locks_have_their_own_names() {
     shows(&page, "#list tbody", "redis empty name nameless");
     click(&page, "#list tbody a");
     shows(&page, "#detail", "nameless");
+    edit_strings(&page, &mut client.get_connection().unwrap());
+    keeping_a_ttl_needs_a_version(&cluster.url(0));
     assert_eq!(page.run("return document.querySelectorAll('main img').length"), 0);
     let console = complaints(&page);
-    assert!(console.iter().all(|line| line.contains("status of 404")), "{console:?}");
+    let is_expected =
+        |line: &String| line.contains("status of 404") || line.contains("status of 412");
+    assert!(console.iter().all(is_expected), "{console:?}");
+}
+
+fn edit_strings(page: &Browser, redis: &mut ::redis::Connection) {
+    let mut run = |line: &str| -> Option<String> {
+        ::redis::Cmd::new().arg(Vec::from_iter(line.split(' '))).query(redis).unwrap()
+    };
+    keep_notices(page);
+    visit(page, "keys?space=redis&by=:");
+    shows(page, "#list tbody", "redis-3 cache: folder");
+    click(page, "#create");
+    page.fill("#name", "job:a/%");
+    page.fill("#value", "one");
+    commit(page, "#save", "Saved job:a/%.");
+    assert_eq!(run("GET job:a/%").unwrap(), "one");
+
+    edit(page, "redis", "job:a/%25");
+    page.press("my ");
+    run("SET job:a/% theirs PX 864000100");
+    click(page, "#save");
+    shows(page, "#conflict", "theirs");
+    let before: u64 = run("PTTL job:a/%").unwrap().parse().unwrap();
+    commit(page, "#save", "Saved");
+    assert_eq!(run("GET job:a/%").unwrap(), "my one");
+    let after: u64 = run("PTTL job:a/%").unwrap().parse().unwrap();
+    assert!((before / 2..=before).contains(&after), "{before} ms became {after}");
+
+    shows(page, "#detail pre", "my one");
+    click(page, "[name=delete]");
+    shows(page, "#question", "Its holder will not know");
+    commit(page, "#accept", "Deleted");
+    assert_eq!(run("GET job:a/%"), None);
+}
+
+fn keeping_a_ttl_needs_a_version(url: &str) {
+    for (query, status) in [
+        ("x?", 400),
+        ("x?prevValue=y", 400),
+        ("x?prevIndex=99999&ttl=5", 400),
+        ("x?prevIndex=99999", 412),
+        ("none?prevIndex=1", 404),
+    ] {
+        let url = format!("{url}/v2/keys/shop/{query}&keepTtl=true&value=z");
+        assert_eq!(request("PUT", &url, None).unwrap().status, status, "{query}");
+    }
 }

@@ -42,6 +42,21 @@ fn alarms_and_the_quota_are_shown() {
             status_says(node, "1 of 1 replicas serving", 0);
         }
     }
+    full_members_still_form_a_quorum(&page);
+}
+
+fn full_members_still_form_a_quorum(page: &Browser) {
+    let verdict = |silent_seconds: u32| {
+        page.run(&format!(
+            r#"const metrics = ['gryadka_fault_tolerance -1', 'gryadka_member_full{{member="2"}} 1',
+                 'gryadka_replica_silent_seconds{{replica="2"}} {silent_seconds}'].join('\n');
+               takeIn([{{ node: own.name, url: '', metrics }}]);
+               return [$('tolerance').innerText, $('nodes').rows[1].cells[1].innerText, readsLocally()]"#
+        ))
+    };
+    let full = "memory or disks are full, so new data is rejected";
+    assert_eq!(verdict(0), json!([full, "◐ no room", false]));
+    assert_eq!(verdict(9), json!(["no quorum", "○ no quorum", true]));
 }
 
 #[test]

@@ -1,0 +1,48 @@
+//! What the dashboard asks about the history. Unlike a watch, each call reads a bounded part of it,
+//! and counts the keys of a large revision instead of sending them.
+
+mod changes;
+mod intervals;
+
+use etcd_proto::{Error, RangeRequest};
+use requests::context::context;
+use requests::v3::v3_error;
+use tokio::time::Instant;
+
+use self::changes::ChangesResponse;
+use self::intervals::{IntervalsRequest, IntervalsResponse};
+use crate::config::Role::Read;
+use crate::grpc::call::Call;
+use crate::grpc::codec::offload;
+
+/// What a read may hold besides the largest write.
+const SPARE_BYTES: usize = 1 << 20;
+
+/// The changes of a range from `min_mod_revision` to `max_mod_revision`, with up to `limit` keys of
+/// each revision.
+pub async fn changes(call: Call, request: RangeRequest) -> Result<ChangesResponse, Error> {
+    mvcc::check_range(&request)?;
+    call.authorize(Read, &request.key, &request.range_end)?;
+    let (v3, context) = (call.v3().clone(), context());
+    if !(request.serializable && v3.replica().has_caught_up()) {
+        v3.catch_up().await?;
+    }
+    let budget_bytes = v3.request_limits().bytes.max(mvcc::MAX_REQUEST_BYTES) + SPARE_BYTES;
+    let deadline = Instant::now() + context.timeout();
+    let memory = context.memory().read_responses.reserve(budget_bytes, deadline).await;
+    let memory = memory.map_err(v3_error)?;
+    offload(move || {
+        let _held = memory;
+        let reader = v3.replica().state().try_v3().map_err(v3_error)?;
+        v3.rights(reader.auth())?.check_read(&request.key, &request.range_end)?;
+        changes::read(reader, &request, budget_bytes)
+    })
+    .await
+}
+
+/// Divides this member's history into intervals of equal time. It names no keys.
+pub async fn intervals(call: Call, request: IntervalsRequest) -> Result<IntervalsResponse, Error> {
+    let replica = call.v3().replica().clone();
+    offload(move || Ok(intervals::divide(&replica.state().try_v3().map_err(v3_error)?, request)))
+        .await
+}

@@ -1,0 +1,61 @@
+"use strict";
+// Writes one key, on the condition that it is still the version that the user saw.
+
+// Null if the viewer may write the key or, without one, some key. The node checks each write itself.
+function whyReadOnly(space, key) {
+  if (viewer.role === "read" || viewer.writable.length === 0) return "This user may only read.";
+  const isPermitted = key === undefined || keyspaces[space].mayRead(key) && (space !== "v3" || isWithin(viewer.writable, key));
+  if (!isPermitted) return viewer.isLimited ? "This user may not write this key." : `This is not a valid ${space} key.`;
+  if (space !== "v3" || viewer.v3Writes) return null;
+  return "To change v3 keys here, start this node with GRYADKA_DASHBOARD_WRITES=true.";
+}
+
+const hasSpace = space => viewer[isRedis(space) ? "redis" : space];
+
+// The recommended ones come first.
+const writableSpaces = () => ["v3", ...Object.keys(keyspaces).filter(isRedis), "v2"]
+  .filter(space => hasSpace(space) && !whyReadOnly(space));
+
+async function writeV3({ key: name, seen, value }) {
+  const key = btoa(name);
+  const compare = [{ key, target: "MOD", result: "EQUAL", mod_revision: seen?.modified ?? 0n }];
+  const operation = value === null ? { request_delete_range: { key } }
+    : { request_put: { key, value: btoa(value), ignore_lease: Boolean(seen?.lease) } };
+  return Boolean((await gateway("kv/txn", { compare, success: [operation] })).succeeded);
+}
+
+// Raft cannot leave a countdown running, so there it starts again from the time that is left now.
+async function ttlParameter({ space, key, seen, value, ttl }) {
+  if (ttl) return `&ttl=${ttl}`;
+  if (ttl === 0 || value === null || seen?.ttl == null) return "";
+  if (!own.isRaft) return "&keepTtl=true";
+  return `&ttl=${Math.max((await keyspaces[space].get(key))?.ttl ?? 0, 1)}`;
+}
+
+async function writeV2(change) {
+  const { space, key, seen, value } = change;
+  const query = (seen ? `prevIndex=${seen.modified}` : "prevExist=false") + await ttlParameter(change);
+  const request = value === null ? { method: "DELETE" } : {
+    method: "PUT", headers: { "content-type": "application/x-www-form-urlencoded" },
+    body: `noValueOnSuccess=true&value=${value.replace(/\W/g, byte => `%${hex(byte)}`)}`,
+  };
+  try {
+    return Boolean(await call(`${address(toText(keyspaces[space].stored(key)))}?${query}`, request, response => response.json()));
+  } catch (error) {
+    if (error.status === 412 || error.told?.errorCode === 100) return false;
+    throw error;
+  }
+}
+
+// Takes { space, key, seen, value, ttl }, and returns whether the condition held. `seen` is null for
+// a key that did not exist, and a `value` of null deletes. A `ttl` of 0 removes the TTL, and none keeps it.
+async function write(change) {
+  try {
+    return await (change.space === "v3" ? writeV3 : writeV2)(change);
+  } catch ({ status, told, message }) {
+    const why = [message, told?.cause].filter(Boolean).join(": ");
+    if (status < 500 && status !== 408 || told?.outcome === "failed") throw new Error(`Nothing was written: ${why}.`);
+    const advice = "It is safe to try again, because each write checks the key's version.";
+    throw Object.assign(new Error(`The write may or may not have taken effect: ${why}. ${advice}`), { isUnknown: true });
+  }
+}

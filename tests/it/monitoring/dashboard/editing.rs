@@ -1,0 +1,123 @@
+//! Creating, editing and deleting v3 keys.
+
+use super::*;
+
+pub fn check(page: &Browser, node: &Node) {
+    create_and_delete_by_keyboard(page, node);
+    keep_untouched_bytes(page, node);
+    keep_the_text_after_a_conflict(page, node);
+    keep_the_lease(page, node);
+    report_an_unknown_outcome(page, node);
+}
+
+fn draft(page: &Browser) -> Value {
+    page.run("return $('value').value")
+}
+
+fn discard(page: &Browser) {
+    page.press(ESCAPE);
+    shows(page, "#question", "Discard your text?");
+    activate(page, "#accept");
+}
+
+fn create_and_delete_by_keyboard(page: &Browser, node: &Node) {
+    visit(page, "keys?prefix=/new/");
+    activate(page, "#create");
+    page.press(&format!("{MARKUP}{TAB}hello"));
+    activate(page, "#save");
+    let key = format!("/new/{MARKUP}");
+    notifies(page, &format!("Saved {key}."));
+    assert_eq!(node.value(&key).unwrap(), b"hello");
+
+    activate(page, "[name=delete]");
+    shows(page, "#question", &format!("{key} hello"));
+    node.put(&key, "newer");
+    activate(page, "#accept");
+    shows(page, "#question", "This is its current state. newer");
+    assert_eq!(node.value(&key).unwrap(), b"newer");
+    activate(page, "#accept");
+    notifies(page, "Deleted");
+    assert_eq!(node.value(&key), None);
+}
+
+fn keep_untouched_bytes(page: &Browser, node: &Node) {
+    let mebibyte = ("x".repeat(1023) + "\n").repeat(1024);
+    let texts =
+        [&mebibyte, "a\r\nb\r\n", "a\rb\r\nc\n", "\u{feff}é\\x41", "\n{ \"a\":\t1.0}\u{a0}\n\n"];
+    let binary = Vec::from_iter(0..=255);
+    for value in texts.map(str::as_bytes).into_iter().chain([&binary[..]]) {
+        node.put("/exact", value);
+        edit(page, "v3", "/exact");
+        page.press("!");
+        commit(page, "#save", "Saved");
+        assert!(node.value("/exact").unwrap() == [b"!", value].concat(), "{:?}", &value[..5]);
+    }
+    edit(page, "v3", "/exact");
+    click(page, "#encoded");
+    shows(page, "#said", "This value is not plain text.");
+    page.fill("#value", r"C:\temp");
+    click(page, "#save");
+    shows(page, "#said", "A backslash must begin");
+    discard(page);
+}
+
+fn keep_the_text_after_a_conflict(page: &Browser, node: &Node) {
+    node.put("/shared", "text");
+    edit(page, "v3", "/shared");
+    page.press("my ");
+    // The key's version is 1 again.
+    node.delete_prefix("/shared");
+    node.put("/shared", "their text");
+    shows(page, "#detail pre", "their text");
+    assert!(has_focus(page, "#value"));
+    click(page, "#save");
+    shows(page, "#conflict del", "their text");
+    shows(page, "#conflict ins", "my text");
+    page.screenshot("conflict");
+    assert_eq!(draft(page), "my text");
+    assert_eq!(node.value("/shared").unwrap(), b"their text");
+    commit(page, "#save", "Saved");
+    assert_eq!(node.value("/shared").unwrap(), b"my text");
+}
+
+fn keep_the_lease(page: &Browser, node: &Node) {
+    let lease = i64::MAX - 2;
+    let key = format!("/lock/{lease:x}");
+    node.put_leased(&key, lease);
+    edit(page, "v3", &key);
+    page.press("still ");
+    commit(page, "#save", "Saved");
+    assert_eq!(node.stored(&key)["lease"], lease.to_string());
+    click(page, "[name=delete]");
+    shows(page, "#question", "Its holder will not know");
+    page.press(ESCAPE);
+
+    edit(page, "v3", &key);
+    page.press("not ");
+    node.v3("", "lease/revoke", json!({ "ID": lease.to_string() }));
+    click(page, "#save");
+    shows(page, "#said", "it will not have its lease");
+    assert_eq!((draft(page), node.value(&key)), ("not still held".into(), None));
+    discard(page);
+}
+
+fn report_an_unknown_outcome(page: &Browser, node: &Node) {
+    node.put("/unknown", "1");
+    edit(page, "v3", "/unknown");
+    page.press("2");
+    page.run(
+        "const real = fetch;
+         window.fetch = async (url, options) => {
+           const response = await real(url, options);
+           if (!url.pathname.endsWith('/txn')) return response;
+           window.fetch = real;
+           throw new TypeError('the response is lost');
+         }",
+    );
+    click(page, "#save");
+    shows(page, "#said", "may or may not have taken effect");
+    click(page, "#save");
+    shows(page, "#said", "now has the same value as your text");
+    assert_eq!(node.stored("/unknown")["version"], "2");
+    discard(page);
+}
