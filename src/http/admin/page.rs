@@ -29,29 +29,26 @@ const JSDIFF: &str = concat!(
     include_str!("page/jsdiff/diff.min.js")
 );
 
+/// Joins scripts. A member without a quorum takes seconds to ask for a login, which a browser may
+/// make it do for each file.
+macro_rules! scripts {
+    ($($name:literal),+) => { concat!($(include_str!(concat!("page/", $name, ".js"))),+) };
+}
+
 /// Path, content and type of each file.
-const FILES: [(&str, &str, &str); 24] = [
+const FILES: [(&str, &str, &str); 15] = [
     ("/", include_str!("page/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("page/page.css"), "text/css; charset=utf-8"),
-    ("/views.js", include_str!("page/views.js"), SCRIPT),
-    ("/store.js", include_str!("page/store.js"), SCRIPT),
-    ("/redis.js", include_str!("page/redis.js"), SCRIPT),
-    ("/page.js", include_str!("page/page.js"), SCRIPT),
-    ("/keys.js", include_str!("page/keys.js"), SCRIPT),
-    ("/editor.js", include_str!("page/editor.js"), SCRIPT),
-    ("/values.js", include_str!("page/values.js"), SCRIPT),
-    ("/compare.js", include_str!("page/compare.js"), SCRIPT),
-    ("/history.js", include_str!("page/history.js"), SCRIPT),
-    ("/dialogs.js", include_str!("page/dialogs.js"), SCRIPT),
-    ("/writes.js", include_str!("page/writes.js"), SCRIPT),
-    ("/detail.js", include_str!("page/detail.js"), SCRIPT),
-    ("/undo.js", include_str!("page/undo.js"), SCRIPT),
-    ("/changes.js", include_str!("page/changes.js"), SCRIPT),
-    ("/activity.js", include_str!("page/activity.js"), SCRIPT),
-    ("/locks.js", include_str!("page/locks.js"), SCRIPT),
-    ("/usage.js", include_str!("page/usage.js"), SCRIPT),
-    ("/clients.js", include_str!("page/clients.js"), SCRIPT),
-    ("/start.js", include_str!("page/start.js"), SCRIPT),
+    ("/views.js", scripts!("views", "values", "compare", "dialogs"), SCRIPT),
+    ("/store.js", scripts!("store", "history", "writes"), SCRIPT),
+    ("/redis.js", scripts!("redis"), SCRIPT),
+    ("/page.js", scripts!("page"), SCRIPT),
+    ("/keys.js", scripts!("keys", "detail", "changes", "activity"), SCRIPT),
+    ("/editor.js", scripts!("editor", "undo"), SCRIPT),
+    ("/locks.js", scripts!("locks"), SCRIPT),
+    ("/usage.js", scripts!("usage"), SCRIPT),
+    ("/clients.js", scripts!("clients"), SCRIPT),
+    ("/start.js", scripts!("start"), SCRIPT),
     ("/uplot.css", uplot::STYLE, "text/css; charset=utf-8"),
     ("/uplot.js", uplot::SCRIPT, SCRIPT),
     ("/diff.js", JSDIFF, SCRIPT),

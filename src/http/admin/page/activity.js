@@ -113,6 +113,7 @@ view("changes", "activity", (parameters, signal) => {
     // After a failure, such as a compaction, the intervals are read again.
     isBusy = false;
     for (const deadline = Date.now() + SEARCH_TURN_MS; uncounted.length > 0 && Date.now() < deadline;) {
+      while (listedSearch.isBusy && !signal.aborted) await pause(100);
       const interval = uncounted.pop();
       interval.counts = await countChanges(ranges, interval, signal);
     }

@@ -5,6 +5,9 @@
 const CHANGES_PAGE = { rows: 50, limit: 5 };
 const EXPANDED_PAGE = { rows: 1, limit: 1000 };
 
+// The search behind the list. The chart waits for it, because they compete for the node.
+let listedSearch = null;
+
 async function showChange({ key, modified }) {
   const side = async revision => [`revision ${revision}`, await v3.get(key, undefined, revision)];
   await showDialog("What changed", [keyTitle("v3", key), comparison(await side(modified - 1n), await side(modified))]);
@@ -42,6 +45,7 @@ view("changes", "changes", (parameters, signal) => {
   const { prefix = "", period, expand } = parameters;
   const [ranges, until] = [readable(prefix), toRevision(parameters.until)];
   const search = new ChangeSearch(ranges, { ...expand ? EXPANDED_PAGE : CHANGES_PAGE, until });
+  listedSearch = search;
   return async () => {
     if (ranges.length === 0) return { content: warning("This user may not read these keys."), isFinal: true };
     await search.advance(signal);

@@ -36,7 +36,7 @@ async function readChanges(ranges, { first, last, limit }, signal) {
 }
 
 // Walks back through windows of revisions until it has a page. A window grows while it finds little,
-// and is halved if it holds too much. So a gap takes a logarithmic number of requests.
+// and shrinks if it holds too much. So a gap takes a logarithmic number of requests.
 class ChangeSearch {
   // All changes after `last`, up to `top`.
   changes = [];
@@ -46,6 +46,8 @@ class ChangeSearch {
   width = FIRST_WINDOW;
   // Where the last window that held too much was cut off.
   crowded = null;
+  // Whether the last complete window was empty.
+  isInGap = false;
   // The result before the latest revisions came. The walk takes it over when it gets there.
   earlier = null;
 
@@ -90,7 +92,7 @@ class ChangeSearch {
     this.oldest = oldest;
     if (start === top) return;
     this.earlier = top > 0n && top < start ? { changes, top, last } : null;
-    Object.assign(this, { changes: [], top: start, last: start, width: FIRST_WINDOW, crowded: null });
+    Object.assign(this, { changes: [], top: start, last: start, width: FIRST_WINDOW, crowded: null, isInGap: false });
   }
 
   async step(signal) {
@@ -100,11 +102,14 @@ class ChangeSearch {
     if (next > last) {
       this.changes.push(...changes);
       this.last = first - 1n;
-      this.width *= changes.length > 0 ? 2n : 16n;
+      this.isInGap = changes.length === 0;
+      this.width *= this.isInGap ? 16n : 2n;
     } else {
       this.crowded = next;
     }
-    if (this.crowded && this.crowded <= this.last) this.width = (this.last - this.crowded) / 2n + 1n;
+    // An empty window costs the node more than a full one, so a gap is approached from its far end.
+    const eighths = this.isInGap ? 7n : 4n;
+    if (this.crowded && this.crowded <= this.last) this.width = (this.last - this.crowded) * eighths / 8n + 1n;
     if (this.last === earlier?.top) {
       Object.assign(this, { changes: [...this.changes, ...earlier.changes], last: earlier.last, earlier: null });
     }

@@ -43,6 +43,7 @@ pub fn other_sites_cannot_write(node: &Node) {
     let (own, body) = (format!("http://{}:18200", node.host), transaction("/guarded"));
     for (header, content_type, status) in [
         (("origin", "http://other.example"), "application/json", 403),
+        (("host", "rebound.example"), "application/json", 421),
         (("origin", "null"), "text/plain", 403),
         (("sec-fetch-site", "same-site"), "application/json", 403),
         (("user-agent", "Mozilla/5.0"), "text/plain", 400),
