@@ -1,4 +1,4 @@
-//! Who can write through the dashboard's listener.
+//! Who can read and write through the dashboard's listener.
 
 use super::*;
 
@@ -6,7 +6,7 @@ fn transaction(key: &str) -> String {
     json!({ "success": [{ "request_put": pair(key, "written") }] }).to_string()
 }
 
-pub fn a_reader_cannot_write(page: &Browser, node: &Node) {
+fn a_reader_cannot_write(page: &Browser, node: &Node) {
     visit(page, "keys?in=v3&key=shop/b");
     shows(page, "#detail", "This user may only read.");
     visit(page, "changes");
@@ -16,7 +16,7 @@ pub fn a_reader_cannot_write(page: &Browser, node: &Node) {
     assert_eq!(node.send("ann:first", "POST", "18200/v3/kv/txn", &transaction("shop/b")).0, 403);
 }
 
-pub fn a_writer_is_limited_and_audited(page: &Browser, node: &Node, audit_log: &Path) {
+fn a_writer_is_limited_and_audited(page: &Browser, node: &Node, audit_log: &Path) {
     let foreign = transaction("shopping/b");
     let send = |user| node.send(user, "POST", "18200/v3/kv/txn", &foreign).0;
     assert_eq!(["", "bob:second"].map(send), [400, 403]);
@@ -53,5 +53,82 @@ pub fn other_sites_cannot_write(node: &Node) {
         let body = Some((content_type, body.as_bytes()));
         let response = request_with("POST", &format!("{own}/v3/kv/txn"), &[header], body);
         assert_eq!(response.unwrap().status, status, "{header:?}");
+    }
+}
+
+#[test]
+fn users_see_only_their_own_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let users = json!({
+        "root": { "role": "admin", "token": Token::of("secret") },
+        "ann": { "role": "read", "keys": "shop", "token": Token::of("first") },
+        "bob": { "role": "write", "keys": "shop", "token": Token::of("second") },
+    });
+    std::fs::write(directory.path().join("users.json"), users.to_string()).unwrap();
+    let listed = Node::raftkvd(directory.path(), &format!(" --users users.json{WRITES}"));
+    let flags = "--listen-client-urls=http://HOST:12379 --advertise-client-urls=http://HOST:12379 \
+                 --listen-peer-urls=http://HOST:12380 --initial-advertise-peer-urls=http://HOST:12380 \
+                 --listen-dashboard-urls=http://HOST:18200 --bcrypt-cost=4 --enable-v2";
+    let etcd = Node::start(directory.path(), "gryadka-etcd", &format!("{flags}{WRITES}"));
+    let (key, range_end) = (STANDARD.encode("shop/"), STANDARD.encode("shop0"));
+    let permission = json!({ "name": "shop", "perm": { "key": key, "range_end": range_end } });
+    let writing = json!({ "permType": "READWRITE", "key": key, "range_end": range_end });
+    for (method, request) in [
+        ("user/add", json!({ "name": "root", "password": "secret" })),
+        ("user/add", json!({ "name": "ann", "password": "first" })),
+        ("role/add", json!({ "name": "shop" })),
+        ("role/grant", permission),
+        ("user/grant", json!({ "user": "root", "role": "root" })),
+        ("user/grant", json!({ "user": "ann", "role": "shop" })),
+        ("user/add", json!({ "name": "bob", "password": "second" })),
+        ("role/add", json!({ "name": "clerk" })),
+        ("role/grant", json!({ "name": "clerk", "perm": writing })),
+        ("user/grant", json!({ "user": "bob", "role": "clerk" })),
+        ("enable", json!({})),
+    ] {
+        etcd.v3("", &format!("auth/{method}"), request);
+    }
+    let page = Browser::open("about:blank");
+    for (node, expected) in
+        [(&listed, "v2 /shop/a x 1 B v3 shop/b y 1 B"), (&etcd, "v3 shop/b y 1 B")]
+    {
+        for name in ["shop", "shopping"] {
+            node.v2("root:secret", &format!("{name}/a"), "value=x");
+            node.v3("root:secret", "kv/put", pair(format!("{name}/b"), "y"));
+        }
+        let foreign = json!({ "key": STANDARD.encode("shopping/b") }).to_string();
+        for (method, target, statuses) in [
+            ("GET", "18200/", [401, 200, 200]),
+            ("GET", "18200/nodes", [401, 403, 200]),
+            ("GET", "18200/v2/keys/shopping/a", [401, 403, 200]),
+            ("POST", "18200/v3/kv/range", [400, 403, 200]),
+            ("POST", "18200/v3/kv/rangestream", [400, 403, 200]),
+            ("POST", "18200/v3/dashboard/changes", [400, 403, 200]),
+            ("POST", "18200/v3/kv/deleterange", [401, 403, 404]),
+        ] {
+            let send = |user| node.send(user, method, target, &foreign).0;
+            let found = ["", "ann:first", "root:secret"].map(send);
+            assert_eq!(found, statuses, "{target}\n{}", node.process.log());
+        }
+        page.go(&format!("http://ann:first@{}:18200/", node.host));
+        shows(&page, "#viewer", "to ann");
+        wait_until(expected, || text(&page, "#list tbody") == expected);
+        a_reader_cannot_write(&page, node);
+        visit(&page, "keys?in=v3&key=shopping/b");
+        shows(&page, "#detail", "This user may not read this key.");
+        page.screenshot("limited-user");
+        click(&page, "#to-usage");
+        shows(&page, "#usage", "v3 1 key, 7 B");
+    }
+    assert_eq!(complaints(&page), [""; 0]);
+
+    let mut leased = pair("shopping/c", "z");
+    leased["lease"] = etcd.v3("root:secret", "lease/grant", json!({ "TTL": 9000 }))["ID"].take();
+    etcd.v3("root:secret", "kv/put", leased);
+    click(&page, "#to-leases");
+    shows(&page, "#leases", "Listing leases needs read access to all leased keys.");
+
+    for (node, log) in [(&listed, "raftkvd.audit"), (&etcd, "gryadka-etcd.audit")] {
+        a_writer_is_limited_and_audited(&page, node, &directory.path().join(log));
     }
 }
