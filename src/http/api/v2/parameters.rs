@@ -160,6 +160,9 @@ impl Parameters {
         reject_any([
             (self.refresh && creates, "only an existing key can be refreshed"),
             (self.dir && swaps, "a directory cannot be compared and swapped"),
+            // An empty `ttl` asks to remove the TTL.
+            (self.keep_ttl && form.get("ttl").is_some(), "use either \"keepTtl\" or \"ttl\""),
+            (form.is_ambiguous("keepTtl"), "\"keepTtl\" is repeated with different values"),
         ])?;
         // As in etcd, a comparison never deletes a directory.
         if write.operation.compare().is_none() {

@@ -100,6 +100,8 @@ fn keeping_a_ttl_needs_a_version(url: &str) {
         ("x?", 400),
         ("x?prevValue=y", 400),
         ("x?prevIndex=99999&ttl=5", 400),
+        ("x?prevIndex=99999&ttl=", 400),
+        ("x?prevIndex=99999&keepTtl=false", 400),
         ("x?prevIndex=99999", 412),
         ("none?prevIndex=1", 404),
     ] {
