@@ -62,8 +62,8 @@ impl Guard {
         self.check_as(head, false)
     }
 
-    /// Like [`Guard::check`]. A POST that `only_reads` may use any name that a GET may.
-    pub(crate) fn check_as(&self, head: &RequestHead, only_reads: bool) -> Result<(), ApiError> {
+    /// Like [`Guard::check`]. With `any_name`, the request may use any name that a GET may.
+    pub(crate) fn check_as(&self, head: &RequestHead, any_name: bool) -> Result<(), ApiError> {
         let host = host(head);
         // HTTP/1.0 knows no Host, and browsers no HTTP/1.0.
         if self.is_loopback && host.is_some_and(|host| !is_an_address(host)) {
@@ -76,7 +76,7 @@ impl Guard {
         let headers = head.headers();
         for origin in texts(headers, ORIGIN) {
             if !host
-                .is_some_and(|host| self.is_of(origin, host) && (only_reads || is_an_address(host)))
+                .is_some_and(|host| self.is_of(origin, host) && (any_name || is_an_address(host)))
             {
                 let host = host.unwrap_or("none");
                 return Err(ApiError::Forbidden(format!(

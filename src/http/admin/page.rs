@@ -4,6 +4,7 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use actix_web::dev::RequestHead;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, body, web};
 use charts::uplot;
@@ -14,6 +15,7 @@ use serde_json::{Map, Value, json};
 
 use crate::client::{Bounds, ErrorKind, http_client};
 use crate::config::User;
+use crate::grpc::gateway;
 use crate::http::ClientState;
 use crate::http::api::members;
 use crate::http::monitoring::figures;
@@ -55,7 +57,7 @@ const FILES: [(&str, &str, &str); 15] = [
 ];
 
 /// The v3 methods that the dashboard's listener always serves. None of them changes anything.
-pub const V3_READS: [&str; 9] = [
+const V3_READS: [&str; 9] = [
     "kv/range",
     "kv/rangestream",
     "watch",
@@ -75,7 +77,21 @@ pub static ACCEPTS_V3_WRITES: OnceLock<bool> = OnceLock::new();
 
 /// Whether the dashboard's listener serves this method of the gateway.
 pub fn serves_v3(method: &str) -> bool {
-    V3_READS.contains(&method) || method == V3_WRITE && ACCEPTS_V3_WRITES.get() == Some(&true)
+    V3_READS.contains(&method) || method == V3_WRITE && accepts_writes()
+}
+
+/// Whether `GRYADKA_DASHBOARD_WRITES` is on.
+pub fn accepts_writes() -> bool {
+    ACCEPTS_V3_WRITES.get() == Some(&true)
+}
+
+/// Whether a page that was opened by a DNS name may send this request to its own origin: a v3 read
+/// or, if it `may_write`, a write of keys.
+pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
+    match gateway::path(head) {
+        Some(method) => V3_READS.contains(&method) || may_write && method == V3_WRITE,
+        None => may_write && head.uri.path().starts_with("/v2/keys/"),
+    }
 }
 
 /// How long another node may take to tell its figures, which includes probing its acceptors.
@@ -195,5 +211,28 @@ pub(super) async fn fetch(request: awc::ClientRequest) -> Result<String, String>
     match answer.status().is_success() {
         true => Ok(String::from_utf8_lossy(&body).into_owned()),
         false => Err(answer.status().to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use actix_web::test::TestRequest;
+
+    use super::allows_dns_name;
+
+    #[test]
+    fn a_page_under_a_dns_name_may_at_most_write_keys() {
+        for (target, expected) in [
+            ("/v3/kv/range", [true, true]),
+            ("/v3/kv/txn", [false, true]),
+            ("/v2/keys/a", [false, true]),
+            ("/v3/kv/compaction", [false, false]),
+            ("/v2/members", [false, false]),
+            ("/chaos/cluster", [false, false]),
+        ] {
+            let request = TestRequest::post().uri(target).to_http_request();
+            let found = [false, true].map(|may_write| allows_dns_name(request.head(), may_write));
+            assert_eq!(found, expected, "{target}");
+        }
     }
 }

@@ -25,7 +25,7 @@ use super::hosts;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::accounting::Accounting;
-use crate::http::admin::page::{V3_READS, serves_v3};
+use crate::http::admin::page::{accepts_writes, allows_dns_name, serves_v3};
 use crate::http::root_access::{Gate, require_root};
 use crate::http::{
     self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
@@ -136,10 +136,12 @@ impl Checks {
     /// The gateway checks access per v3 method.
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
-        let only_reads = self.site.is_dashboard
-            && gateway::path(request.head()).is_some_and(|path| V3_READS.contains(&path));
-        self.site.guard.check_as(request.head(), only_reads)?;
-        if request.conn_data::<WithTls>().is_none() {
+        let is_tls = request.conn_data::<WithTls>().is_some();
+        // A browser checks the name against the certificate, which rules out DNS rebinding.
+        let any_name =
+            self.site.is_dashboard && allows_dns_name(request.head(), is_tls && accepts_writes());
+        self.site.guard.check_as(request.head(), any_name)?;
+        if !is_tls {
             hosts::check_host(&self.site.hosts, request.head())?;
         }
         self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))

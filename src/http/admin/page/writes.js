@@ -47,13 +47,17 @@ async function writeV2(change) {
   }
 }
 
+const REFUSED_ORIGIN = "the node accepts no writes from a page at this address. Open it directly, by an IP address or as "
+  + "localhost. A DNS name with dots needs https on the node, and GRYADKA_DASHBOARD_WRITES=true";
+
 // Takes { space, key, seen, value, ttl }, and returns whether the condition held. `seen` is null for
 // a key that did not exist, and a `value` of null deletes. A `ttl` of 0 removes the TTL, and none keeps it.
 async function write(change) {
   try {
     return await (change.space === "v3" ? writeV3 : writeV2)(change);
   } catch ({ status, told, message }) {
-    const why = [message, told?.cause].filter(Boolean).join(": ");
+    const reasons = [message, told?.cause].filter(Boolean);
+    const why = status === 403 && reasons.some(each => each.startsWith('Origin "')) ? REFUSED_ORIGIN : reasons.join(": ");
     if (status < 500 && status !== 408 || told?.outcome === "failed") throw new Error(`Nothing was written: ${why}.`);
     const advice = "It is safe to try again, because each write checks the key's version.";
     throw Object.assign(new Error(`The write may or may not have taken effect: ${why}. ${advice}`), { isUnknown: true });
