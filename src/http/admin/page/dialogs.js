@@ -14,7 +14,9 @@ function showDialog(title, content, action = "", style = "primary") {
   Object.assign($("accept"), { textContent: action, className: style, hidden: !action });
   $("question").showModal();
   return new Promise(resolve => {
-    $("accept").onclick = $("decline").onclick = $("question").oncancel = ({ target }) => {
+    $("accept").onclick = $("decline").onclick = $("question").oncancel = ({ target, detail }) => {
+      // The second click of a double click would answer a question that the user has yet to read.
+      if (detail > 1) return;
       $("question").close();
       resolve(target === $("accept"));
     };

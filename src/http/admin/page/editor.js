@@ -27,14 +27,14 @@ function baseDraftOn(seen, action = seen ? "Save" : "Create") {
     seen?.lease && remark(`The key keeps its lease, ${seen.lease}.`),
     seen?.ttl != null && remark("The key keeps its TTL, unless you enter another, or 0 for none."),
     seen && lockName(seen) && warning("This key may be a lock, whose holder may rely on its value."),
-    !$("target").disabled && viewer.v3 && whyReadOnly("v3") && remark(whyReadOnly("v3")));
+    draft.isNew && viewer.v3 && whyReadOnly("v3") && remark(whyReadOnly("v3")));
 }
 
 function openDraft(title, { space, key, value }, seen) {
-  draft = { original: value, isSaving: false };
+  draft = { original: value, isNew: seen === null };
   $("editor-title").textContent = title;
   $("target").replaceChildren(...writableSpaces().map(each => new Option(each, each, false, each === space)));
-  $("target").disabled = $("name").readOnly = seen !== null;
+  setSaving(false);
   [$("name").value, $("ttl").value] = [escaped(key), ""];
   showDraft(value);
   baseDraftOn(seen);
@@ -94,10 +94,15 @@ async function closeEditor(event) {
   if (!isDraftChanged() || await showDialog("Discard your text?", [], "Discard", "danger")) $("editor").close();
 }
 
+// The response must find the draft as it was sent, or a conflict would base it on another key.
+function setSaving(isSaving) {
+  draft.isSaving = $("value").readOnly = $("ttl").readOnly = $("key").ariaBusy = isSaving;
+  $("target").disabled = $("name").readOnly = isSaving || !draft.isNew;
+}
+
 $("key").onsubmit = async event => {
   event.preventDefault();
   if (draft.isSaving) return;
-  const setSaving = isSaving => draft.isSaving = $("value").readOnly = $("key").ariaBusy = isSaving;
   setSaving(true);
   $("said").textContent = "";
   await saveDraft().catch(error => $("said").textContent = error.message);

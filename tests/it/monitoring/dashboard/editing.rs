@@ -8,6 +8,7 @@ pub fn check(page: &Browser, node: &Node) {
     keep_the_text_after_a_conflict(page, node);
     keep_the_lease(page, node);
     report_an_unknown_outcome(page, node);
+    explain_a_refused_address(page, node);
 }
 
 fn draft(page: &Browser) -> Value {
@@ -34,6 +35,9 @@ fn create_and_delete_by_keyboard(page: &Browser, node: &Node) {
     node.put(&key, "newer");
     activate(page, "#accept");
     shows(page, "#question", "This is its current state. newer");
+    let second_click = "$('accept').dispatchEvent(new MouseEvent('click', { detail: 2 }));
+                        return $('question').open";
+    assert_eq!(page.run(second_click), true, "a double click answers only one question");
     assert_eq!(node.value(&key).unwrap(), b"newer");
     activate(page, "#accept");
     notifies(page, "Deleted");
@@ -119,5 +123,30 @@ fn report_an_unknown_outcome(page: &Browser, node: &Node) {
     click(page, "#save");
     shows(page, "#said", "now has the same value as your text");
     assert_eq!(node.stored("/unknown")["version"], "2");
+    discard(page);
+}
+
+/// A script cannot set `Origin`, so the page gets the node's response to another request.
+fn explain_a_refused_address(page: &Browser, node: &Node) {
+    let url = format!("http://{}:18200/v3/kv/txn", node.host);
+    let empty = Some(("application/json", "{}".as_bytes()));
+    let refusal = request_with("POST", &url, &[("origin", "http://node.example")], empty).unwrap();
+    let (status, body) = (refusal.status, json!(refusal.text()));
+    visit(page, "keys?prefix=/refused");
+    click(page, "#create");
+    page.fill("#value", "mine");
+    let is_key_fixed = page.run(&format!(
+        "const real = fetch;
+         window.fetch = async (url, options) => {{
+           if (!url.pathname.endsWith('/txn')) return real(url, options);
+           window.fetch = real;
+           return new Response({body}, {{ status: {status} }});
+         }};
+         $('save').click();
+         return $('name').readOnly && $('target').disabled"
+    ));
+    assert_eq!(is_key_fixed, true, "the key cannot change during a save");
+    shows(page, "#said", "A DNS name with dots needs https");
+    assert_eq!(draft(page), "mine");
     discard(page);
 }
