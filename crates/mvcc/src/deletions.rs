@@ -31,7 +31,7 @@ impl Part {
         part
     }
 
-    fn last(&self) -> Vec<u8> {
+    pub fn last(&self) -> Vec<u8> {
         self.keys.key(self.keys.len() - 1)
     }
 

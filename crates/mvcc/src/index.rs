@@ -25,7 +25,7 @@ pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
 /// A copy of a key. A short one needs no allocation.
 pub type Key = SmallVec<[u8; 24]>;
 
-/// Up to a chunk of the keys of one deletion.
+/// Up to a chunk of the keys of one deletion. Only its last part has less than a chunk.
 pub struct Part {
     /// In order. In a dense part, only the first and the last one.
     pub keys: KeyList,

@@ -35,6 +35,7 @@ mod machine;
 mod planted;
 mod query;
 mod reader;
+mod recent;
 mod reclaim;
 mod response;
 mod rows;
@@ -70,6 +71,8 @@ pub use machine::{Machine, Moment, Status};
 pub use planted::{Bug, is_planted};
 pub use query::over_budget;
 pub use reader::Reader;
+#[doc(hidden)]
+pub use recent::{RecentCursor, RecentQuery, RevisionSummary};
 pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};
 #[doc(hidden)]
 pub use seed::{Digests, Seed, check_size};

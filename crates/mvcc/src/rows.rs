@@ -148,7 +148,7 @@ impl Position {
         Self::start_of(revision + 1)
     }
 
-    fn prefix(self) -> Vec<u8> {
+    pub fn prefix(self) -> Vec<u8> {
         let mut row = Vec::with_capacity(128);
         row.push(HISTORY);
         row.extend(self.revision.to_be_bytes());
@@ -156,7 +156,7 @@ impl Position {
         row
     }
 
-    fn of(row: &[u8]) -> Option<Self> {
+    pub fn of(row: &[u8]) -> Option<Self> {
         let (revision, rest) = row.get(1..)?.split_first_chunk()?;
         let sub = u32::from_be_bytes(*rest.first_chunk()?);
         Some(Position { revision: i64::from_be_bytes(*revision), sub })
@@ -291,6 +291,12 @@ pub struct HistoryRow {
 }
 
 impl HistoryRow {
+    pub fn load(rows: &dyn Rows, row: Vec<u8>) -> Result<Self, Error> {
+        let position = Position::of(&row).ok_or_else(|| corrupt(&row))?;
+        let overflow = (row.len() == PREFIX_BYTES).then(|| read(rows, &row)).transpose()?;
+        Ok(HistoryRow { row, position, overflow })
+    }
+
     pub fn change(&self) -> Result<Change<'_>, Error> {
         let encoded = self.overflow.as_deref().unwrap_or(&self.row[PREFIX_BYTES..]);
         postcard::from_bytes(encoded).map_err(|_| corrupt(&self.row))
@@ -307,9 +313,6 @@ pub fn history(
     rows: &dyn Rows,
     positions: Range<Position>,
 ) -> impl Iterator<Item = Result<HistoryRow, Error>> {
-    keys(rows, positions.start.prefix(), positions.end.prefix()).map(move |row| {
-        let position = Position::of(&row).ok_or_else(|| corrupt(&row))?;
-        let overflow = (row.len() == PREFIX_BYTES).then(|| read(rows, &row)).transpose()?;
-        Ok(HistoryRow { row, position, overflow })
-    })
+    keys(rows, positions.start.prefix(), positions.end.prefix())
+        .map(move |row| HistoryRow::load(rows, row))
 }

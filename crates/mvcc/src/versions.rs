@@ -127,8 +127,14 @@ impl Versions<'_> {
     /// The version that is live just before a position.
     #[inline]
     pub fn live_before(self, position: Position) -> Option<Version> {
+        self.before(position).filter(Version::is_live)
+    }
+
+    /// The last version before a position, which may be a tombstone.
+    #[inline]
+    pub fn before(self, position: Position) -> Option<Version> {
         let latest = Some(self.latest.version).filter(|it| it.position < position);
-        latest.or_else(|| self.older_before(position)).filter(Version::is_live)
+        latest.or_else(|| self.older_before(position))
     }
 
     fn older_before(self, position: Position) -> Option<Version> {

@@ -4,12 +4,12 @@
 mod changes;
 mod intervals;
 
-use etcd_proto::{Error, RangeRequest};
+use etcd_proto::Error;
 use requests::context::context;
 use requests::v3::v3_error;
 use tokio::time::Instant;
 
-use self::changes::ChangesResponse;
+use self::changes::{ChangesRequest, ChangesResponse};
 use self::intervals::{IntervalsRequest, IntervalsResponse};
 use crate::config::Role::Read;
 use crate::grpc::call::Call;
@@ -18,13 +18,13 @@ use crate::grpc::codec::offload;
 /// What a read may hold besides the largest write.
 const SPARE_BYTES: usize = 1 << 20;
 
-/// The changes of a range from `min_mod_revision` to `max_mod_revision`, with up to `limit` keys of
-/// each revision.
-pub async fn changes(call: Call, request: RangeRequest) -> Result<ChangesResponse, Error> {
-    mvcc::check_range(&request)?;
-    call.authorize(Read, &request.key, &request.range_end)?;
+/// The changes of a range from `max_mod_revision` back to `min_mod_revision`, with up to `limit`
+/// keys of each revision.
+pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesResponse, Error> {
+    mvcc::check_range(&request.range)?;
+    call.authorize(Read, &request.range.key, &request.range.range_end)?;
     let (v3, context) = (call.v3().clone(), context());
-    if !(request.serializable && v3.replica().has_caught_up()) {
+    if !(request.range.serializable && v3.replica().has_caught_up()) {
         v3.catch_up().await?;
     }
     let budget_bytes = v3.request_limits().bytes.max(mvcc::MAX_REQUEST_BYTES) + SPARE_BYTES;
@@ -34,8 +34,8 @@ pub async fn changes(call: Call, request: RangeRequest) -> Result<ChangesRespons
     offload(move || {
         let _held = memory;
         let reader = v3.replica().state().try_v3().map_err(v3_error)?;
-        v3.rights(reader.auth())?.check_read(&request.key, &request.range_end)?;
-        changes::read(reader, &request, budget_bytes)
+        v3.rights(reader.auth())?.check_read(&request.range.key, &request.range.range_end)?;
+        changes::read(&reader, &request)
     })
     .await
 }

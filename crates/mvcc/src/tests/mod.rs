@@ -7,6 +7,7 @@ mod counts;
 mod model;
 mod parts;
 mod random;
+mod recent;
 mod times;
 mod transfer;
 mod watches;

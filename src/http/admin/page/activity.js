@@ -4,25 +4,15 @@
 const PERIODS = { "10 min": "600", hour: "3600", day: "86400", "whole history": "" };
 const ACTIVITY_HEIGHT = 140;
 
-// Counts one page of an interval's changes. For the rest, it adds how the number of keys changed.
-// That is a lower bound, which shows a deletion of any size without reading it.
+// Of a busy interval, the node counts the latest changes, and before those only the deletions of
+// ranges and leases. `peak` is the revision with the most deletions.
 async function countChanges(ranges, { first, last }, signal) {
-  const { changes, next } = await readChanges(ranges, { first, last, limit: 0 }, signal);
-  const isPartial = next <= last;
-  const growth = isPartial ? await countKeys(ranges, signal, last) - await countKeys(ranges, signal, next - 1n) : 0;
-  const total = (field, rest) => changes.reduce((count, change) => count + change[field], Math.max(rest, 0));
-  return { puts: total("puts", growth), deletes: total("deletes", -growth), isPartial };
-}
-
-// Follows the half with more deletions down to one revision.
-async function findDeletion(ranges, { first, last }) {
-  while (first < last) {
-    const middle = (first + last) / 2n;
-    const halves = [{ first, last: middle }, { first: middle + 1n, last }];
-    const [earlier, later] = await mapFew(halves, half => countChanges(ranges, half));
-    ({ first, last } = halves[earlier.deletes > later.deletes ? 0 : 1]);
-  }
-  return last;
+  const request = { min_mod_revision: first, max_mod_revision: last, count_only: true, serializable: true };
+  const parts = await mapFew(ranges, each => gateway("dashboard/changes", { ...span(...each), ...request }, signal));
+  const total = field => parts.reduce((count, part) => count + part[field], 0);
+  const [peak] = parts.flatMap(part => part.revisions).sort((one, other) => other.deletes - one.deletes);
+  const isPartial = parts.some(part => BigInt(part.next) >= first);
+  return { puts: total("puts"), deletes: total("deletes"), isPartial, peak: peak?.revision };
 }
 
 // Each is { time, length, first, last, counts }. Those among `known` keep their counts.
@@ -41,11 +31,8 @@ const activity = { subject: null, intervals: [], chart: null };
 const intervalCount = ({ counts }, field) => `${counts.isPartial ? "at least " : ""}${number(counts[field])}`;
 
 // Lists the changes up to an interval's largest deletion, which may lie many pages before its end.
-async function listInterval(interval) {
-  const origin = location.hash;
-  const { parameters } = place();
-  const until = interval.counts?.deletes ? await findDeletion(readable(parameters.prefix ?? ""), interval) : interval.last;
-  if (location.hash === origin) location.hash = fragment("changes", { ...parameters, until, expand: false });
+function listInterval({ counts, last }) {
+  location.hash = fragment("changes", { ...place().parameters, until: counts?.deletes ? counts.peak : last, expand: false });
 }
 
 function newActivityChart() {
@@ -70,7 +57,7 @@ function newActivityChart() {
   }, [[], [], []], $("activity-chart"));
   chart.over.onclick = () => {
     const interval = activity.intervals[chart.cursor.idx];
-    if (interval) act(() => listInterval(interval));
+    if (interval) listInterval(interval);
   };
   new ResizeObserver(([{ contentRect: { width } }]) => width > 0 && chart.setSize({ width, height: ACTIVITY_HEIGHT }))
     .observe($("activity-chart"));
@@ -94,7 +81,7 @@ function activityCaption(intervals) {
   const [worst] = intervals.filter(({ counts }) => counts?.deletes).sort((one, other) => other.counts.deletes - one.counts.deletes);
   const words = worst && `Most deletions: ${intervalCount(worst, "deletes")} at ${moment(worst.time)}`;
   return remark(
-    worst && button(words, () => act(() => listInterval(worst)), { class: "bad" }),
+    worst && button(words, () => listInterval(worst), { class: "bad" }),
     ` Each bar is ${seconds(intervals[0].length / 1000)}.`,
     intervals.some(({ counts }) => counts?.isPartial) && " Busy intervals are counted in part.",
     intervals.some(({ counts }) => !counts) && " Still counting…");
@@ -110,7 +97,7 @@ view("changes", "activity", (parameters, signal) => {
   return async () => {
     const intervals = isBusy ? activity.intervals : await readIntervals(parameters.period, activity.intervals, signal);
     const uncounted = intervals.filter(({ counts }) => !counts);
-    // After a failure, such as a compaction, the intervals are read again.
+    // After a failure, the intervals are read again.
     isBusy = false;
     for (const deadline = Date.now() + SEARCH_TURN_MS; uncounted.length > 0 && Date.now() < deadline;) {
       while (listedSearch.isBusy && !signal.aborted) await pause(100);

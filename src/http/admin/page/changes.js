@@ -31,7 +31,7 @@ function summaryLine({ puts, deletes }) {
 function changeRows(change, { prefix = "", period, expand }) {
   const { revision, time, puts, deletes, entries } = change;
   const hidden = puts + deletes - entries.length;
-  const more = expand || entries.length === 0 ? element("i", {}, `${number(hidden)} are not listed; enter a longer prefix`)
+  const more = expand ? element("i", {}, `${number(hidden)} are not listed; enter a longer prefix`)
     : link(`${number(hidden)} more`, "changes", { prefix, period, until: revision, expand: true });
   const lines = [puts + deletes > 1 && summaryLine(change), ...entries.map(entryLine), hidden > 0 && { cells: ["", more, ""] }];
   const revert = actionButton("Revert prefix…", "revert", () => showRevert(prefix, change));

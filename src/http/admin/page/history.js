@@ -4,7 +4,6 @@
 
 // A search shows what it has found after this long, and then goes on.
 const SEARCH_TURN_MS = 500;
-const FIRST_WINDOW = 64n;
 
 // The revision in a parameter of the URL, or 0.
 const toRevision = text => /^\d{1,19}$/.test(text) ? BigInt(text) : 0n;
@@ -19,35 +18,40 @@ async function readExtent([first], signal) {
   return { oldest: BigInt(told.oldest), newest: BigInt(told.newest) };
 }
 
-// The changes from `first` to `last`, newest first, with up to `limit` entries each. The node reads
-// a bounded amount from `first` on, so they are only those before `next`.
+// One page of a range. If the node stops within a revision, the rest of that revision is read too.
+async function readWholeRevisions(request, signal) {
+  let told = await gateway("dashboard/changes", request, signal);
+  const { revisions } = told;
+  while (told.resume) {
+    told = await gateway("dashboard/changes", { ...request, min_mod_revision: told.next, resume: told.resume }, signal);
+    revisions.push(...told.revisions);
+  }
+  return { ...told, revisions };
+}
+
+// The changes from `last` back to `first`, with up to `limit` entries each. The node does a bounded
+// amount of work, so they are only those after `next`.
 async function readChanges(ranges, { first, last, limit }, signal) {
   const request = { min_mod_revision: first, max_mod_revision: last, limit, serializable: true };
-  const parts = await mapFew(ranges, each => gateway("dashboard/changes", { ...span(...each), ...request }, signal));
-  const next = parts.map(part => BigInt(part.next)).reduce(min);
+  const parts = await mapFew(ranges, each => readWholeRevisions({ ...span(...each), ...request }, signal));
+  const [next, oldest] = ["next", "oldest"].map(field => parts.map(part => BigInt(part[field])).reduce(max));
   const merged = new Map();
   for (const { revision, time_ms: time, puts, deletes, kvs } of parts.flatMap(part => part.revisions)) {
     const other = merged.get(revision) ?? { puts: 0, deletes: 0, entries: [] };
     const entries = [...other.entries, ...kvs.map(v3Entry)].slice(0, limit);
     merged.set(revision, { revision: BigInt(revision), time, puts: other.puts + puts, deletes: other.deletes + deletes, entries });
   }
-  const changes = [...merged.values()].filter(({ revision }) => revision < next);
-  return { next, changes: changes.sort((one, other) => Number(other.revision - one.revision)) };
+  const changes = [...merged.values()].filter(({ revision }) => revision > next);
+  return { next, oldest, changes: changes.sort((one, other) => Number(other.revision - one.revision)) };
 }
 
-// Walks back through windows of revisions until it has a page. A window grows while it finds little,
-// and shrinks if it holds too much. So a gap takes a logarithmic number of requests.
+// Walks back through the history until it has a page.
 class ChangeSearch {
   // All changes after `last`, up to `top`.
   changes = [];
   top = 0n;
   last = 0n;
   oldest = 1n;
-  width = FIRST_WINDOW;
-  // Where the last window that held too much was cut off.
-  crowded = null;
-  // Whether the last complete window was empty.
-  isInGap = false;
   // The result before the latest revisions came. The walk takes it over when it gets there.
   earlier = null;
 
@@ -92,24 +96,14 @@ class ChangeSearch {
     this.oldest = oldest;
     if (start === top) return;
     this.earlier = top > 0n && top < start ? { changes, top, last } : null;
-    Object.assign(this, { changes: [], top: start, last: start, width: FIRST_WINDOW, crowded: null, isInGap: false });
+    Object.assign(this, { changes: [], top: start, last: start });
   }
 
   async step(signal) {
     const { last, limit, earlier } = this;
-    const first = max(max(last - this.width, earlier?.top ?? 0n) + 1n, this.oldest);
-    const { changes, next } = await readChanges(this.ranges, { first, last, limit }, signal);
-    if (next > last) {
-      this.changes.push(...changes);
-      this.last = first - 1n;
-      this.isInGap = changes.length === 0;
-      this.width *= this.isInGap ? 16n : 2n;
-    } else {
-      this.crowded = next;
-    }
-    // An empty window costs the node more than a full one, so a gap is approached from its far end.
-    const eighths = this.isInGap ? 7n : 4n;
-    if (this.crowded && this.crowded <= this.last) this.width = (this.last - this.crowded) * eighths / 8n + 1n;
+    const first = (earlier?.top ?? 0n) + 1n;
+    const { changes, next, oldest } = await readChanges(this.ranges, { first, last, limit }, signal);
+    Object.assign(this, { changes: [...this.changes, ...changes], last: next, oldest });
     if (this.last === earlier?.top) {
       Object.assign(this, { changes: [...this.changes, ...earlier.changes], last: earlier.last, earlier: null });
     }

@@ -23,7 +23,7 @@ fn first_page(page: &Browser, what: &str, fragment: &str, (selector, expected): 
 fn first_pages_do_not_read_the_whole_store() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::raftkvd(directory.path(), "");
-    // Even the smaller deletion is more than the node reads at once.
+    // Even the smaller number of keys is too large for a search in the index.
     let (keys, shown) = rounds((15_000, "15,000"), (1_000_000, "1,000,000"));
     let folders = rounds(60, 1000);
     node.put("/rare/key", "needle");
@@ -58,10 +58,7 @@ fn first_pages_do_not_read_the_whole_store() {
     shows(&page, "#changes .summary", &format!("{shown} keys deleted"));
     shows(&page, "#changes .continued", "deleted /big/0000:0000000");
     let charted = "return Math.max(0, ...activity.chart?.data[2] ?? [])";
-    // The new key may offset one deletion.
-    wait_until("the chart has the deletion", || {
-        page.run(charted).as_u64() >= Some(keys as u64 - 1)
-    });
+    wait_until("the chart has the deletion", || page.run(charted).as_u64() == Some(keys as u64));
     page.screenshot("mass-deletion");
     activate(&page, "#activity button");
     shows(&page, "#changes tbody tr", "keys deleted");
