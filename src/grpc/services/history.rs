@@ -21,7 +21,7 @@ const SPARE_BYTES: usize = 1 << 20;
 /// The changes of a range from `max_mod_revision` back to `min_mod_revision`, with up to `limit`
 /// keys of each revision.
 pub async fn changes(call: Call, request: ChangesRequest) -> Result<ChangesResponse, Error> {
-    mvcc::check_range(&request.range)?;
+    request.check()?;
     call.authorize(Read, &request.range.key, &request.range.range_end)?;
     let (v3, context) = (call.v3().clone(), context());
     if !(request.range.serializable && v3.replica().has_caught_up()) {

@@ -70,6 +70,22 @@ struct Revision {
 }
 
 impl ChangesRequest {
+    /// Rejects a malformed range, and the options of a range that would have no effect.
+    pub fn check(&self) -> Result<(), Error> {
+        let range = &self.range;
+        mvcc::check_range(range)?;
+        let unsupported = [
+            ("revision", range.revision != 0),
+            ("sort_order", range.sort_order != 0),
+            ("sort_target", range.sort_target != 0),
+            ("keys_only", range.keys_only),
+            ("min_create_revision", range.min_create_revision != 0),
+            ("max_create_revision", range.max_create_revision != 0),
+        ];
+        let Some((name, _)) = unsupported.into_iter().find(|it| it.1) else { return Ok(()) };
+        Err(Error::new(Code::InvalidArgument, format!("{name} does not apply to changes")))
+    }
+
     fn cursor(&self) -> Result<RecentCursor, Error> {
         if self.resume.is_empty() {
             return Ok(RecentCursor::at(self.range.max_mod_revision));

@@ -121,8 +121,8 @@ function readable(prefix, after) {
     .filter(([from, to]) => from < to);
 }
 
-async function countKeys(ranges, signal, revision) {
-  const parts = await mapFew(ranges, ([from, to]) => range({ ...span(from, to), count_only: true, revision }, signal));
+async function countKeys(ranges, signal) {
+  const parts = await mapFew(ranges, ([from, to]) => range({ ...span(from, to), count_only: true }, signal));
   return parts.reduce((total, { count }) => total + count, 0);
 }
 
