@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} deleted keys are not being collected; see GET /collector"
       - alert: GryadkaHistoryNotCompacted
-        expr: max by (job) (gryadka_v3_versions{job=~"gryadka.*"} - gryadka_v3_keys) > 1000000 and max by (job) (changes(etcd_debugging_mvcc_compact_revision{job=~"gryadka.*"}[6h])) == 0
+        expr: max by (job) (gryadka_v3_versions{job=~"gryadka.*"} - gryadka_v3_keys) > 1000000 and max by (job) (changes(etcd_debugging_mvcc_compact_revision{job=~"gryadka.*"}[6h])) == 0 unless max by (job) (gryadka_v3_fits_history) == 1
         for: 30m
         annotations:
           summary: "{{ $labels.job }} keeps {{ $value }} old versions of keys, and nobody compacts them; turn on automatic compaction, which ends undo for the history that it discards"
