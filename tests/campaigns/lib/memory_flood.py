@@ -80,9 +80,11 @@ class LimitedStore(Store):
         return ["sh", "-c", 'echo $$ >"$0" && exec "$@"', members, *super()._command(node)]
 
     def _writes(self, node: int, value: str) -> bool:
-        """The read shows that a returning member has caught up."""
-        is_current = self.request(node, "GET", "probe", quorum="true")[0] in (200, 404)
-        return is_current and super()._writes(node, value)
+        """Writes only when reads show that all members have caught up. The probes share the modest
+        client's address, so writing throughout a long start would make it the one that adds most.
+        """
+        statuses = (self.request(each, "GET", "probe", quorum="true")[0] for each in NODES)
+        return all(status in (200, 404) for status in statuses) and super()._writes(node, value)
 
 
 class ModestClient(threading.Thread):
