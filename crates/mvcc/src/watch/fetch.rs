@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::parts::PartStart;
 use super::response::{Encoded, encode, revision_of};
 use super::searches::Searches;
 use super::selector::Selector;
@@ -23,6 +22,14 @@ pub struct Fetch {
     pub(super) allows_fragments: bool,
     /// Set if it is read [in parts](Fetch::in_parts).
     pub(super) part: Option<PartStart>,
+}
+
+/// Where a part begins: at a change, and within a deletion at a key.
+#[derive(Clone, Debug)]
+pub(super) struct PartStart {
+    pub position: Position,
+    /// Empty at the start of a revision.
+    pub key: Key,
 }
 
 /// The result of a [`Fetch`].

@@ -4,20 +4,12 @@
 //! This search passes over all rows and is not shared between watchers, but it holds only the encoded
 //! events that the watcher wants. It stops within a revision if the watcher accepts fragments.
 
-use super::fetch::{Contents, Fetch};
+use super::fetch::{Contents, Fetch, PartStart};
 use super::response::{Encoded, encode};
 use crate::index::Key;
 use crate::key_range::Span;
 use crate::rows::{Change, Position, Version, history};
 use crate::{Error, Reader};
-
-/// Where a part begins: at a change, and within a deletion at a key.
-#[derive(Clone, Debug)]
-pub(super) struct PartStart {
-    pub position: Position,
-    /// Empty at the start of a revision.
-    pub key: Key,
-}
 
 impl Fetch {
     /// Reads the whole revisions that fit into a page, or else the events of the first one only.

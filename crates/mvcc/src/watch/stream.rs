@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_proto::{Error, WatchCreateRequest};
 
-use super::fetch::{Contents, Fetch, Page};
+use super::fetch::{Contents, Fetch, Page, PartStart};
 use super::groups::{GroupId, Groups};
 use super::limits::Limits;
-use super::parts::PartStart;
 use super::response::{Encoded, Response, WHOLE_STREAM};
 use super::selector::Selector;
 use super::{StreamId, WatchId};
