@@ -14,5 +14,5 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 help_if_asked "$@"
 etcd=$(build_etcd 3.7)/etcd
 install_from_conda traefik:traefik=3.7.1 coredns:coredns=1.8.4 weed:seaweedfs=4.18
-build_go "$lib/go-zero" "$root/target/go-zero"
-run_isolated applications.py "$etcd" "$kube_bin" "$root/target/go-zero" "$@"
+build_go "$campaigns/applications/go-zero" "$root/target/go-zero"
+run_isolated applications/errors.py "$etcd" "$kube_bin" "$root/target/go-zero" "$@"

@@ -10,4 +10,4 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-run_isolated coordination.py "$@"
+run_isolated speed/coordination.py "$@"

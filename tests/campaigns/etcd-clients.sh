@@ -11,4 +11,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 help_if_asked "$@"
 install_packages etcdctl:etcd-client
 install_python python-etcd==0.4.5
-run_isolated etcd_clients.py "$@"
+run_isolated etcd_api/etcd_clients.py "$@"

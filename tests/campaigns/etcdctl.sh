@@ -10,4 +10,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 fetch_etcd_35
-run_isolated etcdctl.py "$@"
+run_isolated etcd_api/etcdctl.py "$@"

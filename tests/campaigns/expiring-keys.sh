@@ -12,4 +12,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 install_packages redis-server:redis-server
-run_isolated expiring_keys.py "$@"
+run_isolated overload/expiring_keys.py "$@"

@@ -20,4 +20,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 help_if_asked "$@"
 install_packages redis-server:redis-server prlimit:util-linux
 fetch_etcd_35
-run_isolated fairness.py "$@"
+run_isolated overload/fairness.py "$@"

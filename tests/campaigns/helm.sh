@@ -17,8 +17,8 @@
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
-# shellcheck source=tests/campaigns/lib/images.sh
-source "$lib/images.sh"
+# shellcheck source=tests/campaigns/deployment/images.sh
+source "$campaigns/deployment/images.sh"
 
 help_if_asked "${1:-}"
 (($#)) || set -- raft+tls+users caspaxos+tls+users raft+users+argo caspaxos+argo raft+kubectl
@@ -36,9 +36,9 @@ prepare_images
 rm -rf "$images/previous-chart"
 mkdir "$images/previous-chart"
 git -C "$root" archive "$previous_release:configs/chart" | tar -x -C "$images/previous-chart"
-[[ $* != *+argo* || $images/argo-sync -nt $lib/argo-sync/main.go ]] || (
+[[ $* != *+argo* || $images/argo-sync -nt $campaigns/deployment/argo-sync/main.go ]] || (
   engine=github.com/argoproj/gitops-engine@v0.7.3
-  mkdir -p "$images/argo" && cd "$images/argo" && rm -f go.mod && cp "$lib/argo-sync/main.go" .
+  mkdir -p "$images/argo" && cd "$images/argo" && rm -f go.mod && cp "$campaigns/deployment/argo-sync/main.go" .
   go mod init argo-sync && go mod edit -require "$engine" && go mod download "$engine"
   # Kubernetes' modules resolve only with the library's own replacements.
   sed -n '/^replace (/,/^)/p' "$(go env GOMODCACHE)/$engine/go.mod" >>go.mod
@@ -56,4 +56,4 @@ cp "$kube_bin/rclone" "$images/context"
 printf '%s\n' 'FROM base' 'COPY rclone /usr/bin/' >"$images/Dockerfile"
 build_from rclone "$images/Dockerfile"
 rm "$images/context/rclone"
-run_isolated helm.py "$images" "$root/configs/chart" "$kube_bin" "$@"
+run_isolated deployment/helm.py "$images" "$root/configs/chart" "$kube_bin" "$@"

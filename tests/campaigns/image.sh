@@ -8,8 +8,8 @@
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
-# shellcheck source=tests/campaigns/lib/images.sh
-source "$lib/images.sh"
+# shellcheck source=tests/campaigns/deployment/images.sh
+source "$campaigns/deployment/images.sh"
 
 help_if_asked "$@"
 ((EUID == 0)) || refuse "run it as root"
@@ -22,4 +22,4 @@ rm -rf "$images/configs"
 cp -r "$root/configs" "$images/configs"
 git -C "$root" show "$previous_release:configs/statefulset.yaml" >"$images/configs/previous-statefulset.yaml"
 cd "$images"
-run_isolated image.py "$images" "$images/configs" "$kube_bin"
+run_isolated deployment/image.py "$images" "$images/configs" "$kube_bin"

@@ -14,4 +14,4 @@ read_arguments 0 0 -- "$@"
 install_packages bwrap:bubblewrap ip:iproute2 pgrep:procps
 "$python" -c 'import yaml' 2>/dev/null || install_packages python3-yaml:python3-yaml
 install_kubernetes
-run_isolated kubeadm.py "$(binary gryadka-etcd)" "$kube_bin" "$root/configs/kubeadm-patches"
+run_isolated kube/kubeadm.py "$(binary gryadka-etcd)" "$kube_bin" "$root/configs/kubeadm-patches"

@@ -15,4 +15,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 help_if_asked "$@"
 fetch_etcd_35
 install_kubernetes
-run_isolated kube.py "$kube_bin" "$@"
+run_isolated kube/apiserver.py "$kube_bin" "$@"

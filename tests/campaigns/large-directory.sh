@@ -9,4 +9,4 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-run_isolated large_directory.py "$@"
+run_isolated speed/large_directory.py "$@"

@@ -13,5 +13,5 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 fetch_etcd_35
-build_go "$lib/porcupine" "$root/target/porcupine"
-run_isolated links.py "$root/target/porcupine" "$@"
+build_go "$campaigns/links/porcupine" "$root/target/porcupine"
+run_isolated links/rounds.py "$root/target/porcupine" "$@"

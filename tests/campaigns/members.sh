@@ -16,4 +16,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 install_packages iptables:iptables
-run_isolated members.py "$@"
+run_isolated members/leader_faults.py "$@"

@@ -21,4 +21,4 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-run_isolated memory_flood.py "$@"
+run_isolated overload/memory_flood.py "$@"

@@ -18,4 +18,4 @@ if [[ -z ${V3_LOAD:-} ]]; then
   cargo build --release --example v3_load --manifest-path "$root/Cargo.toml"
   V3_LOAD=$root/target/release/examples/v3_load
 fi
-run_isolated mutual_tls.py "$(absolute "$V3_LOAD")"
+run_isolated speed/mutual_tls.py "$(absolute "$V3_LOAD")"

@@ -17,6 +17,6 @@ server=${1:-$(binary gryadka-etcd)}
 status=0
 for etcd in "${etcds[@]}"; do
   echo "with $etcd"
-  ETCD_BIN=$etcd "$lib/operator.sh" "$server" || status=$?
+  ETCD_BIN=$etcd "$campaigns/kube/operator.sh" "$server" || status=$?
 done
 exit "$status"

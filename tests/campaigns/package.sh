@@ -118,7 +118,7 @@ done
 # Installing enables nothing, and an upgrade keeps the settings.
 [[ -z $(find "$system/etc/systemd" -name 'gryadka*') ]]
 typed 'grep -x /etc/default/gryadka-etcd /var/lib/dpkg/info/gryadka.conffiles'
-tests/campaigns/lib/etcd_guide.sh "$system"
+tests/campaigns/deployment/etcd_guide.sh "$system"
 typed 'man gryadkactl | head -5'
 typed 'ls /usr/share/gryadka/prometheus-alerts.yml /usr/share/gryadka/grafana-dashboard.json'
 

@@ -13,4 +13,4 @@ help_if_asked "$@"
 install_packages pg_ctlcluster:postgresql
 fetch_etcd_35
 install_python 'patroni[etcd]==4.1.5' psycopg2-binary
-run_isolated failover.py "$@"
+run_isolated applications/patroni_failover.py "$@"

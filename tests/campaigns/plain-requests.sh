@@ -11,4 +11,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 build_previous_release
-run_isolated plain_requests.py --before "$GRYADKA_BEFORE" "$@"
+run_isolated speed/plain_requests.py --before "$GRYADKA_BEFORE" "$@"

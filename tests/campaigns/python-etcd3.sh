@@ -17,4 +17,4 @@ install_python etcd3==0.12.0 protobuf==3.20.3 tenacity==6.1.0 pytest==9.2.0 hypo
 "$python" -m pip download --quiet --disable-pip-version-check --no-deps --no-binary :all: \
   --no-build-isolation --dest "$CAMPAIGN_VENV" etcd3==0.12.0
 tar -xf "$CAMPAIGN_VENV/etcd3-0.12.0.tar.gz" -C "$CAMPAIGN_VENV"
-run_isolated python_etcd3.py "$(absolute "$CAMPAIGN_VENV")/etcd3-0.12.0"
+run_isolated etcd_api/python_etcd3.py "$(absolute "$CAMPAIGN_VENV")/etcd3-0.12.0"

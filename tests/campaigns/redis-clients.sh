@@ -4,7 +4,7 @@
 #   bin/campaign redis-clients [--setups redis direct sentinel] [--libraries NAME...]
 #                              [--patience 120]
 #
-# --libraries runs only the named libraries of lib/redis_workers.py. A library fails if it does
+# --libraries runs only the named libraries of redis_api/workers.py. A library fails if it does
 # not recover from a fault within --patience seconds. Set CAMPAIGN_VENV to a directory to keep
 # what is installed and compiled.
 #
@@ -45,7 +45,7 @@ npm install --silent --ignore-scripts --no-audit --no-fund --save-exact --prefix
   rate-limiter-flexible@11.7.1 redis@5.12.5 express@5.3.0 express-rate-limit@8.7.4 \
   rate-limit-redis@6.0.1
 unpack_redis_client >&2
-build_java "$lib/redis_workers/java" "$installed/java"
-build_go "$lib/redis_workers/go" "$installed/go-worker"
-run_isolated redis_clients.py --node "$(command -v node)" --java "$(command -v java)" \
+build_java "$campaigns/redis_api/workers/java" "$installed/java"
+build_go "$campaigns/redis_api/workers/go" "$installed/go-worker"
+run_isolated redis_api/clients.py --node "$(command -v node)" --java "$(command -v java)" \
   --installed "$installed" "$@"

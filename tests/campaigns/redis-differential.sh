@@ -9,4 +9,4 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-run_isolated redis_differential.py "$@"
+run_isolated redis_api/differential.py "$@"

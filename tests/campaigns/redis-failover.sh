@@ -14,6 +14,6 @@ install_packages redis-server:redis-server ip:iproute2 iptables:iptables
 install_python redis==8.2.1
 perseus=$(binary perseus)
 export PYTHONDONTWRITEBYTECODE=1
-"$python" "$lib/test_redis_verdicts.py" --quiet
-"$python" -u "$lib/redis_failover.py" --perseus "$perseus" \
+"$python" "$campaigns/redis_api/test_verdicts.py" --quiet
+"$python" -u "$campaigns/redis_api/failover.py" --perseus "$perseus" \
   --sentinel "$root/crates/perseus/assets/redis-sentinel.json" "$@"

@@ -12,4 +12,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 help_if_asked "$@"
 fetch_etcd_35
 install_kubernetes
-run_isolated round_trip.py "$kube_bin" "$@"
+run_isolated kube/round_trip.py "$kube_bin" "$@"

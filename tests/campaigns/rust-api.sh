@@ -21,7 +21,7 @@ document() {
   # Cargo takes the crates of another checkout with the same version for up to date.
   cargo clean --quiet --locked --workspace --manifest-path "$1/Cargo.toml" \
     --target-dir "$work/target"
-  RUSTDOC=$lib/rustdoc-json.sh cargo doc --quiet --locked --workspace --exclude sim --lib \
+  RUSTDOC=$campaigns/rust_api/rustdoc-json.sh cargo doc --quiet --locked --workspace --exclude sim --lib \
     --no-deps --manifest-path "$1/Cargo.toml" --target-dir "$work/target"
   mv "$work/target/doc" "$work/json-$2"
 }
@@ -38,4 +38,4 @@ for release in f643916 0b5c327 ac5bc9ee c28f14d8 16a23950 4fb07ad4; do
   document "$work/src-$release" "$release"
 done
 document "$root" current
-"$python" -B "$lib/rust_api.py" "$work" docs/history/older-releases.md
+"$python" -B "$campaigns/rust_api/compare.py" "$work" docs/history/older-releases.md

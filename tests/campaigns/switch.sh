@@ -14,4 +14,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 help_if_asked "$@"
 fetch_etcd_35
 provide_etcds 3.4 3.5 3.6 3.7
-run_isolated switch.py "${etcds[@]}" "$@"
+run_isolated members/switch.py "${etcds[@]}" "$@"

@@ -11,6 +11,6 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 installed=$root/target/v3-workers
-build_go "$lib/v3_workers/go" "$installed/go-worker"
-build_java "$lib/v3_workers/java" "$installed/java"
-run_isolated v3_clients.py "$installed" "$(command -v java)" "$@"
+build_go "$campaigns/etcd_api/v3_workers/go" "$installed/go-worker"
+build_java "$campaigns/etcd_api/v3_workers/java" "$installed/java"
+run_isolated etcd_api/v3_clients.py "$installed" "$(command -v java)" "$@"

@@ -11,4 +11,4 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 provide_etcds 3.5 3.6 3.7
-run_isolated v3_differential.py "${etcds[@]}" "$@"
+run_isolated etcd_api/v3_differential.py "${etcds[@]}" "$@"

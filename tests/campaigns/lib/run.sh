@@ -8,7 +8,9 @@ source "$lib/../../../bin/lib.sh"
 source "$root/bin/packages.sh"
 # The system's interpreter, which the postgres user can run too.
 python=/usr/bin/python3
-previous_release=16a23950
+previous_release=4fb07ad4
+campaigns=$(dirname "$lib")
+export PYTHONPATH=$lib:$campaigns PYTHONDONTWRITEBYTECODE=1
 
 # install_python REQUIREMENT...: installs into CAMPAIGN_VENV, or into a temporary virtual
 # environment. It is outside the checkout because the postgres user must be able to read it.
@@ -75,15 +77,16 @@ provide_etcds() {
   done
 }
 
-# run_isolated SCRIPT [ARGS]: runs as root in new namespaces, so that ports and firewall rules
-# are private and no server outlives the script. The shell stays as process 1 to reap orphans.
+# run_isolated SUBJECT/SCRIPT [ARGS]: runs as root in new namespaces, so that ports and firewall
+# rules are private and no server outlives the script. The shell, process 1, reaps orphans.
 run_isolated() {
   local as_root=() server
   ((EUID == 0)) || as_root=(sudo)
   server=$(binary gryadka)
   "${as_root[@]}" env "GRYADKA_BIN=$(dirname "$server")" "ETCD_BIN=${ETCD_BIN:-}" \
-    PYTHONDONTWRITEBYTECODE=1 unshare --net --ipc --pid --mount-proc --kill-child \
-    bash -c '"$@"; exit' init "$python" -u "$lib/$1" "${@:2}"
+    "PYTHONPATH=$PYTHONPATH" PYTHONDONTWRITEBYTECODE=1 \
+    unshare --net --ipc --pid --mount-proc --kill-child \
+    bash -c '"$@"; exit' init "$python" -u "$campaigns/$1" "${@:2}"
 }
 
 # build_previous_release: sets GRYADKA_BEFORE to its binaries, unless that is set already.

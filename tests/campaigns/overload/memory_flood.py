@@ -1,0 +1,204 @@
+"""Floods members that have a real memory limit. See memory-flood.sh."""
+
+import argparse
+import re
+import signal
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager
+from http.client import HTTPConnection
+from pathlib import Path
+from tempfile import mkdtemp
+
+from overload.floods import FLOODS, SOURCE, Flood
+from harness import b64, figure, wait_for, workspace
+from overload.large_requests import delete_watched, send_large_requests
+from stores import HOST, NODES, Store
+
+LOCK_SECONDS = 30
+# A flood is over once it has been rejected for this long.
+REJECTED_SECONDS = 3
+
+
+def own_cgroup() -> Path:
+    groups = Path("/proc/self/cgroup").read_text()
+    if v1 := re.search(r":memory:/(.*)", groups):
+        return Path("/sys/fs/cgroup/memory") / v1[1]
+    return Path("/sys/fs/cgroup") / groups.partition("0::/")[2].strip()
+
+
+@contextmanager
+def cgroup(parent: Path, mib: int) -> Iterator[Path]:
+    """A new group with this much memory and no swap."""
+    group = Path(mkdtemp(prefix="gryadka-flood-", dir=parent))
+    try:
+        limits = {
+            "memory.max": mib << 20,
+            "memory.swap.max": 0,
+            "memory.limit_in_bytes": mib << 20,
+            "memory.memsw.limit_in_bytes": mib << 20,
+        }
+        present = [name for name in limits if (group / name).exists()]
+        if not present:
+            sys.exit(f"the children of {parent} have no memory controller; pass --cgroup")
+        for name in present:
+            (group / name).write_text(str(limits[name]))
+        yield group
+    finally:
+        group.rmdir()
+
+
+class LimitedStore(Store):
+    # A member that is full of versions has a gigabyte to fetch and to load.
+    start_seconds = 900
+
+    def __init__(self, kind: str, parent: Path, groups: list[Path]) -> None:
+        super().__init__(kind, parent, serves_redis=kind == "caspaxos")
+        self.groups = groups
+
+    def metric(self, node: int, name: str) -> float:
+        with closing(HTTPConnection(HOST, self.ports[node], timeout=30)) as connection:
+            connection.request("GET", "/metrics")
+            text = connection.getresponse().read().decode()
+        return float(text.partition(f"\ngryadka_{name} ")[2].split()[0])
+
+    def used_mib(self, node: int) -> float:
+        """The anonymous memory of a node that must be running."""
+        process = self.processes[node]
+        assert process.poll() is None, f"n{node + 1} exited with {process.returncode}"
+        status = Path(f"/proc/{process.pid}/status").read_text()
+        return int(status.partition("RssAnon:")[2].split()[0]) / 1024
+
+    def stop(self) -> None:
+        for node in self.processes:
+            self._kill(node)
+
+    def _command(self, node: int) -> list[str]:
+        members = str(self.groups[node] / "cgroup.procs")
+        return ["sh", "-c", 'echo $$ >"$0" && exec "$@"', members, *super()._command(node)]
+
+    def _writes(self, node: int, value: str) -> bool:
+        """Writes only when reads show that all members have caught up. The probes share the modest
+        client's address, so writing throughout a long start would make it the one that adds most.
+        """
+        statuses = (self.request(each, "GET", "probe", quorum="true")[0] for each in NODES)
+        return all(status in (200, 404) for status in statuses) and super()._writes(node, value)
+
+
+class ModestClient(threading.Thread):
+    """Renews a lock and creates a key twice a second, through the first node that works."""
+
+    def __init__(self, store: Store) -> None:
+        super().__init__(daemon=True)
+        self.store = store
+        self.is_done = threading.Event()
+        self.has_lost_lock = False
+        self.longest_gap = 0.0
+        wait_for("the lock", lambda: self._put("lock", value="me", ttl=LOCK_SECONDS) in (200, 201))
+
+    def run(self) -> None:
+        written_at = time.monotonic()
+        while not self.is_done.wait(0.5):
+            status = self._put("lock", prevValue="me", refresh="true", ttl=LOCK_SECONDS)
+            self.has_lost_lock |= status in (404, 412)
+            status = self._put(f"modest/{written_at}", value="v")
+            self.longest_gap = max(self.longest_gap, time.monotonic() - written_at)
+            if status in (200, 201):
+                written_at = time.monotonic()
+
+    def close(self) -> None:
+        self.is_done.set()
+        self.join()
+
+    def _put(self, key: str, **parameters: object) -> int:
+        statuses = (self.store.request(node, "PUT", key, **parameters)[0] for node in NODES)
+        return next((status for status in statuses if status not in (0, 503, 504)), 0)
+
+
+def pour(flood: Flood, seconds: float, is_enough: Callable[[float], bool]) -> None:
+    """Floods until `is_enough`, which gets the seconds since most of a round was accepted."""
+    began = accepted_at = time.monotonic()
+    most = 0
+    with closing(flood.rounds()) as rounds:
+        for added in rounds:
+            flood.added += added
+            most = max(most, added)
+            if added > most / 2:
+                accepted_at = time.monotonic()
+            else:
+                time.sleep(0.1)
+            if is_enough(time.monotonic() - accepted_at):
+                return
+            assert time.monotonic() < began + seconds, f"timed out after {flood.added} items"
+
+
+def exercise(store: LimitedStore, name: str, options: argparse.Namespace) -> None:
+    what = f"{store.kind}, {name}"
+    flood = Flood(name, store, options.key_bytes)
+
+    def is_rejected(seconds: float) -> bool:
+        limits = (store.metric(node, "memory_limits_clients") for node in (0, 1))
+        return seconds > REJECTED_SECONDS and any(limits)
+
+    pour(flood, options.seconds, lambda _: max(map(store.used_mib, NODES)) > options.mib / 2)
+    with store.killed(2):
+        pour(flood, options.seconds, is_rejected)
+        figure(f"{what}: thousands accepted", flood.added / 1000)
+        figure(f"{what}: MiB when rejected", max(map(store.used_mib, (0, 1))), options.mib)
+    is_named = f"adding most: {SOURCE}" in (store.directory / "n1.log").read_text()
+    figure(f"{what}: flooders that the log does not name", not is_named, 0)
+    for node in NODES:
+        store.used_mib(node)
+        with store.killed(node):
+            pass
+    figure(f"{what}: MiB after restarts", max(map(store.used_mib, NODES)), options.mib)
+    pour(flood, options.seconds, is_rejected)
+    send_large_requests(flood)
+    if name in ("v3-keys", "v3-versions"):
+        store.v3("kv/compaction", revision=delete_watched(store))
+        # The deleted keys stay until a later revision is compacted.
+        written = store.v3("kv/put", key=b64(b"next"))
+        store.v3("kv/compaction", revision=written["header"]["revision"])
+        began = time.monotonic()
+        before = flood.added
+        pour(flood, options.seconds, lambda _: flood.added > before)
+        figure(f"{what}: seconds until writes resume", time.monotonic() - began, 60)
+    figure(f"{what}: MiB at the end", max(map(store.used_mib, NODES)), options.mib)
+
+
+def run(system: str, name: str, directory: Path, options: argparse.Namespace) -> None:
+    with ExitStack() as stack:
+        groups = [stack.enter_context(cgroup(options.cgroup, options.mib)) for _ in NODES]
+        store = LimitedStore(system, directory, groups)
+        # A group can be removed only when it is empty, also after a failed start.
+        stack.callback(store.stop)
+        stack.enter_context(store)
+        modest = stack.enter_context(closing(ModestClient(store)))
+        modest.start()
+        exercise(store, name, options)
+    figure(f"{system}, {name}: locks lost", modest.has_lost_lock, 0)
+    figure(f"{system}, {name}: longest pause of modest writes, s", modest.longest_gap, 10)
+
+
+def main() -> None:
+    names = sorted({name for floods in FLOODS.values() for name in floods})
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--systems", nargs="+", choices=FLOODS, default=list(FLOODS))
+    parser.add_argument("--floods", nargs="+", choices=names, default=names)
+    parser.add_argument("--mib", type=int, default=256)
+    parser.add_argument("--key-bytes", type=int, default=200)
+    parser.add_argument("--seconds", type=float, default=900)
+    parser.add_argument("--cgroup", type=Path, default=own_cgroup())
+    options = parser.parse_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    with workspace() as directory:
+        for system in options.systems:
+            for name in FLOODS[system]:
+                if name in options.floods:
+                    run(system, name, directory, options)
+
+
+if __name__ == "__main__":
+    main()

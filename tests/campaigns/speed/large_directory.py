@@ -1,0 +1,66 @@
+"""Lists, backs up and deletes one large directory. The memory goals do not depend on its size."""
+
+import argparse
+import time
+from contextlib import closing
+from pathlib import Path
+
+from speed.bulk import gryadkactl, pairs, write_lines
+from harness import figure, workspace
+from stores import Client, Store
+
+TOOL_MIB = 96
+READ_GROWTH_MIB = 64
+# Writes fill a node's caches and the tail of its Raft log.
+WRITE_GROWTH_MIB = 256
+
+
+def exercise(store: Store, lines: Path, count: int) -> None:
+    def step(command: str, expected: str, growth_mib: int | None) -> None:
+        cost = gryadkactl(store, *command.split())
+        assert cost.output == expected, f"{command}: {cost.output[:200]}"
+        what = f"{store.kind}, {count:,} keys, {command}"
+        figure(f"{what}: seconds", cost.seconds)
+        figure(f"{what}: CPU seconds", cost.tool_cpu_seconds + cost.nodes_cpu_seconds)
+        figure(f"{what}: tool MiB", cost.tool_mib, TOOL_MIB)
+        figure(f"{what}: node growth MiB", cost.node_growth_mib, growth_mib)
+
+    gryadkactl(store, "del", "probe")
+    gryadkactl(store, "restore", "--lines", lines)
+    step("ls many --limit 1", "many/00000000\n", READ_GROWTH_MIB)
+    step("ls many", "".join(f"{key}\n" for key, _ in pairs(count)), READ_GROWTH_MIB)
+    step("backup saved", f"{count} keys\n", READ_GROWTH_MIB)
+    step("del many --recursive --yes", f"{count} keys deleted\n", WRITE_GROWTH_MIB)
+    step("restore saved", f"{count} keys written\n", None)
+
+    status, root = store.request(0, "GET", "")
+    assert status == 200 and [node["key"] for node in root["node"]["nodes"]] == [
+        "/many"
+    ], root
+    with closing(Client(store.ports[0], timeout=3600)) as client:
+        began = time.monotonic()
+        status, body = client.request("DELETE", "many", recursive="true")
+        figure(
+            f"{store.kind}, {count:,} keys, one DELETE: seconds",
+            time.monotonic() - began,
+        )
+    assert status == 200, body
+    assert not gryadkactl(store, "ls").output
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--keys", type=int, default=1_000_000)
+    parser.add_argument("--nodes", type=int, choices=[1, 3], default=3)
+    kinds = ["raft", "caspaxos"]
+    parser.add_argument("--stores", nargs="+", choices=kinds, default=kinds)
+    options = parser.parse_args()
+    with workspace() as directory:
+        write_lines(directory / "lines", options.keys)
+        for kind in options.stores:
+            with Store(kind, directory, size=options.nodes) as store:
+                exercise(store, directory / "lines", options.keys)
+
+
+if __name__ == "__main__":
+    main()
