@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# the image runs the Compose file, the StatefulSet and kubeadm's static pod
+# the image runs the StatefulSet and kubeadm's static pod
 #
 #   bin/campaign image
 #
@@ -13,7 +13,8 @@ source "$campaigns/deployment/images.sh"
 
 help_if_asked "$@"
 ((EUID == 0)) || refuse "run it as root"
-install_packages docker-compose:docker-compose redis-cli:redis-tools curl:curl
+install_packages curl:curl
+"$python" -c 'import yaml' 2>/dev/null || install_packages python3-yaml:python3-yaml
 fetch_etcd_35
 install_kubernetes
 prepare_images

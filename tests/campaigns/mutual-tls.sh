@@ -13,7 +13,6 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 help_if_asked "$@"
 provide_etcds 3.7
 export ETCD_BIN=${etcds[0]}
-install_packages openssl:openssl
 if [[ -z ${V3_LOAD:-} ]]; then
   cargo build --release --example v3_load --manifest-path "$root/Cargo.toml"
   V3_LOAD=$root/target/release/examples/v3_load

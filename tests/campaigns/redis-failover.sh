@@ -13,7 +13,5 @@ help_if_asked "$@"
 install_packages redis-server:redis-server ip:iproute2 iptables:iptables
 install_python redis==8.2.1
 perseus=$(binary perseus)
-export PYTHONDONTWRITEBYTECODE=1
-"$python" "$campaigns/redis_api/test_verdicts.py" --quiet
 "$python" -u "$campaigns/redis_api/failover.py" --perseus "$perseus" \
   --sentinel "$root/crates/perseus/assets/redis-sentinel.json" "$@"

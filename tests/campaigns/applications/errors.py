@@ -16,7 +16,7 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 from applications.rounds import Application, CoreDns, GoZero, SeaweedFs, Traefik
-from etcd_members import Members
+from cluster import Cluster
 from harness import figure, say, wait_for, workspace
 
 PAUSE_SECONDS = 0.1
@@ -79,7 +79,7 @@ def working(users: list[User]) -> Iterator[None]:
                 one.result()
 
 
-def inject_faults(members: Members, users: list[User], rounds: int) -> None:
+def inject_faults(members: Cluster, users: list[User], rounds: int) -> None:
     def complete_rounds() -> None:
         goals = {user: user.completed + rounds for user in users}
         wait_for("rounds", lambda: all(user.completed >= goal for user, goal in goals.items()))
@@ -97,6 +97,15 @@ def inject_faults(members: Members, users: list[User], rounds: int) -> None:
             complete_rounds()
 
 
+def judge(on_etcd: list[User], on_gryadka: list[User]) -> None:
+    pairs = list(zip(on_etcd, on_gryadka, strict=True))
+    for reference, own in pairs:
+        reference.report(most_errors=None)
+        own.report(most_errors=len(reference.errors))
+    if any(len(own.errors) > len(reference.errors) for reference, own in pairs):
+        sys.exit("an application had more errors than on etcd")
+
+
 def main() -> None:
     kinds = {"traefik": Traefik, "coredns": CoreDns, "seaweedfs": SeaweedFs, "go-zero": GoZero}
     parser = argparse.ArgumentParser()
@@ -108,7 +117,7 @@ def main() -> None:
     programs = {"seaweedfs": options.conda / "weed", "go-zero": options.go_zero}
 
     def run(directory: Path, server: Path) -> list[User]:
-        with Members(directory, server) as members, ExitStack() as stack:
+        with Cluster("etcd", directory, program=server) as members, ExitStack() as stack:
             users = []
             for name in options.applications:
                 application = kinds[name](members, programs.get(name, options.conda / name))
@@ -121,12 +130,7 @@ def main() -> None:
     with workspace() as directory:
         on_etcd = run(directory, options.etcd)
         on_gryadka = run(directory, Path(os.environ["GRYADKA_BIN"]) / "gryadka-etcd")
-        pairs = list(zip(on_etcd, on_gryadka, strict=True))
-        for reference, own in pairs:
-            reference.report(most_errors=None)
-            own.report(most_errors=len(reference.errors))
-        if any(len(own.errors) > len(reference.errors) for reference, own in pairs):
-            sys.exit("an application had more errors than on etcd")
+        judge(on_etcd, on_gryadka)
 
 
 if __name__ == "__main__":

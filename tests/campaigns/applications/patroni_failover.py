@@ -14,9 +14,9 @@ from typing import Any
 
 import psutil
 import psycopg2
-from harness import figure, say, wait_for, workspace
 from applications.patroni_key import APIS
-from stores import HOST, KINDS, NODES, Store
+from cluster import HOST, KINDS, NODES, Cluster
+from harness import figure, say, wait_for, workspace
 
 # Patroni's smallest TTL; it requires loop_wait + 2 * retry_timeout <= ttl.
 TIMING = {"ttl": 20, "loop_wait": 2, "retry_timeout": 9}
@@ -28,7 +28,7 @@ WRITE = "insert into beats default values returning id"
 class Server:
     """One Patroni process and its PostgreSQL server."""
 
-    def __init__(self, store: Store, api: str, number: int) -> None:
+    def __init__(self, store: Cluster, api: str, number: int) -> None:
         self.api = api
         self.store = store
         self.name = f"pg{number}"
@@ -112,7 +112,7 @@ class Server:
 class Database:
     """A primary and a standby."""
 
-    def __init__(self, store: Store, api: str) -> None:
+    def __init__(self, store: Cluster, api: str) -> None:
         self.leader_key = APIS[api](store)
         self.store = store
         self.primary = Server(store, api, 1)
@@ -188,7 +188,7 @@ class Database:
         return seconds
 
 
-def run(store: Store, api: str, faults: list[str], failovers: int) -> tuple[int, float]:
+def run(store: Cluster, api: str, faults: list[str], failovers: int) -> tuple[int, float]:
     """Returns the number of outages and the median failover time."""
     with store:
         database, total = Database(store, api), 0
@@ -206,7 +206,7 @@ def run(store: Store, api: str, faults: list[str], failovers: int) -> tuple[int,
 def compare(api: str, options: argparse.Namespace) -> None:
     with workspace() as directory, ThreadPoolExecutor() as pool:
         runs = {
-            kind: pool.submit(run, Store(kind, directory), api, options.faults, options.failovers)
+            kind: pool.submit(run, Cluster(kind, directory), api, options.faults, options.failovers)
             for kind in KINDS
             if kind in options.stores and (kind, api) != ("caspaxos", "v3")
         }

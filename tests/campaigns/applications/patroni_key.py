@@ -3,8 +3,8 @@
 import base64
 from typing import Any
 
+from cluster import Cluster
 from harness import b64, wait_for
-from stores import Store
 
 KEY = "service/campaign/leader"
 
@@ -14,7 +14,7 @@ class LeaderKeyV2:
 
     section = "etcd"
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Cluster) -> None:
         self.store = store
 
     def holder(self) -> str:
@@ -40,7 +40,7 @@ class LeaderKeyV3:
 
     section = "etcd3"
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Cluster) -> None:
         self.store = store
 
     def holder(self) -> str:

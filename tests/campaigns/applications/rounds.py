@@ -9,9 +9,8 @@ from contextlib import closing, suppress
 from email.message import Message
 from pathlib import Path
 
-from etcd_members import Members
+from cluster import HOST, Cluster
 from harness import b64, wait_for
-from stores import HOST
 
 # How long the user of an application waits for a response, or for a change to show.
 PATIENCE_SECONDS = 20
@@ -31,7 +30,7 @@ class Application(ABC):
 
     responds_on_stdout = False
 
-    def __init__(self, members: Members, program: Path) -> None:
+    def __init__(self, members: Cluster, program: Path) -> None:
         self.members = members
         self.endpoints = [f"{HOST}:{port}" for port in members.ports]
         self.directory = members.directory / program.name

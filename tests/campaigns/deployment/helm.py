@@ -17,9 +17,9 @@ from types import SimpleNamespace
 
 import yaml
 from containers import GATEWAY, Engine, Image
-from harness import figure, say, wait_for, workspace
 from deployment.helm_client import ERRORS, PREFIX, Client, Stranger
 from deployment.helm_release import NAME, Release, RenderedRelease
+from harness import figure, say, wait_for, workspace
 from kube_control_plane import ControlPlane
 from kubelet import Kubelet
 
@@ -101,9 +101,13 @@ class Life:
         def level():
             return release.execute(0, "ctl.sh", "upgrade", "status").stdout.splitlines()[-1]
 
+        def store_format():
+            return release.pod(0).container.execute("gryadka", "--version").stdout.split("store format")[1]
+
         # A member of the previous release fails some requests while it stops.
         with self.step("upgrade the chart and keep the previous image", allowed_failures=None):
             before = level()
+            former_format = store_format()
             release.apply(20, image={"tag": "previous"}, hooks=release.values["hooks"] | {"tag": self.version})
             assert release.images() == ["previous"] * 3 and level() == before
             release.test(3)
@@ -111,7 +115,8 @@ class Life:
             release.apply(20, image={"tag": self.version}, finishUpgrade="0.0.1")
             assert release.images() == [self.version] * 3 and level() == before
             release.apply(finishUpgrade=self.version)
-            assert level() != before
+            # Each feature level has its own format, and not every release adds one.
+            assert (level() != before) == (store_format() != former_format)
 
     def scale(self):
         release = self.release

@@ -14,6 +14,7 @@ import time
 from contextlib import suppress
 
 from harness import b64
+from history import assert_kept
 
 import redis
 
@@ -155,9 +156,9 @@ class Client:
 
     def check(self, written):
         store = self.connect()
-        lost = [key for key, value in written.items() if store.get(key) != value]
+        assert_kept("the release", written, {key: store.get(key) for key in written})
         self.check_lock(store)
-        assert not lost and not self.violations, (len(lost), lost[:5], self.violations[:5])
+        assert not self.violations, self.violations[:5]
 
 
 class Stranger(threading.Thread):

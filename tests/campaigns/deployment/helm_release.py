@@ -7,8 +7,8 @@ import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import b64, wait_for
 from deployment.helm_client import Etcd, Redis, Tls
+from harness import b64, wait_for
 
 NAME = "gryadka"
 

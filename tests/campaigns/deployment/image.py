@@ -3,7 +3,6 @@
 import json
 import re
 import shutil
-import signal
 import subprocess
 import sys
 from contextlib import closing
@@ -11,11 +10,11 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import yaml
+from cluster import etcd_program
 from containers import Container, Engine, Image, run
 from harness import say, wait_for, workspace
 from kube_control_plane import ControlPlane
 from pods import command_and_environment, new_volume
-from stores import etcd_program
 
 DATA = "/var/lib/gryadka"
 
@@ -26,46 +25,6 @@ def output(line, *more):
 
 def etcdctl(host, line):
     return output(f"{etcd_program('etcdctl')} --endpoints={host}:2379 {line}")
-
-
-def is_served(url):
-    return subprocess.run(["curl", "-sfo/dev/null", "-m5", "--noproxy", "*", url], check=False).returncode == 0
-
-
-def compose(engine, image, configs):
-    file = yaml.safe_load(output(f"docker-compose -f {configs}/compose.yaml config"))
-    containers = {}
-
-    def fill_volume(path):
-        """An engine fills it from the image, with the owner."""
-        run(f"cp -a {image.files}{DATA} {path}")
-
-    for name, service in file["services"].items():
-        engine.connect(name)
-        volumes = [volume.split(":") for volume in service["volumes"]]
-        mounts = {inside: engine.directory / source for source, inside, _ in volumes}
-        fill_volume(mounts[DATA])
-        command = [word.replace("$$", "$") for word in service["entrypoint"] + service["command"]]
-        containers[name] = Container(engine, image, name, command, service.get("environment", {}), mounts)
-    assert not containers["p1"].is_healthy()
-    for container in containers.values():
-        container.start()
-    for name, container in containers.items():
-        wait_for(f"{name} to be healthy", container.is_healthy)
-    assert output("redis-cli -h p1 SET lock me NX PX 900000") == "OK"
-    assert output("redis-cli -h p2 SET lock you NX PX 900000") == ""
-    assert etcdctl("e1", "put color green") == "OK"
-    assert is_served("http://p1:8201/")
-    for name in ("p1", "e1"):
-        container = containers[name]
-        container.stop(signal.SIGKILL)
-        shutil.rmtree(container.mounts[DATA])
-        fill_volume(container.mounts[DATA])
-        container.start()
-        wait_for(f"{name} to be healthy on a new volume", container.is_healthy)
-    assert output("redis-cli -h p1 GET lock") == "me"
-    assert etcdctl("e1", "get color --print-value-only") == "green"
-    assert [container.stop() for container in containers.values()] == [0] * 6
 
 
 class Pod(Container):
@@ -113,6 +72,7 @@ def statefulset(engine, image, configs, kube_bin):
         volumes = {"data": new_volume(volume, group), "tmp": new_volume(engine.directory / f"{name}-tmp", group)}
         pods.append(Pod.of(engine, image, host, template, {"name": name, "namespace": "t"}, volumes))
     # Alone it must be alive, or it would be restarted while it waits for the others.
+    assert not pods[0].is_healthy(), "the image's health check passes without a server"
     pods[0].start()
     pods[0].wait_for("startup", "liveness")
     assert not pods[0].passes("readiness")
@@ -187,8 +147,6 @@ def main():
     with workspace() as directory:
         engine, image = Engine(directory), Image.load(images / "current.json")
         assert re.fullmatch(r"[1-9]\d*:\d+", image.config["User"]), json.dumps(image.config)
-        compose(engine, image, configs)
-        say("PASS compose.yaml")
         statefulset(engine, image, configs, kube_bin)
         say("PASS statefulset.yaml")
         static_pod(engine, image, configs, kube_bin)

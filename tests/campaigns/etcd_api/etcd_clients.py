@@ -9,8 +9,8 @@ import traceback
 from multiprocessing.pool import ThreadPool
 
 import etcd
+from cluster import HOST, NODES, Cluster, url
 from harness import figure, wait_for, workspace
-from stores import HOST, NODES, Store, url
 
 # A command, and a pattern for its whole output or the etcd error code that it must fail with.
 Script = list[tuple[str, str | int]]
@@ -54,7 +54,7 @@ DIRECTORIES: Script = [
 ]
 
 
-def etcdctl(store: Store, command: str) -> "subprocess.Popen[str]":
+def etcdctl(store: Cluster, command: str) -> "subprocess.Popen[str]":
     # One endpoint, because etcdctl's reads are stale reads.
     options = f"--no-sync --endpoints {url(store.ports[0])} --timeout 20s --total-timeout 20s"
     return subprocess.Popen(
@@ -66,7 +66,7 @@ def etcdctl(store: Store, command: str) -> "subprocess.Popen[str]":
     )
 
 
-def expect(store: Store, command: str, expected: str | int) -> re.Match[str]:
+def expect(store: Cluster, command: str, expected: str | int) -> re.Match[str]:
     process = etcdctl(store, command)
     output = process.communicate()[0].strip()
     pattern = expected if isinstance(expected, str) else f"Error: +{expected}: .*"
@@ -76,17 +76,17 @@ def expect(store: Store, command: str, expected: str | int) -> re.Match[str]:
     return match
 
 
-def key_commands(store: Store) -> None:
+def key_commands(store: Cluster) -> None:
     for step in KEYS:
         expect(store, *step)
 
 
-def directory_commands(store: Store) -> None:
+def directory_commands(store: Cluster) -> None:
     for step in DIRECTORIES:
         expect(store, *step)
 
 
-def watch_commands(store: Store) -> None:
+def watch_commands(store: Cluster) -> None:
     index = store.request(0, "PUT", "w/k", value="old")[1]["node"]["modifiedIndex"]
     after = f"--after-index {index}"
     followers = {
@@ -110,7 +110,7 @@ def watch_commands(store: Store) -> None:
     expect(store, f"watch {after} /w/k", "new")
 
 
-def member_commands(store: Store) -> None:
+def member_commands(store: Cluster) -> None:
     members = r"(\w+: name=\S+ peerURLs=\S+ clientURLs=\S+ isLeader=(true|false)\n?){3}"
     assert expect(store, "member list", members)[0].count("isLeader=true") == 1
     expect(store, "cluster-health", r"(member \w+ is healthy[^\n]*\n){3}cluster is healthy")
@@ -123,7 +123,7 @@ def member_commands(store: Store) -> None:
     expect(store, "member list", members)
 
 
-def lock_exclusion(store: Store) -> None:
+def lock_exclusion(store: Cluster) -> None:
     """One client per node increments a counter that only the lock protects."""
     rounds = 20
 
@@ -139,7 +139,7 @@ def lock_exclusion(store: Store) -> None:
     expect(store, "get --quorum /counter", str(rounds * len(NODES)))
 
 
-def lock_expiry(store: Store) -> None:
+def lock_expiry(store: Cluster) -> None:
     """A waiter gets an abandoned lock, but not before its TTL."""
     holder, waiter = (etcd.Lock(etcd.Client(HOST, port), "abandoned") for port in store.ports[:2])
     began, ttl = time.monotonic(), 4
@@ -157,7 +157,7 @@ def main() -> None:
     options = parser.parse_args()
     with workspace() as directory:
         for kind in options.stores:
-            with Store(kind, directory) as store:
+            with Cluster(kind, directory) as store:
                 for check in CHECKS:
                     failures = 0
                     try:

@@ -7,8 +7,8 @@ import subprocess
 import time
 from typing import NamedTuple
 
+from cluster import Cluster, etcd_program, url
 from harness import figure, say, workspace
-from stores import Store, etcd_program, url
 
 TIMEOUT_SECONDS = 30
 
@@ -22,6 +22,12 @@ class Step(NamedTuple):
     stdin: str = ""
     # The command runs until it is interrupted.
     streams: bool = False
+
+    def match(self, code: int | None, output: str) -> re.Match[str] | None:
+        """`code` is None while the command runs."""
+        if (code is None) != self.streams or bool(code) != self.output.startswith("Error"):
+            return None
+        return re.search(rf"(?m)^(?:{self.output})\Z", output.strip())
 
 
 KEYS = [
@@ -121,7 +127,7 @@ USERS = [
 
 
 class Etcdctl:
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Cluster) -> None:
         self.store = store
         self.values = {
             "first": store.urls[0],
@@ -140,26 +146,19 @@ class Etcdctl:
             return False
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while process.poll() is None and time.monotonic() < deadline:
-            if step.streams and self._match(step):
+            if step.streams and step.match(None, self.output.read_text()):
                 break
             time.sleep(0.02)
         code = process.poll()
         process.kill()
         process.wait()
-        ended_as_expected = (code is None, bool(code)) == (
-            step.streams,
-            step.output.startswith("Error"),
-        )
-        if ended_as_expected and (match := self._match(step)):
+        if match := step.match(code, self.output.read_text()):
             self.values |= match.groupdict()
             return True
         say(
             f"FAIL {self.store.kind}: {step.command}: exit {code}\n{self.output.read_text()[-600:]}"
         )
         return False
-
-    def _match(self, step: Step) -> re.Match[str] | None:
-        return re.search(rf"(?m)^(?:{step.output})\Z", self.output.read_text().strip())
 
     def _start(self, step: Step) -> "subprocess.Popen[bytes]":
         command = [etcd_program("etcdctl"), "--dial-timeout=20s", "--command-timeout=20s"]
@@ -179,7 +178,7 @@ class Etcdctl:
             )
 
 
-def count_failures(store: Store) -> int:
+def count_failures(store: Cluster) -> int:
     groups = {"keys and watches": KEYS, "leases and locks": LEASES, "operations": OPERATIONS}
     groups["user management"] = USERS
     etcdctl, total = Etcdctl(store), 0
@@ -196,7 +195,7 @@ def main() -> None:
     options, failed = parser.parse_args(), 0
     with workspace() as directory:
         for kind in options.stores:
-            with Store(kind, directory) as store:
+            with Cluster(kind, directory) as store:
                 failed += count_failures(store)
         assert not failed, f"{failed} commands failed"
 

@@ -3,17 +3,15 @@
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 from xml.etree import ElementTree
 
-from harness import figure, wait_for, workspace
-from stores import NODES, etcd_program, url
+from cluster import NODES, Cluster, etcd_program
+from harness import figure, workspace
 
 # The tests expect this port, and find the members that they pause by these names.
 FIRST_PORT = 2379
-NAMES = [f"pifpaf{node}" for node in NODES]
+NAMES = {node: f"pifpaf{node}" for node in NODES}
 TESTS = 82
 # The tests predate Hypothesis's check of fixtures, and one imports `etcdrpc` from the top level.
 RUN_PYTEST = """
@@ -26,38 +24,13 @@ sys.exit(pytest.main())
 """
 
 
-@contextmanager
-def cluster(server: Path, directory: Path) -> Iterator[None]:
-    clients = [url(FIRST_PORT + 2 * node) for node in NODES]
-    peers = [url(FIRST_PORT + 2 * node + 1) for node in NODES]
-    members = ",".join(f"{name}={peer}" for name, peer in zip(NAMES, peers, strict=True))
-    processes = []
-    for name, client, peer in zip(NAMES, clients, peers, strict=True):
-        flags = (
-            f"--name {name} --initial-cluster {members} "
-            f"--listen-client-urls {client} --advertise-client-urls {client} "
-            f"--listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"
-        )
-        with (directory / f"{name}.log").open("w") as log:
-            command = [str(server), *flags.split()]
-            processes.append(subprocess.Popen(command, cwd=directory, stdout=log, stderr=log))
-    health = [str(etcd_program("etcdctl")), "--endpoints", ",".join(clients), "endpoint", "health"]
-    wait_for(
-        f"{server.name} to serve",
-        lambda: subprocess.run(health, capture_output=True, check=False).returncode == 0,
-    )
-    yield
-    for process in processes:
-        process.kill()
-        process.wait()
-
-
 def count_failures(server: Path, source: Path, directory: Path) -> int:
     directory.mkdir()
     report = directory / "report.xml"
     command = [sys.executable, "-c", RUN_PYTEST, "tests", f"--junit-xml={report}"]
     environment = {"PATH": f"{os.environ['ETCD_BIN']}:/usr/bin:/bin", "TEST_ETCD_VERSION": "v3.5"}
-    with cluster(server, directory), (directory / "pytest.log").open("w") as log:
+    cluster = Cluster("etcd", directory, program=server, base_port=FIRST_PORT, names=NAMES)
+    with cluster, (directory / "pytest.log").open("w") as log:
         subprocess.run(command, cwd=source, env=environment, stdout=log, stderr=log, check=False)
     cases = ElementTree.parse(report).iter("testcase")
     # A test that failed or was skipped has a child that says why.

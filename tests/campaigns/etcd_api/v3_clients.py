@@ -8,18 +8,18 @@ import time
 from base64 import b64decode
 from pathlib import Path
 
-from etcd_members import Members
-from harness import figure, say, wait_for, workspace
+from cluster import Cluster
 from etcd_api.v3_gateway import Server, Watch
 from etcd_api.v3_requests import ALL
 from etcd_api.v3_verdicts import RECIPES, Event, Reports, violations
+from harness import figure, say, wait_for, workspace
 
 # Longer than the TTL of the workers' locks, so that a holder can lose one.
 FAULT_SECONDS = 5
 PROGRESS = [*(("held", it) for it in RECIPES), ("observed", "election"), ("expired", "lease")]
 
 
-def stored_history(members: Members) -> list[Event]:
+def stored_history(members: Cluster) -> list[Event]:
     revision = int(members.v3("kv/range", **ALL)["header"]["revision"])
     seen = Watch(Server(members.urls), {**ALL, "start_revision": 1}).until(revision)
     assert seen.keys() == {"created", "events"}, f"the history cannot be read: {seen.keys()}"
@@ -31,7 +31,7 @@ def stored_history(members: Members) -> list[Event]:
     return history
 
 
-def upset(members: Members, output: Path, rounds: int) -> list[Event]:
+def upset(members: Cluster, output: Path, rounds: int) -> list[Event]:
     """Every job must go on after each fault. Returns the history, once every watcher has it."""
 
     def reports() -> Reports:
@@ -60,7 +60,7 @@ def upset(members: Members, output: Path, rounds: int) -> list[Event]:
 
 def run(library: str, worker: list[str], server: Path, rounds: int, parent: Path) -> bool:
     output = parent / f"{library}.txt"
-    with Members(parent, server) as members, output.open("w") as out:
+    with Cluster("etcd", parent, program=server) as members, output.open("w") as out:
         process = subprocess.Popen([*worker, *members.urls], stdout=out)
         try:
             history = upset(members, output, rounds)

@@ -14,11 +14,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from etcd_members import Members
-from harness import b64, figure, say, workspace
-from stores import Store
+from cluster import Cluster
 from etcd_api.v3_gateway import Server, Watch, normalize
 from etcd_api.v3_requests import ALL, LEASES, Requests
+from harness import b64, figure, say, workspace
 
 MAX_DIFFERENCES = 5
 
@@ -184,7 +183,7 @@ def compare(steps: int, releases: list[Path], parent: Path, seed: int) -> Run:
     directory = parent / f"seed-{seed}"
     directory.mkdir()
     release = releases[seed % len(releases)]
-    with Members(directory, release / "etcd", size=1) as etcd, Store("raft", directory) as raft:
+    with Cluster("etcd", directory, program=release / "etcd", size=1) as etcd, Cluster("raft", directory) as raft:
         run = Run(seed, Server(etcd.urls), Server(raft.urls))
         with suppress(Stop):
             run.run(steps)

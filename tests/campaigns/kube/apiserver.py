@@ -7,12 +7,12 @@ import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+from cluster import Cluster
 from harness import figure, say, workspace
 from kube.checks import CHECKS
-from kube_control_plane import ControlPlane
 from kube.leader_kills import count_errors
 from kube.undo import undo_deletion
-from stores import Store
+from kube_control_plane import ControlPlane
 
 SCENARIOS = ["plain", "leader-kill", "mutual-tls", "ten-leader-kills", "undo"]
 FAILURES = (
@@ -47,7 +47,7 @@ def run(kind: str, scenario: str, directory: Path, binaries: Path) -> int:
     if scenario == "undo":
         return undo_deletion(kind, directory, binaries)
     with (
-        Store(kind, directory, mutual_tls=scenario == "mutual-tls") as store,
+        Cluster(kind, directory, mutual_tls=scenario == "mutual-tls") as store,
         ExitStack() as faults,
     ):
 

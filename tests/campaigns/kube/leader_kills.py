@@ -5,18 +5,17 @@ the other two members, and leadership returns to the first one before each kill.
 """
 
 import http.client
-import json
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
-from etcd_members import Members
+from cluster import Cluster, etcd_program, our_program
 from harness import figure, say, wait_for
+from history import assert_counted
 from kube.checks import DIRECT, data, resource, value
 from kube_control_plane import ControlPlane
-from stores import Client
 
 KILLS = 10
 WRITERS = 8
@@ -47,18 +46,16 @@ class Writer:
             self.longest_seconds = max(self.longest_seconds, time.monotonic() - began)
 
     def check(self) -> None:
-        """Only a write that ended in an error may or may not have taken effect."""
-        extra = int(value(self.kube.api("GET", self.path))) - self.acknowledged
-        assert 0 <= extra <= len(self.errors), f"{self.path} is off by {extra}"
+        stored = int(value(self.kube.api("GET", self.path)))
+        assert_counted(self.path, stored, self.acknowledged, len(self.errors))
 
 
-def make_victim_lead(members: Members) -> None:
-    request = json.dumps({"targetID": str(members.member_ids()[VICTIM])}).encode()
+def make_victim_lead(members: Cluster) -> None:
+    target = str(members.member_ids()[VICTIM])
 
     def leads() -> bool:
         if (leader := members.leader()) != VICTIM:
-            with closing(Client(members.ports[leader])) as client:
-                client.send("POST", "/v3/maintenance/transfer-leadership", request)
+            members.call(leader, "maintenance/transfer-leadership", targetID=target)
         return leader == VICTIM
 
     wait_for("the first member to lead", leads)
@@ -69,7 +66,7 @@ def wait_for_writes(writers: list[Writer]) -> None:
     wait_for("writes", lambda: all(one.acknowledged >= goal for one, goal in goals.items()))
 
 
-def kill_under_writes(members: Members, writers: list[Writer]) -> None:
+def kill_under_writes(members: Cluster, writers: list[Writer]) -> None:
     make_victim_lead(members)
     stop = threading.Event()
     with ThreadPoolExecutor(len(writers)) as pool:
@@ -87,9 +84,8 @@ def kill_under_writes(members: Members, writers: list[Writer]) -> None:
 
 def count_errors(kind: str, directory: Path, binaries: Path) -> int:
     """Both stores get etcd's default flags. etcd's errors are reported, but not returned."""
-    members = Members(directory)
-    if kind != "etcd":
-        members.program = members.binaries / "gryadka-etcd"
+    program = etcd_program("etcd") if kind == "etcd" else our_program("gryadka-etcd")
+    members = Cluster("etcd", directory, program=program)
     with members, closing(ControlPlane(members, binaries, None)) as kube:
         kube.start_apiserver("0", [members.urls[n] for n in members.nodes if n != VICTIM])
         kube.api("POST", "/api/v1/namespaces", {"metadata": {"name": "t"}})
@@ -99,7 +95,7 @@ def count_errors(kind: str, directory: Path, binaries: Path) -> int:
         errors = [error for writer in writers for error in writer.errors]
         for error in errors[:20]:
             say(error)
-        what, is_judged = f"{members.program.name}, {KILLS} leader kills", kind != "etcd"
+        what, is_judged = f"{program.name}, {KILLS} leader kills", kind != "etcd"
         figure(f"{what}: errors of Kubernetes clients", len(errors), 0 if is_judged else None)
         figure(f"{what}: acknowledged updates", sum(writer.acknowledged for writer in writers))
         longest = max(writer.longest_seconds for writer in writers)

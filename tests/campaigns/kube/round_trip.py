@@ -9,13 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from itertools import pairwise
 from pathlib import Path
+from signal import SIGTERM
 from typing import Any
 
-from etcd_members import Members
+from cluster import Cluster, etcd_program, our_program
 from harness import b64, figure, wait_for, workspace
+from history import assert_increasing, assert_kept
 from kube.checks import BOTH, DIRECT, resource, rv, same
 from kube_control_plane import ControlPlane
-from stores import etcd_program
 
 KEYS_PER_TXN = 125
 BULK = {"key": b64(b"/bulk/"), "range_end": b64(b"/bulk0")}
@@ -48,7 +49,7 @@ class Writer(threading.Thread):
         return max(later - earlier for earlier, later in pairwise(times))
 
 
-def add_keys(members: Members, count: int) -> None:
+def add_keys(members: Cluster, count: int) -> None:
     def txn(first: int) -> None:
         keys = (f"/bulk/{n:09}".encode() for n in range(first, min(first + KEYS_PER_TXN, count)))
         puts = [{"request_put": {"key": b64(key), "value": b64(key.ljust(256))}} for key in keys]
@@ -58,7 +59,7 @@ def add_keys(members: Members, count: int) -> None:
         list(pool.map(txn, range(0, count, KEYS_PER_TXN)))
 
 
-def state(kube: ControlPlane, members: Members) -> dict[str, Any]:
+def state(kube: ControlPlane, members: Cluster) -> dict[str, Any]:
     """What must not change: objects with their resource versions, a lease, and the added keys."""
     lease = members.v3("lease/timetolive", ID=LEASE, keys=True)
     return {
@@ -68,12 +69,12 @@ def state(kube: ControlPlane, members: Members) -> dict[str, Any]:
     }
 
 
-def check(kube: ControlPlane, members: Members, writer: Writer, before: dict[str, Any]) -> None:
+def check(kube: ControlPlane, members: Cluster, writer: Writer, before: dict[str, Any]) -> None:
     done = [(name, version) for _, name, version in writer.done]
     versions = [version for _, version in done]
-    assert versions == sorted(set(versions)), "a resource version went back"
-    stored = {(one["metadata"]["name"], rv(one)) for one in kube.items(DIRECT)}
-    same("lost writes", set(done) - stored, set())
+    assert_increasing("resource versions", versions)
+    stored = {one["metadata"]["name"]: rv(one) for one in kube.items(DIRECT)}
+    assert_kept("the API server", dict(done), stored)
     same("state", state(kube, members), before)
     # From the history, since the API server does not cache secrets.
     with kube.watch(DIRECT, versions[0]) as stream:
@@ -83,7 +84,7 @@ def check(kube: ControlPlane, members: Members, writer: Writer, before: dict[str
     same("missed events", set(versions[1:]) - seen, set())
 
 
-def run(kube: ControlPlane, members: Members, keys: int, pause: float | None) -> None:
+def run(kube: ControlPlane, members: Cluster, keys: int, pause: float | None) -> None:
     add_keys(members, keys)
     kube.start_apiserver("0")
     kube.kubectl("create", "namespace", "t")
@@ -101,35 +102,51 @@ def run(kube: ControlPlane, members: Members, keys: int, pause: float | None) ->
     def report(what: str, since: int, stopped: float) -> None:
         figure(f"{keys} keys, {what}: from stopped to serving, s", time.monotonic() - stopped)
         figure(f"{keys} keys, {what}: longest time without a write, s", writer.longest_gap(since))
-        figure(f"{keys} keys, {what}: peak memory of a member, MiB", members.peak_memory_mib())
+        figure(f"{keys} keys, {what}: peak memory of a member, MiB", peak_memory_mib(members))
         check(kube, members, writer, before)
 
     since = len(writer.done)
-    members.stop(pause)
+    if pause:
+        # Each member has that long to see writes that the one before it misses.
+        for node in members.nodes:
+            members.stop(node, how=SIGTERM)
+            time.sleep(pause)
+    else:
+        members.stop(*members.nodes, how=SIGTERM)
     stopped = time.monotonic()
-    members.run(members.binaries / "gryadka-etcd")
+    members.program = our_program("gryadka-etcd")
+    members.start_all()
     report("to gryadka-etcd", since, stopped)
 
     since, snapshot = len(writer.done), members.directory / "snapshot.db"
     with writer.writing:
         stopped = time.monotonic()
         save_last_snapshot(members, snapshot)
-    members.restore(snapshot)
-    members.run(etcd_program("etcd"))
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda node: offline(members, node, "restore", snapshot), members.nodes))
+    members.program = etcd_program("etcd")
+    members.start_all()
     report("back to etcd", since, stopped)
     assert kube.running["kube-apiserver"].poll() is None, "the API server exited"
 
 
-def save_last_snapshot(members: Members, snapshot: Path) -> None:
+def save_last_snapshot(members: Cluster, snapshot: Path) -> None:
     """The leader stops last, so that it has every entry of the others."""
     leader = members.leader()
-    followers = [members.processes[node] for node in members.nodes if node != leader]
-    for process in followers:
-        process.terminate()
-    for process in followers:
-        process.wait()
-    members.stop()
-    members.offline(leader, "save", snapshot)
+    members.stop(*(node for node in members.nodes if node != leader), how=SIGTERM)
+    members.stop(leader, how=SIGTERM)
+    offline(members, leader, "save", snapshot)
+
+
+def offline(members: Cluster, node: int, verb: str, snapshot: Path) -> None:
+    status = members.run(node, our_program("gryadka-etcd"), "snapshot", verb, snapshot)
+    assert status == 0, f"snapshot {verb} has failed; see {members.log(node)}"
+
+
+def peak_memory_mib(members: Cluster) -> float:
+    """Of the largest member."""
+    files = (Path(f"/proc/{process.pid}/status") for process in members.processes.values())
+    return max(int(file.read_text().split("VmHWM:")[1].split()[0]) for file in files) / 1024
 
 
 def main() -> None:
@@ -140,7 +157,7 @@ def main() -> None:
     options = parser.parse_args()
     with (
         workspace() as directory,
-        Members(directory) as members,
+        Cluster("etcd", directory, program=etcd_program("etcd")) as members,
         closing(ControlPlane(members, options.binaries, None)) as kube,
     ):
         run(kube, members, options.keys, 2 if options.one_by_one else None)

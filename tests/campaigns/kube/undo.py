@@ -9,10 +9,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
+from cluster import Cluster
 from harness import figure, wait_for
 from kube.checks import data, resource, rv, same
 from kube_control_plane import ControlPlane
-from stores import Store
 
 SHOP = "/api/v1/namespaces/shop"
 KINDS = ("/configmaps", "/secrets")
@@ -63,7 +63,7 @@ def wait_for_garbage_collector(kube: ControlPlane) -> None:
 
 def undo_deletion(kind: str, directory: Path, binaries: Path) -> int:
     """Returns the number of failed checks."""
-    with Store(kind, directory) as store, closing(ControlPlane(store, binaries, None)) as kube:
+    with Cluster(kind, directory) as store, closing(ControlPlane(store, binaries, None)) as kube:
         tool, archive = Path(os.environ["GRYADKA_BIN"]) / "gryadkactl", store.directory / "archive"
         variables = {"GRYADKA_ENDPOINTS": ",".join(store.urls)}
 

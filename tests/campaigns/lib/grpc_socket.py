@@ -5,7 +5,7 @@ import socket
 import struct
 from collections.abc import Iterator
 
-from stores import HOST
+from cluster import HOST
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 END_STREAM = ACK = 1

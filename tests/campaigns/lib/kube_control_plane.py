@@ -11,8 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from cluster import HOST, Cluster
 from harness import wait_for
-from stores import HOST, Store
 
 EVENT_TTL = 6
 
@@ -21,7 +21,7 @@ class ControlPlane:
     """`fault` is injected while the concurrent writers run."""
 
     def __init__(
-        self, store: Store, binaries: Path, fault: Callable[[], None] | None, host: str = HOST
+        self, store: Cluster, binaries: Path, fault: Callable[[], None] | None, host: str = HOST
     ) -> None:
         self.store, self.binaries, self.fault, self.host = store, binaries, fault, host
         self.directory = store.directory / "kube"

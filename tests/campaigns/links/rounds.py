@@ -16,11 +16,11 @@ from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from cluster import KINDS
 from harness import figure, say, wait_for, workspace
 from links.scenes import SCENES
-from stores import KINDS
 from links.wan import Link, Wan
-from links.wan_cluster import VOTERS, Cluster, Failed
+from links.wan_cluster import VOTERS, Failed, WanCluster
 
 PHASES, PHASE_SECONDS = 2, 5
 MAX_VALUE_BYTES = 1 << 20
@@ -48,7 +48,7 @@ def draw_link(dice: random.Random) -> Link:
 class Clients:
     """Each value is a unique number with padding, whose length the value states too."""
 
-    def __init__(self, cluster: Cluster, result: Result) -> None:
+    def __init__(self, cluster: WanCluster, result: Result) -> None:
         self.cluster, self.result = cluster, result
         self.history: list[dict[str, object]] = []
         self.numbers = itertools.count(1)
@@ -87,7 +87,7 @@ class Clients:
 def run_round(kind: str, seed: int, parent: Path, porcupine: Path) -> Result:
     dice, result, directory = random.Random(seed), Result(kind), parent / f"{kind}-{seed}"
     is_odd = seed % 2 == 1
-    with Wan(len(VOTERS), is_odd) as wan, Cluster(kind, wan, directory, is_odd) as cluster:
+    with Wan(len(VOTERS), is_odd) as wan, WanCluster(kind, wan, directory, is_odd) as cluster:
         clients = Clients(cluster, result)
         work = [*itertools.product(VOTERS, "ab"), (dice.choice(VOTERS), "large")]
         phases = [{pair: draw_link(dice) for pair in wan.pairs()} for _ in range(PHASES)]
@@ -153,6 +153,13 @@ def is_linearizable(history: list[dict[str, object]], directory: Path, porcupine
     return all_exit_with(0, "history.jsonl", history)
 
 
+def try_checkers(directory: Path, porcupine: Path) -> None:
+    """Fails before the first round unless both tell a good history from one with a stale read."""
+    write = {"process": 1, "f": "write", "key": "a", "value": 1}
+    history = [{**write, "type": "invoke"}, {**write, "type": "ok"}]
+    assert is_linearizable(history, directory, porcupine), "a checker rejects a single write"
+
+
 def catch_up_goal(kind: str, of_all_kinds: list[Result]) -> float | None:
     """CASPaxos may take twice as long as Raft does on the same links."""
     on_raft = [it.catch_up_seconds for it in of_all_kinds if it.kind == "raft"]
@@ -189,6 +196,7 @@ def main() -> None:
             for name, kind in itertools.product(options.scenes or SCENES, options.kinds):
                 SCENES[name](kind, directory / f"{name}-{kind}")
             return
+        try_checkers(directory, options.porcupine)
         seeds = range(options.first, options.first + options.rounds)
         with ProcessPoolExecutor(options.jobs) as pool:
             runs = itertools.product(seeds, options.kinds)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from harness import figure, say, wait_for
 from links.wan import Link, Wan
-from links.wan_cluster import CLIENT, PEER, VOTERS, Cluster, Failed
+from links.wan_cluster import VOTERS, Failed, WanCluster
 
 STANDBY = 3
 MEGABYTE = "v" * 1_000_000
@@ -34,7 +34,7 @@ def goal(kind: str, value: float) -> float | None:
 def reads(kind: str, directory: Path) -> None:
     """Overlapping reads and the health check at 500 ms."""
     link = Link(round_trip=0.5)
-    with Wan(len(VOTERS)) as wan, Cluster(kind, wan, directory) as cluster:
+    with Wan(len(VOTERS)) as wan, WanCluster(kind, wan, directory) as cluster:
         first = 0 if kind == "caspaxos" else cluster.leader()
         # CASPaxos needs a second round trip to see that a missing key is no directory.
         for client in range(5):
@@ -62,7 +62,7 @@ def reads(kind: str, directory: Path) -> None:
 
 def large_values(kind: str, directory: Path) -> None:
     """A value of 1 MB is written through each member in turn, and read at the next one."""
-    with Wan(len(VOTERS)) as wan, Cluster(kind, wan, directory) as cluster:
+    with Wan(len(VOTERS)) as wan, WanCluster(kind, wan, directory) as cluster:
         for link in [Link(0.5), Link(0.02, 0, 1e6), Link(0.5, 0, 1e6)]:
             wan.set_all(link)
             failures, began = 0, time.monotonic()
@@ -79,7 +79,7 @@ def large_values(kind: str, directory: Path) -> None:
 
 def rivals(kind: str, directory: Path) -> None:
     """Each member writes 300 KB to one key at 1 Mbit/s, and small values to other keys meanwhile."""
-    with Wan(len(VOTERS)) as wan, Cluster(kind, wan, directory) as cluster:
+    with Wan(len(VOTERS)) as wan, WanCluster(kind, wan, directory) as cluster:
         cluster.put(0, "large", "v" * 300_000)
         wan.set_all(Link(0.005, 0, 1e6))
 
@@ -102,7 +102,7 @@ def standby(kind: str, directory: Path) -> None:
     """A learner behind 1 Mbit/s falls behind, and becomes the cluster when the voters are gone."""
     if kind != "raft":
         return
-    with Wan(STANDBY + 1) as wan, Cluster(kind, wan, directory) as cluster:
+    with Wan(STANDBY + 1) as wan, WanCluster(kind, wan, directory) as cluster:
         leader, acknowledged = cluster.leader(), {}
 
         def write(count: int) -> float:
@@ -115,24 +115,25 @@ def standby(kind: str, directory: Path) -> None:
             return statistics.median(times)
 
         def lag(site: int, metric: str) -> float:
-            text = cluster.send(site, "GET", "/metrics")[1].decode()
+            status, body = cluster.send(site, "GET", "/metrics")
+            assert status == 200, body
+            text = body.decode()
             return max(map(float, re.findall(rf"^{metric}\S* (.+)$", text, re.MULTILINE)), default=0)
 
         alone = write(100)
         for site in VOTERS:
             wan.set(site, STANDBY, Link(0.3, 0, 1e6))
-        cluster.v3(leader, "cluster/member/add", peerURLs=[cluster.url(STANDBY, PEER)], isLearner=True)
+        cluster.v3("cluster/member/add", peerURLs=[cluster.url(STANDBY, "peer")], isLearner=True)
         cluster.start(STANDBY, "--initial-cluster-state=existing")
         wait_for("the learner", lambda: cluster.succeeds(cluster.get, STANDBY, "k0"))
         time.sleep(3)
         figure("a write beside a lagging learner, relative to none", write(300) / alone, 1.25)
         figure("its lag according to the leader, s", lag(leader, "gryadka_replica_lag_seconds"))
         figure("its lag according to itself, s", lag(STANDBY, "gryadka_learner_lag_seconds"))
-        for site in [*VOTERS, STANDBY]:
-            cluster.kill(site)
+        cluster.stop(*VOTERS, STANDBY)
         cluster.start(STANDBY, "--force-new-cluster")
-        cluster.wait_until_it_serves(STANDBY)
-        said = re.findall(r"acknowledged before ([-\dT:]+Z)", cluster.log(STANDBY))[0]
+        cluster.wait_until_healthy()
+        said = re.findall(r"acknowledged before ([-\dT:]+Z)", cluster.log(STANDBY).read_text())[0]
         lost = [at for key, at in acknowledged.items() if cluster.get(STANDBY, key) is None]
         promised = datetime.fromisoformat(said).timestamp()
         figure("lost writes", len(lost))
@@ -142,12 +143,12 @@ def standby(kind: str, directory: Path) -> None:
 
 def handshakes(kind: str, directory: Path) -> None:
     """1,500 TLS clients that are 100 ms away connect at once."""
-    with Wan(STANDBY + 1) as wan, Cluster(kind, wan, directory, has_tls=True) as cluster:
+    with Wan(STANDBY + 1) as wan, WanCluster(kind, wan, directory, has_tls=True) as cluster:
         wan.set(0, STANDBY, Link(0.1))
         request = f"GET /version HTTP/1.1\r\nHost: {wan.hosts[0]}\r\n\r\n".encode()
 
         async def visit(kept: list[object]) -> bool:
-            reader, writer = await asyncio.open_connection(wan.hosts[0], CLIENT, ssl=cluster.tls)
+            reader, writer = await asyncio.open_connection(wan.hosts[0], cluster.port(0), ssl=cluster.tls)
             kept.append(writer)
             writer.write(request)
             return (await reader.readline()).startswith(b"HTTP/1.1 200")

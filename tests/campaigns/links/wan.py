@@ -94,9 +94,6 @@ class Wan:
         finally:
             check(LIBC.setns(self.home, CLONE_NEWNET))
 
-    def address(self, site: int, port: int) -> str:
-        return f"[{self.hosts[site]}]:{port}" if self.is_ipv6 else f"{self.hosts[site]}:{port}"
-
     def pairs(self) -> list[tuple[int, int]]:
         return list(itertools.combinations(self.sites, 2))
 

@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from members import replaced_hosts
+from cluster import NODES, Cluster
 from grpc_calls import GRANT, KEEP_ALIVE, PUT, RANGE, WATCH, Calls, encode, request
 from harness import figure, say, wait_for, workspace
+from members import replaced_hosts
 from overload.modest_client import expect
-from stores import NODES, Store
 
 Job = Callable[[Calls, int], Iterator[None]]
 CLIENTS_PER_JOB = 2
@@ -75,7 +75,7 @@ def clients(ports: list[int], errors: list[str], steps: list[float]) -> Iterator
 
 
 @contextmanager
-def reset(store: Store, node: int) -> Iterator[None]:
+def reset(store: Cluster, node: int) -> Iterator[None]:
     """Resets each connection to or from the node's peers that carries a packet meanwhile."""
     peers = ",".join(map(str, store.peer_ports))
     rules = [
@@ -93,7 +93,7 @@ def reset(store: Store, node: int) -> Iterator[None]:
 def leader_faults(part: str, parent: Path, rounds: int) -> None:
     errors: list[str] = []
     steps: list[float] = []
-    with Store("raft", parent) as store:
+    with Cluster("raft", parent) as store:
         wait_for("the members' names", lambda: all("name" in it for it in store.v3("cluster/member/list")["members"]))
         for _ in range(rounds):
             leader = store.leader()

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from harness import b64, figure, say, wait_for, workspace
+from history import assert_increasing, assert_kept
 from members.switch_site import PASSWORD, Site, Watch, Writer, pause
 
 OURS = Path(os.environ["GRYADKA_BIN"]) / "gryadka-etcd"
@@ -32,17 +33,14 @@ def killed_at_sync(number: int) -> list[str]:
 class Run:
     def __init__(self, site: Site, dice: random.Random, stack: ExitStack) -> None:
         self.site, self.dice, self.counts = site, dice, Counter[str]()
-        self.program = site.etcd / "etcd"
         self.voters = [0, 1, 2]
-        for member in self.voters:
-            site.start(member, self.program)
         self.insist(0, "kv/put", key=b64(b"first"))
         self.learner = dice.choice([None, None, "running", "unstarted"])
         if self.learner:
-            self.insist(0, "cluster/member/add", peerURLs=[site.peer(LEARNER)], isLearner=True)
+            self.insist(0, "cluster/member/add", peerURLs=[site.url(LEARNER, "peer")], isLearner=True)
             self.counts[f"with a learner that is {self.learner}"] += 1
         if self.learner == "running":
-            site.start(LEARNER, self.program)
+            site.start(LEARNER)
             self.wait("the learner", lambda: all(it.get("name") for it in self.members()))
         if dice.random() < 0.3:
             self.insist(0, "auth/user/add", name="root", password=PASSWORD)
@@ -57,13 +55,13 @@ class Run:
 
     def wait(self, what: str, condition: Callable[[], Any]) -> Any:
         def supervised() -> Any:
-            self.site.supervise(self.program)
+            self.site.supervise()
             return condition()
 
         return wait_for(what, supervised)
 
     def insist(self, member: int, path: str, **request: object) -> Any:
-        return self.wait(path, lambda: self.site.call(member, path, **request))
+        return self.wait(path, lambda: self.site.as_root(member, path, **request))
 
     def members(self) -> list[Any]:
         return self.insist(self.voters[0], "cluster/member/list")["members"]
@@ -83,7 +81,7 @@ class Run:
         self.write_on()
         if dice.random() < 0.3:
             dead = self.voters.pop(dice.randrange(3))
-            site.stop(dead, signal.SIGKILL)
+            site.stop(dead)
             self.counts["with a dead member"] += 1
             self.write_on()
         for member in site.processes:
@@ -99,14 +97,14 @@ class Run:
         if self.watch.process.poll() is not None:
             self.counts[f"in which the watch ended under etcd: {self.watch.last_words()}"] += 1
             self.watch.resume()
-        self.program = OURS
+        site.program = OURS
         for member in members:
             killer = killed_at_sync(dice.randint(1, 16)) if dice.random() < 0.3 else []
-            site.start(member, *killer, OURS)
+            site.start(member, wrapper=killer)
             pause(dice, 2)
         self.write_on()
         if dead is not None and dice.random() < 0.5:
-            site.start(dead, OURS)
+            site.start(dead)
             self.voters.append(dead)
             self.counts["in which the dead member returned"] += 1
         self.verify()
@@ -116,10 +114,10 @@ class Run:
         site, dice = self.site, self.dice
         leader_id = self.insist(self.voters[0], "maintenance/status")["leader"]
         url = next(url for id_, url, _ in self.identities if id_ == leader_id)
-        leader = next(member for member in self.voters if site.peer(member) == url)
+        leader = next(member for member in self.voters if site.url(member, "peer") == url)
         members = self.shuffled()
         for member in sorted(members, key=lambda it: it == leader):
-            site.stop(member, dice.choice(SIGNALS))
+            site.stop(member, how=dice.choice(SIGNALS))
         assert site.run(leader, OURS, "snapshot", "save", snapshot) == 0, "snapshot save fails"
         # The member that has been dead since before the switch may come back too.
         members += [it for it in range(3) if it not in members and dice.random() < 0.5]
@@ -133,9 +131,9 @@ class Run:
         if self.watch.process.poll() is not None:
             self.counts[f"in which it ended on the way back: {self.watch.last_words()}"] += 1
             self.watch.resume()
-        self.program, self.voters = site.etcd / "etcd", [it for it in members if it != LEARNER]
+        site.program, self.voters = site.etcd / "etcd", [it for it in members if it != LEARNER]
         for member in members:
-            site.start(member, self.program)
+            site.start(member)
         self.write_on()
         self.verify()
 
@@ -143,14 +141,14 @@ class Run:
         written = [dict(it.revisions) for it in self.writers]
         leases = {it for writer in self.writers for it in writer.leases}
         users = [it for writer in self.writers for it in writer.users]
-        for revisions in map(list, map(dict.values, written)):
-            assert revisions == sorted(set(revisions)), "a revision went back"
-        acknowledged = {pair for it in written for pair in it.items()}
+        for revisions in written:
+            assert_increasing("a writer's revisions", revisions.values())
+        acknowledged = dict(pair for it in written for pair in it.items())
         everything = {"key": b64(b"w/"), "range_end": b64(b"w0"), "keys_only": True}
         for member in self.voters:
             pairs = self.insist(member, "kv/range", **everything)["kvs"]
             stored = {(b64decode(it["key"]).decode(), int(it["mod_revision"])) for it in pairs}
-            assert acknowledged <= stored, f"member {member} lost {acknowledged - stored}"
+            assert_kept(f"member {member}", acknowledged, dict(stored))
             listed = self.insist(member, "lease/leases").get("leases", [])
             assert leases <= {int(it["ID"]) for it in listed}, f"member {member} lost a lease"
             listed = self.insist(member, "auth/user/list").get("users", [])
@@ -167,8 +165,7 @@ class Run:
             return stored <= set(self.watch.events())
 
         self.wait("the watch", has_seen_all)
-        revisions = [revision for _, revision in self.watch.events()]
-        assert revisions == sorted(set(revisions)), "the watch saw a revision twice"
+        assert_increasing("the watch", (revision for _, revision in self.watch.events()))
         self.counts["acknowledged writes"] = len(acknowledged)
 
 
@@ -178,7 +175,7 @@ def run_seed(parent: Path, releases: list[Path], seed: int) -> Counter[str]:
     host = f"127.1.{seed // 250 % 250}.{seed % 250 + 1}"
     site = Site(directory, host, releases[seed % len(releases)], dice.choice([20, 100_000]))
     try:
-        with closing(site), ExitStack() as stack:
+        with site, ExitStack() as stack:
             run = Run(site, dice, stack)
             run.to_gryadka()
             run.to_etcd("back.db")

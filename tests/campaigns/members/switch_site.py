@@ -1,6 +1,5 @@
 """Members that run etcd or gryadka-etcd on one directory, and the clients of a switch."""
 
-import http.client
 import json
 import os
 import random
@@ -8,101 +7,58 @@ import subprocess
 import threading
 import time
 from base64 import b64decode
-from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
+from cluster import Cluster, etcd_program
 from harness import b64
-from stores import etcd_program
 
 ENVIRONMENT = {"PATH": os.environ["PATH"], "ETCDCTL_API": "3"}
 PASSWORD = "secret"
 
 
-class Site:
+class Site(Cluster):
     """Up to four members on a loopback address of their own."""
 
     def __init__(self, directory: Path, host: str, etcd: Path, snapshot_count: int) -> None:
-        self.directory, self.host, self.etcd = directory, host, etcd
-        self.snapshot_count = snapshot_count
+        super().__init__(
+            "etcd",
+            directory,
+            program=etcd / "etcd",
+            flags=[f"--snapshot-count={snapshot_count}", "--bcrypt-cost=4"],
+            hosts=dict.fromkeys(range(4), host),
+            names={member: f"m{member}" for member in range(4)},
+            request_seconds=2,
+        )
+        self.etcd = etcd
         self.has_auth = False
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
         self.tokens: dict[int, str] = {}
         self.kills = 0
 
-    def peer(self, member: int) -> str:
-        return f"http://{self.host}:{2380 + 10 * member}"
-
-    def client(self, member: int) -> str:
-        return f"http://{self.host}:{2379 + 10 * member}"
-
-    def flags(self, member: int) -> list[str]:
-        cluster = ",".join(f"m{n}={self.peer(n)}" for n in range(max(3, member + 1)))
-        return [
-            f"--name=m{member}",
-            f"--data-dir=m{member}",
-            f"--listen-client-urls={self.client(member)}",
-            f"--advertise-client-urls={self.client(member)}",
-            f"--listen-peer-urls={self.peer(member)}",
-            f"--initial-advertise-peer-urls={self.peer(member)}",
-            f"--initial-cluster={cluster}",
-            f"--initial-cluster-state={'new' if member < 3 else 'existing'}",
-            f"--snapshot-count={self.snapshot_count}",
-            "--bcrypt-cost=4",
-        ]
-
-    def spawn(self, words: list[Any], log: str) -> subprocess.Popen[bytes]:
-        with (self.directory / log).open("ab") as out:
-            return subprocess.Popen(
-                words, cwd=self.directory, env=ENVIRONMENT, stdout=out, stderr=out
-            )
-
-    def start(self, member: int, *program: Any) -> None:
-        self.processes[member] = self.spawn([*program, *self.flags(member)], f"m{member}.log")
-
-    def run(self, member: int, *words: Any) -> int:
-        """Runs a command with the member's flags, and returns its status."""
-        return self.spawn([*words, *self.flags(member)], f"m{member}.log").wait()
-
-    def supervise(self, program: Path) -> None:
+    def supervise(self) -> None:
         """Like `Restart=on-abnormal`."""
         for member, process in list(self.processes.items()):
             status = process.poll()
             assert status in (None, -9), f"member {member} exited with {status}"
             if status is not None:
                 self.kills += 1
-                self.start(member, program)
+                self.start(member)
 
-    def stop(self, member: int, signal: int) -> None:
-        process = self.processes.pop(member)
-        process.send_signal(signal)
-        process.wait()
-
-    def close(self) -> None:
-        for member in list(self.processes):
-            self.stop(member, 9)
-
-    def call(self, member: int, path: str, **request: object) -> Any:
-        """The response of the JSON gateway, or None."""
+    def as_root(self, member: int, path: str, **request: object) -> Any:
+        """Like `call`, with a login once the cluster needs one."""
         if self.has_auth and member not in self.tokens:
-            login = self._post(member, "auth/authenticate", {"name": "root", "password": PASSWORD})
+            login = self.call(member, "auth/authenticate", name="root", password=PASSWORD)
             if not login:
                 return None
             self.tokens[member] = login["token"]
-        response = self._post(member, path, request, self.tokens.get(member))
+        response = self.call(member, path, self.tokens.get(member), **request)
         if response is None:
             self.tokens.pop(member, None)
         return response
 
-    def _post(self, member: int, path: str, request: object, token: str | None = None) -> Any:
-        connection = http.client.HTTPConnection(self.host, 2379 + 10 * member, timeout=2)
-        with closing(connection), suppress(OSError, http.client.HTTPException):
-            headers = {"Authorization": token} if token else {}
-            connection.request("POST", f"/v3/{path}", json.dumps(request), headers)
-            response = connection.getresponse()
-            if response.status == 200:
-                return json.load(response)
-        return None
+    def _etcd_flags(self, node: int) -> list[str]:
+        state = f"--initial-cluster-state={'new' if node in self.nodes else 'existing'}"
+        return [*super()._etcd_flags(node), f"--data-dir={self.name(node)}", state]
 
 
 class Writer(threading.Thread):
@@ -126,17 +82,17 @@ class Writer(threading.Thread):
         member, key, kind = self.dice.randrange(3), f"{self.prefix}{number}", self.dice.random()
         put = {"key": b64(key.encode()), "value": b64(b"v" * self.dice.choice([1, 100, 3000]))}
         if kind < 0.05:
-            response = self.site.call(member, "lease/grant", TTL=3600)
+            response = self.site.as_root(member, "lease/grant", TTL=3600)
             self.leases.extend([int(response["ID"])] if response else [])
         elif kind < 0.07:
-            response = self.site.call(member, "auth/user/add", name=key, password=PASSWORD)
+            response = self.site.as_root(member, "auth/user/add", name=key, password=PASSWORD)
             self.users.extend([key] if response else [])
         else:
             absent = [{"key": put["key"], "target": "VERSION", "version": 0}]
             txn = {"compare": absent, "success": [{"request_put": put}]}
             leased = {**put, "lease": self.leases[-1] if self.leases else 0}
             path, request = ("kv/txn", txn) if kind < 0.4 else ("kv/put", leased)
-            if response := self.site.call(member, path, **request):
+            if response := self.site.as_root(member, path, **request):
                 self.revisions[key] = int(response["header"]["revision"])
         return bool(response)
 
@@ -152,11 +108,12 @@ class Watch:
 
     def resume(self) -> None:
         seen = self.events()
-        endpoints = ",".join(self.site.client(member) for member in range(3))
+        endpoints = ",".join(self.site.urls)
         words = [self.etcdctl, f"--endpoints={endpoints}", "--dial-timeout=60s", "-wjson"]
         words += [f"--user=root:{PASSWORD}"] * self.site.has_auth
         words += ["watch", "--prefix", "w/", f"--rev={seen[-1][1] + 1 if seen else 1}"]
-        self.process = self.site.spawn(words, "watch.log")
+        with (self.site.directory / "watch.log").open("a") as log:
+            self.process = subprocess.Popen(words, env=ENVIRONMENT, stdout=log, stderr=log)
 
     def events(self) -> list[tuple[str, int]]:
         log = self.site.directory / "watch.log"

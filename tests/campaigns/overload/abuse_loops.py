@@ -10,8 +10,8 @@ from ctypes import c_longlong
 from dataclasses import dataclass, field
 from multiprocessing import Event, RawValue, synchronize
 
+from cluster import HOST
 from grpc_calls import Calls
-from stores import HOST
 
 Behaviour = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 RETRY_SECONDS = 0.5

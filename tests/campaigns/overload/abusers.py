@@ -5,9 +5,6 @@ from collections.abc import Callable
 from contextlib import closing
 from dataclasses import dataclass
 
-from redis_api import respdiff
-from overload.abuse_loops import Abuse, drive, flood, hold, read_slowly, upload_slowly
-from overload.fairness_site import ABUSER, LARGE_VALUE, http_request, password
 from grpc_calls import (
     AUTHENTICATE,
     KEEP_ALIVE,
@@ -19,6 +16,9 @@ from grpc_calls import (
     request,
 )
 from grpc_socket import END_STREAM
+from overload.abuse_loops import Abuse, drive, flood, hold, read_slowly, upload_slowly
+from overload.fairness_site import ABUSER, LARGE_VALUE, http_request, password
+from redis_api import respdiff
 
 # A node with this open-file limit runs out of connections soon.
 FEW_FILES = 4096

@@ -10,12 +10,12 @@ from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 
-from redis_api import respdiff
-from overload.fairness_site import ADMIN, V2, Node, Redis, Site, http_request, password
+from cluster import HOST
 from grpc_calls import RANGE, TIMEOUT, Calls
 from harness import figure, say
+from overload.fairness_site import ADMIN, V2, Node, Redis, Site, http_request, password
 from overload.modest_client import FAILURES
-from stores import HOST
+from redis_api import respdiff
 
 USERS = [f"user{number}" for number in range(1000)]
 FIRST_ADDRESS = ipaddress.IPv4Address("127.1.0.1")

@@ -2,25 +2,20 @@
 
 import argparse
 import asyncio
-import json
 import os
 import subprocess
 import time
-import urllib.request
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from harness import figure, say, wait_for, workspace
+from cluster import HOST, NODES, Cluster
+from harness import figure, say, workspace
 
-NODES = (1, 2, 3)
 TTL_SECONDS = 5
 PIPELINE = 16
 SAMPLE_SECONDS = 5
 MIB = 1 << 20
-# The first port of each kind; node n adds n.
-PORTS = {"redis": 8050, "client": 8000, "peer": 8100, "admin": 8200}
-ACCEPTOR_PORT = 6380
 # What may remain afterwards. The store keeps a few segments of 64 MiB for reuse.
 MEMORY_LEFT_MIB = 64
 DISK_LEFT_MIB = 256
@@ -38,78 +33,28 @@ class Sample(NamedTuple):
     oldest_seconds: float
 
 
-class Cluster:
-    def __init__(self, directory: Path, has_redis: bool, retain: float) -> None:
-        self.directory, self.has_redis = directory, has_redis
-        self.programs = Path(os.environ["GRYADKA_BIN"])
-        self.processes: dict[int, list[subprocess.Popen[bytes]]] = {}
-        directory.mkdir()
-        (directory / "cluster.json").write_text(json.dumps(self._file(retain)))
-        deploy = [self.programs / "gryadkactl", "deploy", "cluster.json", "--out", "nodes"]
-        subprocess.run(deploy, cwd=directory, check=True, capture_output=True)
+def compact_redis(cluster: Cluster) -> None:
+    """Redis rewrites its append-only file and frees pages only when it grows."""
+    for node in cluster.acceptors:
+        for command in ("BGREWRITEAOF", "MEMORY PURGE"):
+            line = f"redis-cli -p {cluster.port(node, 'acceptor')} {command}"
+            subprocess.run(line.split(), check=True, capture_output=True)
 
-    def _file(self, retain: float) -> dict[str, object]:
-        def acceptor(n: int) -> dict[str, object]:
-            if self.has_redis:
-                return {"storage": {"host": "127.0.0.1", "port": ACCEPTOR_PORT + n}}
-            return {"node": f"p{n}", "storage": {"embedded": {}}}
 
-        def node(n: int) -> dict[str, object]:
-            listen = {name: f"127.0.0.1:{port + n}" for name, port in PORTS.items()}
-            return {"listen": listen, "data_dir": f"data/p{n}"}
-
-        quorum = {"acceptors": [f"a{n}" for n in NODES], "quorum": {"read": 2, "write": 2}}
-        return {
-            "nodes": {f"p{n}": node(n) for n in NODES},
-            "acceptors": {f"a{n}": acceptor(n) for n in NODES},
-            "proposers": {f"p{n}": {"node": f"p{n}", **quorum} for n in NODES},
-            "collection": {"retain_ms": round(retain * 1000)},
-        }
-
-    def start(self, n: int) -> None:
-        commands = [[str(self.programs / "gryadka"), f"nodes/p{n}.json"]]
-        if self.has_redis:
-            (self.directory / f"data/r{n}").mkdir(parents=True, exist_ok=True)
-            redis = f"--port {ACCEPTOR_PORT + n} --bind 127.0.0.1 --dir data/r{n} --appendonly yes"
-            commands.append(["redis-server", *redis.split(), "--appendfsync", "always", "--save", ""])
-        with (self.directory / f"p{n}.log").open("a") as log:
-            self.processes[n] = [
-                subprocess.Popen(command, cwd=self.directory, stdout=log, stderr=log)
-                for command in commands
-            ]
-
-    def kill(self, n: int) -> None:
-        for process in self.processes.pop(n, []):
-            process.kill()
-            process.wait()
-
-    def compact_redis(self) -> None:
-        """Redis rewrites its append-only file and frees pages only when it grows."""
-        for n in NODES if self.has_redis else ():
-            for command in ("BGREWRITEAOF", "MEMORY PURGE"):
-                arguments = ["redis-cli", "-p", str(ACCEPTOR_PORT + n), *command.split()]
-                subprocess.run(arguments, check=True, capture_output=True)
-
-    def get(self, n: int, path: str) -> str:
-        """The body, or nothing if the node does not serve it."""
-        url = f"http://127.0.0.1:{PORTS['admin'] + n}{path}"
-        with suppress(OSError), urllib.request.urlopen(url, timeout=10) as response:
-            return str(response.read().decode())
-        return ""
-
-    def usage(self, n: int) -> list[float]:
-        """The fields of a `Sample` from the memory on."""
-        memory = disk = 0
-        for process in self.processes.get(n, []):
-            with suppress(OSError):
-                pages = int(Path(f"/proc/{process.pid}/statm").read_text().split()[1])
-                memory += pages * os.sysconf("SC_PAGE_SIZE")
-        for file in self.directory.glob(f"data/?{n}/**/*"):
-            with suppress(OSError):
-                disk += file.stat().st_size
-        metrics = dict(line.rpartition(" ")[::2] for line in self.get(n, "/metrics").splitlines())
-        names = ("ttl_keys", "deleted_keys", "deleted_keys_oldest_seconds")
-        return [memory / MIB, disk / MIB, *(float(metrics.get(f"gryadka_{it}", 0)) for it in names)]
+def usage(cluster: Cluster, node: int) -> list[float]:
+    """The fields of a `Sample` from the memory on."""
+    memory = disk = 0
+    for process in filter(None, [cluster.processes.get(node), cluster.acceptors.get(node)]):
+        with suppress(OSError):
+            pages = int(Path(f"/proc/{process.pid}/statm").read_text().split()[1])
+            memory += pages * os.sysconf("SC_PAGE_SIZE")
+    for file in cluster.directory.glob(f"{cluster.name(node)}*/**/*"):
+        with suppress(OSError):
+            disk += file.stat().st_size
+    lines = cluster.send(node, "GET", "/metrics")[1].decode().splitlines()
+    metrics = dict(line.rpartition(" ")[::2] for line in lines)
+    names = ("ttl_keys", "deleted_keys", "deleted_keys_oldest_seconds")
+    return [memory / MIB, disk / MIB, *(float(metrics.get(f"gryadka_{it}", 0)) for it in names)]
 
 
 class Run:
@@ -120,7 +65,7 @@ class Run:
         self.samples: list[Sample] = []
 
     def sample(self) -> Sample:
-        highest = map(max, zip(*map(self.cluster.usage, NODES), strict=True))
+        highest = map(max, zip(*(usage(self.cluster, node) for node in NODES), strict=True))
         sample = Sample(time.monotonic() - self.began, self.sent, *highest)
         say(" ".join(f"{name}={value:.0f}" for name, value in sample._asdict().items()))
         self.samples.append(sample)
@@ -129,7 +74,7 @@ class Run:
     async def write(self, node: int) -> None:
         while self.sent < self.keys:
             with suppress(OSError, asyncio.IncompleteReadError):
-                reader, writer = await asyncio.open_connection("127.0.0.1", PORTS["redis"] + node)
+                reader, writer = await asyncio.open_connection(HOST, self.cluster.redis_ports[node])
                 try:
                     await self.pipeline(reader, writer)
                 finally:
@@ -150,9 +95,9 @@ class Run:
         while self.sent < self.keys // 2:
             await asyncio.sleep(0.1)
         say("node 3 is down")
-        self.cluster.kill(3)
+        self.cluster.stop(2)
         await asyncio.sleep(self.options.outage)
-        self.cluster.start(3)
+        self.cluster.start(2)
         say("node 3 is back")
 
     async def flood(self) -> None:
@@ -168,7 +113,7 @@ class Run:
         deadline = time.monotonic() + 6 * self.options.retain + 120
         while (last := self.sample()).ttl_keys + last.tombstones and time.monotonic() < deadline:
             time.sleep(SAMPLE_SECONDS)
-        self.cluster.compact_redis()
+        compact_redis(self.cluster)
         for _ in range(60 // SAMPLE_SECONDS):
             time.sleep(SAMPLE_SECONDS)
             last = self.sample()
@@ -215,18 +160,18 @@ def main() -> None:
     options = parser.parse_args()
     if options.keys < 100 or options.connections < 3 or min(options.outage, options.retain) < 0:
         parser.error("it needs 100 keys, 3 connections, and times that are not negative")
+    collection = {"retain_ms": round(options.retain * 1000)}
     with workspace() as directory:
         for store in options.stores:
-            cluster = Cluster(directory / store, store == "redis", options.retain)
-            try:
-                for n in NODES:
-                    cluster.start(n)
-                wait_for("the nodes", lambda it=cluster: all(it.get(n, "/readyz") for n in NODES))
+            with Cluster(
+                "caspaxos",
+                directory,
+                settings={"redis_order": "connection", "collection": collection},
+                serves_redis=True,
+                has_redis_acceptors=store == "redis",
+            ) as cluster:
                 keys = options.keys // 10 if store == "redis" else options.keys
                 measure(store, Run(cluster, keys, options))
-            finally:
-                for n in NODES:
-                    cluster.kill(n)
 
 
 if __name__ == "__main__":

@@ -12,13 +12,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import mkdtemp
 
+from cluster import HOST
+from harness import figure, say, workspace
 from overload import crowds
 from overload.abuse_loops import Abuse
 from overload.abusers import ABUSERS, FEW_FILES
-from overload.fairness_site import ABUSER, APIS, LARGE_VALUE, LISTED, MODEST, OURS, running
-from harness import figure, say, workspace
+from overload.fairness_site import (
+    ABUSER,
+    APIS,
+    LARGE_VALUE,
+    LISTED,
+    MODEST,
+    OURS,
+    running,
+)
 from overload.modest_client import ModestClient
-from stores import HOST
 
 TITLES = {"raft": "Raft", "caspaxos": "CASPaxos", "etcd": "etcd", "redis": "Redis"}
 OTHER_ADDRESS = "127.0.0.2"
@@ -95,7 +103,7 @@ def run_case(
             is_at_peak = abuse.at_peak.wait(RAMP_SECONDS)
             time.sleep(seconds)
             clients = node.clients() if node else []
-        log = node.log() if node else []
+        log = node.log(0).read_text().splitlines() if node else []
 
     slowest, step = max(modest.steps)
     say(

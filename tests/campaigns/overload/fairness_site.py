@@ -12,11 +12,11 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any
 
-from redis_api import respdiff
+from cluster import HOST, Cluster
 from grpc_calls import PUT, TIMEOUT, Calls
-from harness import b64, wait_for
+from harness import b64
+from redis_api import respdiff
 from redis_api.differential import REFERENCE_PORT, redis_server
-from stores import HOST, Store
 
 APIS = {"raft": ["v3"], "caspaxos": ["v2", "redis"], "etcd": ["v3"], "redis": ["redis"]}
 OURS = ["raft", "caspaxos"]
@@ -75,7 +75,7 @@ class Redis(respdiff.Connection):
         return value
 
 
-class Node(Store):
+class Node(Cluster):
     """Has a users file if `users` names any, and etcd's Auth service otherwise."""
 
     def __init__(
@@ -89,7 +89,8 @@ class Node(Store):
         super().__init__(kind, parent, size=1, serves_redis=kind == "caspaxos")
         self.users = users
         self.budget_mib = budget_mib
-        self.open_files = open_files
+        if open_files:
+            self.wrapper = lambda _: ["prlimit", f"--nofile={open_files}"]
 
     def clients(self) -> list[dict[str, Any]]:
         """What `gryadkactl clients` shows, except the administrator, who loads the keys."""
@@ -102,9 +103,6 @@ class Node(Store):
         )
         shown = json.loads(run.stdout)["clients"] if run.returncode == 0 else []
         return [client for client in shown if client["user"] != ADMIN]
-
-    def log(self) -> list[str]:
-        return (self.directory / "n1.log").read_text().splitlines()
 
     def enable_auth(self) -> None:
         everything = {"permType": "READWRITE", "key": b64(b"\0"), "range_end": b64(b"\0")}
@@ -131,23 +129,9 @@ class Node(Store):
             (self.directory / "users.json").write_text(json.dumps(users))
         return file
 
-    def _command(self, node: int) -> list[str]:
-        limit = ["prlimit", f"--nofile={self.open_files}"] if self.open_files else []
-        return limit + super()._command(node)
-
-    def _wait_until_healthy(self) -> None:
-        def writes() -> bool:
-            assert self.processes[0].poll() is None, "the node exited"
-            try:
-                with closing(V2(self.ports[0], ADMIN)) as client:
-                    return bool(client.call("PUT", "probe", "value=1"))
-            except OSError:
-                return False
-
-        if self.users:
-            wait_for(f"{self.kind} to accept writes", writes)
-        else:
-            super()._wait_until_healthy()
+    def serves(self, node: int) -> bool:
+        token = f"Bearer {password(ADMIN)}" if self.users else None
+        return self.send(node, "PUT", "/v2/keys/probe", "value=1", token)[0] in (200, 201)
 
 
 @dataclass

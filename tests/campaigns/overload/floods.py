@@ -7,9 +7,9 @@ import time
 from collections.abc import Generator
 from contextlib import ExitStack, closing
 
+from cluster import HOST, Cluster
 from grpc_calls import GRANT, Calls, encode, request
 from grpc_socket import prefixed, varint
-from stores import HOST, Store
 
 SOURCE = "127.0.0.66"
 TIMEOUT = 30
@@ -27,7 +27,7 @@ def second_field(message: bytes) -> bytes:
 
 
 class Flood:
-    def __init__(self, name: str, store: Store, key_bytes: int) -> None:
+    def __init__(self, name: str, store: Cluster, key_bytes: int) -> None:
         self.api, self.kind = name.split("-")
         self.store = store
         numbers = itertools.cycle(range(100)) if self.kind == "versions" else itertools.count()

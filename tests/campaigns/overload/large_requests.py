@@ -3,10 +3,10 @@
 import time
 from contextlib import closing
 
-from overload.floods import SOURCE, Flood
+from cluster import Cluster
 from grpc_calls import PUT, RANGE, WATCH, Calls, decode, encode, request
 from harness import b64, wait_for
-from stores import Store
+from overload.floods import SOURCE, Flood
 
 TIMEOUT = 120
 FLOODED = ("flood/", "flood0")
@@ -35,7 +35,7 @@ def send_large_requests(flood: Flood) -> None:
         wait_for("the deletion", lambda: store.request(0, "GET", "flood", quorum="true")[0] == 404)
 
 
-def delete_watched(store: Store) -> int:
+def delete_watched(store: Cluster) -> int:
     """Deletes the v3 keys under a watcher with fragments and one without. Returns the revision."""
     last = store.v3("kv/range", key=b64(b"flood/"))["header"]["revision"]
     revision = int(last) + 1

@@ -8,14 +8,13 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
-from http.client import HTTPConnection
 from pathlib import Path
 from tempfile import mkdtemp
 
-from overload.floods import FLOODS, SOURCE, Flood
+from cluster import NODES, Cluster
 from harness import b64, figure, wait_for, workspace
+from overload.floods import FLOODS, SOURCE, Flood
 from overload.large_requests import delete_watched, send_large_requests
-from stores import HOST, NODES, Store
 
 LOCK_SECONDS = 30
 # A flood is over once it has been rejected for this long.
@@ -50,18 +49,16 @@ def cgroup(parent: Path, mib: int) -> Iterator[Path]:
         group.rmdir()
 
 
-class LimitedStore(Store):
-    # A member that is full of versions has a gigabyte to fetch and to load.
-    start_seconds = 900
-
+class LimitedCluster(Cluster):
     def __init__(self, kind: str, parent: Path, groups: list[Path]) -> None:
         super().__init__(kind, parent, serves_redis=kind == "caspaxos")
-        self.groups = groups
+        # A member that is full of versions has a gigabyte to fetch and to load.
+        self.start_seconds = 900
+        enter = ["sh", "-c", 'echo $$ >"$0" && exec "$@"']
+        self.wrapper = lambda node: [*enter, str(groups[node] / "cgroup.procs")]
 
     def metric(self, node: int, name: str) -> float:
-        with closing(HTTPConnection(HOST, self.ports[node], timeout=30)) as connection:
-            connection.request("GET", "/metrics")
-            text = connection.getresponse().read().decode()
+        text = self.send(node, "GET", "/metrics", seconds=30)[1].decode()
         return float(text.partition(f"\ngryadka_{name} ")[2].split()[0])
 
     def used_mib(self, node: int) -> float:
@@ -71,26 +68,18 @@ class LimitedStore(Store):
         status = Path(f"/proc/{process.pid}/status").read_text()
         return int(status.partition("RssAnon:")[2].split()[0]) / 1024
 
-    def stop(self) -> None:
-        for node in self.processes:
-            self._kill(node)
-
-    def _command(self, node: int) -> list[str]:
-        members = str(self.groups[node] / "cgroup.procs")
-        return ["sh", "-c", 'echo $$ >"$0" && exec "$@"', members, *super()._command(node)]
-
-    def _writes(self, node: int, value: str) -> bool:
+    def writes(self, node: int, value: str) -> bool:
         """Writes only when reads show that all members have caught up. The probes share the modest
         client's address, so writing throughout a long start would make it the one that adds most.
         """
         statuses = (self.request(each, "GET", "probe", quorum="true")[0] for each in NODES)
-        return all(status in (200, 404) for status in statuses) and super()._writes(node, value)
+        return all(status in (200, 404) for status in statuses) and super().writes(node, value)
 
 
 class ModestClient(threading.Thread):
     """Renews a lock and creates a key twice a second, through the first node that works."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Cluster) -> None:
         super().__init__(daemon=True)
         self.store = store
         self.is_done = threading.Event()
@@ -134,7 +123,7 @@ def pour(flood: Flood, seconds: float, is_enough: Callable[[float], bool]) -> No
             assert time.monotonic() < began + seconds, f"timed out after {flood.added} items"
 
 
-def exercise(store: LimitedStore, name: str, options: argparse.Namespace) -> None:
+def exercise(store: LimitedCluster, name: str, options: argparse.Namespace) -> None:
     what = f"{store.kind}, {name}"
     flood = Flood(name, store, options.key_bytes)
 
@@ -171,10 +160,7 @@ def exercise(store: LimitedStore, name: str, options: argparse.Namespace) -> Non
 def run(system: str, name: str, directory: Path, options: argparse.Namespace) -> None:
     with ExitStack() as stack:
         groups = [stack.enter_context(cgroup(options.cgroup, options.mib)) for _ in NODES]
-        store = LimitedStore(system, directory, groups)
-        # A group can be removed only when it is empty, also after a failed start.
-        stack.callback(store.stop)
-        stack.enter_context(store)
+        store = stack.enter_context(LimitedCluster(system, directory, groups))
         modest = stack.enter_context(closing(ModestClient(store)))
         modest.start()
         exercise(store, name, options)

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from typing import Self
 
-from overload.fairness_site import LISTED, MODEST, V2, Redis, Site, password
 from grpc_calls import (
     GRANT,
     KEEP_ALIVE,
@@ -24,6 +23,7 @@ from grpc_calls import (
     encode,
     request,
 )
+from overload.fairness_site import LISTED, MODEST, V2, Redis, Site, password
 
 Job = Callable[[], Iterator[None]]
 FAILURES = (OSError, ValueError, http.client.HTTPException)

@@ -17,15 +17,16 @@ from pathlib import Path
 from typing import Any, Self
 from unittest import TestCase
 
+from cluster import HOST, Cluster
 from django.core.cache.backends.redis import RedisCache
 from harness import say, wait_for, workspace
+from history import assert_expired_on_time
 from redis.client import Redis
 from redis.exceptions import LockNotOwnedError, RedisError
 from redis_api.discovery import discover
 from redis_api.libraries import Fault, Trial, contend, report_redisson
 from redis_api.verdicts import Hold, overlaps
 from redis_api.workers import LIBRARIES, Launcher
-from stores import HOST, Store
 
 SETUPS = ["redis", "direct", "sentinel"]
 WORKERS = 6
@@ -48,8 +49,7 @@ def together(work: Callable[[Any], Any], clients: list[Any]) -> list[Any]:
 
 def assert_expires(is_gone: Callable[[], Any], asked: float, granted: float) -> None:
     wait_for("a key to expire", is_gone, 0.01)
-    now = time.monotonic()
-    assert asked + TTL - 0.002 <= now <= granted + TTL + LATENESS, f"expired after {now - asked} s"
+    assert_expired_on_time(asked, granted, time.monotonic(), TTL, LATENESS)
 
 
 def lock_excludes(clients: list[Redis]) -> None:
@@ -127,15 +127,10 @@ def django_key_expires_while_counted(caches: list[RedisCache]) -> None:
     together(lambda cache: assert_expires(lambda: is_gone(cache), asked, granted), caches)
 
 
-class SlowStore(Store):
-    """Nodes whose syncs take 4 ms longer."""
-
-    def _command(self, node: int) -> list[str]:
-        return [*SLOW_DISK.split(), *super()._command(node)]
-
-
 def share_one_connection(node: str, directory: Path) -> None:
-    with SlowStore("caspaxos", directory, serves_redis=True) as store:
+    """The nodes' syncs take 4 ms longer."""
+    slow = SLOW_DISK.split()
+    with Cluster("caspaxos", directory, serves_redis=True, wrapper=lambda _: slow) as store:
         port = store.redis_ports[0]
         wait_for("the server", lambda: is_serving(port))
         script = Path(__file__).with_name("shared.js")
@@ -151,7 +146,7 @@ def is_serving(port: int) -> bool:
 
 
 class RealRedis:
-    """One Redis with the methods of a Store. Its log keeps every write if it is killed."""
+    """One Redis with the methods of a Cluster. Its log keeps every write if it is killed."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -175,10 +170,10 @@ class RealRedis:
         self.__enter__()
 
 
-def faults(store: Store | RealRedis) -> list[Fault]:
+def faults(store: Cluster | RealRedis) -> list[Fault]:
     """Every node fails in turn, so each client is hit wherever Sentinel has sent it."""
     kinds = {"killed": store.killed}
-    if isinstance(store, Store):
+    if isinstance(store, Cluster):
         kinds["cut off"] = store.partitioned
     return [Fault(name, node, inject) for name, inject in kinds.items() for node in store.processes]
 
@@ -242,7 +237,7 @@ def check_setup(setup: str, options: argparse.Namespace, directory: Path) -> lis
     store = (
         RealRedis(directory)
         if setup == "redis"
-        else Store("caspaxos", directory, serves_redis=True)
+        else Cluster("caspaxos", directory, serves_redis=True)
     )
     with store:
         ports = store.redis_ports

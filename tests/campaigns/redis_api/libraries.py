@@ -9,13 +9,13 @@ from functools import partial
 from threading import Event
 from typing import NamedTuple, TypeVar
 
+from cluster import HOST
 from harness import figure, say, wait_for
 from redis.client import Redis
 from redis.exceptions import RedisError
 from redis_api.contest import Contest
 from redis_api.verdicts import Hold, longest_gap, overlaps
 from redis_api.workers import REDISSON, Launcher, Library
-from stores import HOST
 
 ROUNDS = 20
 RIVALS = 2

@@ -7,16 +7,16 @@ from itertools import islice
 from pathlib import Path
 from statistics import median
 
-from speed.bulk import Cost, gryadkactl, measure, pairs, write_lines
+from cluster import Cluster, etcd_program
 from harness import figure, workspace
-from stores import Store, etcd_program
+from speed.bulk import Cost, gryadkactl, measure, pairs, write_lines
 
 GOALS = {"backup": 1.5, "restore": 3}
 SUBJECTS = [("raft", "v2"), ("raft", "v3"), ("caspaxos", "v2")]
 MAX_TXN_OPERATIONS = 128
 
 
-def fill(etcd: Store, count: int) -> None:
+def fill(etcd: Cluster, count: int) -> None:
     encoded = (
         [b64encode(text.encode()).decode() for text in pair] for pair in pairs(count)
     )
@@ -25,17 +25,17 @@ def fill(etcd: Store, count: int) -> None:
         etcd.v3("kv/txn", success=operations)
 
 
-def write_backups(etcd: Store, directory: Path, count: int) -> None:
+def write_backups(etcd: Cluster, directory: Path, count: int) -> None:
     """Writes the files `v2` and `v3`, each with all keys in that keyspace."""
     gryadkactl(etcd, "import-etcd", etcd.urls[0], "--output", directory / "v3")
     write_lines(directory / "lines", count)
-    with Store("raft", directory, size=1) as store:
+    with Cluster("raft", directory, size=1) as store:
         gryadkactl(store, "del", "probe")
         gryadkactl(store, "restore", "--lines", directory / "lines")
         gryadkactl(store, "backup", directory / "v2")
 
 
-def etcd_round(etcd: Store, number: int) -> dict[str, Cost]:
+def etcd_round(etcd: Cluster, number: int) -> dict[str, Cost]:
     snapshot = (etcd_program("etcdctl"), f"--endpoints={etcd.urls[0]}", "snapshot")
     backup = measure(etcd, *snapshot, "save", "saved")
     restore = measure(
@@ -47,7 +47,7 @@ def etcd_round(etcd: Store, number: int) -> dict[str, Cost]:
 
 
 def own_round(kind: str, file: Path, count: int) -> dict[str, Cost]:
-    with Store(kind, file.parent, size=1) as store:
+    with Cluster(kind, file.parent, size=1) as store:
         gryadkactl(store, "del", "probe")
         restore, backup = (
             gryadkactl(store, "restore", file),
@@ -85,7 +85,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5)
     options = parser.parse_args()
     rounds: dict[str, list[dict[str, Cost]]] = defaultdict(list)
-    with workspace() as directory, Store("etcd", directory, size=1) as etcd:
+    with workspace() as directory, Cluster("etcd", directory, size=1) as etcd:
         fill(etcd, options.keys)
         write_backups(etcd, directory, options.keys)
         for number in range(options.rounds):

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from stores import Store
+from cluster import Cluster
 
 VALUE_BYTES = 100
 SAMPLE_SECONDS = 0.02
@@ -41,7 +41,7 @@ def write_lines(path: Path, count: int) -> None:
         )
 
 
-def cpu_seconds(store: Store) -> float:
+def cpu_seconds(store: Cluster) -> float:
     """Reads the clocks of clock_getcpuclockid(3), because /proc rounds to 10 ms."""
     return sum(
         time.clock_gettime(~node.pid << 3 | 2) for node in store.processes.values()
@@ -56,7 +56,7 @@ def resident_mib(pid: int) -> float:
     )
 
 
-def measure(store: Store, *command: str | Path) -> Cost:
+def measure(store: Cluster, *command: str | Path) -> Cost:
     """Runs a command that must succeed, and samples its memory and that of the nodes."""
     before = {node.pid: resident_mib(node.pid) for node in store.processes.values()}
     began, nodes_cpu, tool_mib, growth = time.monotonic(), cpu_seconds(store), 0.0, 0.0
@@ -86,7 +86,7 @@ def measure(store: Store, *command: str | Path) -> Cost:
     )
 
 
-def gryadkactl(store: Store, *arguments: str | Path) -> Cost:
+def gryadkactl(store: Cluster, *arguments: str | Path) -> Cost:
     return measure(
         store, store.binaries / "gryadkactl", *arguments, "--cluster", "cluster.json"
     )

@@ -6,9 +6,9 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
+from cluster import KINDS, NODES, Client, Cluster
 from harness import figure, p99, say, workspace
 from speed.sockets import Watchers, connect, put_all, read_status, send
-from stores import KINDS, NODES, Client, Store
 
 WATCH_SECONDS = 3
 EXPIRY_SAMPLES = 300
@@ -22,20 +22,20 @@ class Benchmarks:
         self.options = options
         self.etcd: dict[str, float] = {}
 
-    def compare(self, store: Store, what: str, value: float, factor: float = 1) -> None:
+    def compare(self, store: Cluster, what: str, value: float, factor: float = 1) -> None:
         """Prints a result whose goal is `factor` times etcd's, which is measured first."""
         goal = self.etcd[what] * factor if what in self.etcd else None
         figure(f"{store.kind}: {what}", value, goal)
         if store.kind == "etcd":
             self.etcd[what] = value
 
-    def separate_keys(self, store: Store) -> None:
+    def separate_keys(self, store: Cluster) -> None:
         self.watch(store, "a key each", [f"w/{n}" for n in range(self.options.watchers)], 1)
 
-    def shared_key(self, store: Store) -> None:
+    def shared_key(self, store: Cluster) -> None:
         self.watch(store, "one key", ["w/all"] * self.options.watchers, self.options.watchers)
 
-    def watch(self, store: Store, shape: str, keys: list[str], fan_out: int) -> None:
+    def watch(self, store: Cluster, shape: str, keys: list[str], fan_out: int) -> None:
         """Latency runs from sending a write to a random node until a watcher has the value."""
         choose = random.Random(1).choice
         latencies: list[float] = []
@@ -55,7 +55,7 @@ class Benchmarks:
         self.compare(store, f"{what}: notification p99, ms", p99(latencies) * 1000)
         self.compare(store, f"{what}: cluster memory, MiB", memory)
 
-    def expiry(self, store: Store) -> None:
+    def expiry(self, store: Cluster) -> None:
         """Watches a sample of the keys, and lists the rest one second after the last is due."""
         ttl, keys = self.options.ttl, [f"ttl/{n}" for n in range(self.options.keys)]
         sample = random.Random(1).sample(keys, min(EXPIRY_SAMPLES, len(keys)))
@@ -78,7 +78,7 @@ class Benchmarks:
         ]:
             figure(f"{what}: {name}", value, goal if ours else None)
 
-    def renewal(self, store: Store) -> None:
+    def renewal(self, store: Cluster) -> None:
         """Kills each node in turn, and so the leader too, while the holder renews through it."""
         status, body = store.request(0, "PUT", "lock", value="holder", ttl=60, prevExist="false")
         assert status == 201, body
@@ -93,7 +93,7 @@ class Benchmarks:
         self.compare(store, "longest renewal gap while a node dies, ms", max(gaps) * 1000, factor)
 
 
-def longest_renewal_gap(store: Store, node: int, seconds: float) -> float:
+def longest_renewal_gap(store: Cluster, node: int, seconds: float) -> float:
     """Renews until a success after `seconds`, moving to the next node on each failure."""
     clients = [Client(port, RENEWAL_TIMEOUT) for port in store.ports]
     began = renewed = time.monotonic()
@@ -129,7 +129,7 @@ def main() -> None:
     with workspace() as directory:
         for benchmark in (each for part in options.only for each in parts[part]):
             for kind in sorted(options.stores, key=KINDS.index):
-                with Store(kind, directory) as store:
+                with Cluster(kind, directory) as store:
                     benchmark(benchmarks, store)
 
 

@@ -5,9 +5,9 @@ import time
 from contextlib import closing
 from pathlib import Path
 
-from speed.bulk import gryadkactl, pairs, write_lines
+from cluster import Client, Cluster
 from harness import figure, workspace
-from stores import Client, Store
+from speed.bulk import gryadkactl, pairs, write_lines
 
 TOOL_MIB = 96
 READ_GROWTH_MIB = 64
@@ -15,7 +15,7 @@ READ_GROWTH_MIB = 64
 WRITE_GROWTH_MIB = 256
 
 
-def exercise(store: Store, lines: Path, count: int) -> None:
+def exercise(store: Cluster, lines: Path, count: int) -> None:
     def step(command: str, expected: str, growth_mib: int | None) -> None:
         cost = gryadkactl(store, *command.split())
         assert cost.output == expected, f"{command}: {cost.output[:200]}"
@@ -58,7 +58,7 @@ def main() -> None:
     with workspace() as directory:
         write_lines(directory / "lines", options.keys)
         for kind in options.stores:
-            with Store(kind, directory, size=options.nodes) as store:
+            with Cluster(kind, directory, size=options.nodes) as store:
                 exercise(store, directory / "lines", options.keys)
 
 

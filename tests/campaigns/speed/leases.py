@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
+from cluster import Cluster
 from grpc_socket import END_STREAM, Connection, prefixed, varint
 from harness import figure, say, wait_for, workspace
-from stores import Store
 
 # The Go client's pause between passes over its leases, and before it reconnects.
 INTERVAL = 0.5
@@ -39,7 +39,7 @@ class KeepAlive:
     """One stream for all leases. A lease is due a third of its TTL after its last response, and
     each pass sends all that are due, even those whose response is still on its way."""
 
-    def __init__(self, store: Store, node: int, ids: list[bytes], ttl: int) -> None:
+    def __init__(self, store: Cluster, node: int, ids: list[bytes], ttl: int) -> None:
         self.store, self.node, self.ttl = store, node, ttl
         self.requests = {lease: prefixed(b"\x08" + lease) for lease in ids}
         self.started = time.monotonic()
@@ -124,7 +124,7 @@ def slow_syncs(pid: int, milliseconds: int) -> Iterator[None]:
             strace.kill()
 
 
-def run(store: Store, through: str, options: argparse.Namespace) -> None:
+def run(store: Cluster, through: str, options: argparse.Namespace) -> None:
     members = "cluster/member/list"
     wait_for("all names", lambda: all(it.get("name") for it in store.v3(members)["members"]))
     ids = [varint(FIRST_ID + number) for number in range(options.leases)]
@@ -159,7 +159,7 @@ def main() -> None:
     options = parser.parse_args()
     with workspace() as directory:
         for through in options.through:
-            with Store(options.store, directory) as store:
+            with Cluster(options.store, directory) as store:
                 run(store, through, options)
     say(f"the client used {time.process_time():.1f} s of CPU time")
 

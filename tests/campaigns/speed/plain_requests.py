@@ -11,9 +11,9 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
+from cluster import NODES, Cluster, url
 from harness import figure, say, workspace
 from speed.sockets import put_all
-from stores import NODES, Store, url
 
 APIS = {"raw": "/", "v2": "/v2/keys/"}
 BODY = "value=" + "x" * 64
@@ -26,7 +26,7 @@ class Round(NamedTuple):
     cpu_microseconds: float
 
 
-def measure(store: Store, method: str, api: str, seconds: int) -> Round:
+def measure(store: Cluster, method: str, api: str, seconds: int) -> Round:
     script = str(Path(__file__).with_suffix(".lua"))
     wrk = ["wrk", "-t1", "-c16", f"-d{seconds}", "-s", script]
     rest = [str(KEYS_PER_NODE), *([BODY] if method == "PUT" else [])]
@@ -58,11 +58,11 @@ def report(what: str, before: list[Round], after: list[Round]) -> None:
     figure(f"{what}: server CPU per request added, %", added * 100, GOAL_PERCENT)
 
 
-def compare(old: Store, new: Store, options: argparse.Namespace) -> None:
+def compare(old: Cluster, new: Cluster, options: argparse.Namespace) -> None:
     for store, node in itertools.product((old, new), NODES):
         put_all([store.ports[node]], [f"plain/{node}/{n}" for n in range(KEYS_PER_NODE)], BODY)
     for api, method in itertools.product(APIS, ("PUT", "GET")):
-        rounds: dict[Store, list[Round]] = {old: [], new: []}
+        rounds: dict[Cluster, list[Round]] = {old: [], new: []}
         for number in range(options.rounds):
             for store in (new, old) if number % 2 else (old, new):
                 rounds[store].append(measure(store, method, api, options.seconds))
@@ -79,7 +79,7 @@ def main() -> None:
     options = parser.parse_args()
     with workspace() as directory:
         for kind in options.stores:
-            with Store(kind, directory, options.before) as old, Store(kind, directory) as new:
+            with Cluster(kind, directory, options.before) as old, Cluster(kind, directory) as new:
                 compare(old, new, options)
 
 

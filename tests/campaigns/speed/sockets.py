@@ -6,7 +6,7 @@ import socket
 import time
 from collections import deque
 
-from stores import HOST
+from cluster import HOST
 
 CONCURRENCY = 64
 

@@ -1,0 +1,56 @@
+"""Runs a copy of bin/campaign on campaigns that fail."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+LIB = Path(__file__).resolve().parent
+
+
+class Campaign(unittest.TestCase):
+    def setUp(self) -> None:
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.script("bin/packages.sh", "install_packages() { :; }; build_unless_given() { :; }")
+        self.script("bin/unpack.sh", "provide_programs() { :; }")
+        self.script("bin/column", "cat")
+        self.script("bin/cargo", 'echo "$SIM_FIRST_SEED" >>calls; [ "$(wc -l <calls)" != "$FAILS" ]')
+        for name in ("campaign", "lib.sh"):
+            shutil.copy(LIB.parents[2] / "bin" / name, self.root / "bin")
+
+    def script(self, path: str, text: str) -> None:
+        file = self.root / path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(f"#!/bin/sh\n{text}\n")
+        file.chmod(0o755)
+
+    def expect(self, name: str, missed: int = 0, failed: int = 0, failing_call: int = 0) -> None:
+        (self.root / "calls").write_text("")
+        variables = {"PATH": f"{self.root}/bin:{os.environ['PATH']}", "PYTHONPATH": str(LIB)}
+        variables |= {"FAILS": str(failing_call), "SIM_FIRST_SEED": "7"}
+        command = [self.root / "bin/campaign", name]
+        done = subprocess.run(command, env=os.environ | variables, capture_output=True, check=False)
+        summary = f"{missed} goals missed, {failed} campaigns failed"
+        self.assertEqual(done.stdout.decode().splitlines()[-1:], [summary], done)
+        self.assertEqual(done.returncode, int(missed + failed > 0))
+
+    def test_a_failing_script_counts_although_later_campaigns_pass(self) -> None:
+        self.script("tests/campaigns/a.sh", "exit 3")
+        self.expect("a", failed=1)
+        self.expect("all", failed=1)
+
+    def test_a_missed_goal_fails_a_script_that_succeeds(self) -> None:
+        for value, missed in [("0", 0), ("0.0001", 1), ("nan", 1)]:
+            code = f"import harness; harness.figure('losses', float('{value}'), 0)"
+            self.script("tests/campaigns/a.sh", f'"{sys.executable}" -Bc "{code}"')
+            self.expect("a", missed=missed)
+
+    def test_each_step_of_cargo_can_fail_its_campaign(self) -> None:
+        for name, steps in {"simulation": 3, "power-cut": 2, "faults": 1}.items():
+            for step in range(steps + 1):
+                with self.subTest(name, step=step):
+                    self.expect(name, failed=int(step > 0), failing_call=step)
+                    self.assertEqual((self.root / "calls").read_text(), "7\n" * steps)
