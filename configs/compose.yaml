@@ -4,9 +4,14 @@
 #
 # p1 to p3 serve Redis locks on localhost:6379 to 6381, v2 on 8001 to 8003, and a dashboard on 8201.
 # e1 to e3 serve etcd v3 on localhost:2379, 22379 and 32379.
-x-node: &node
+x-image: &image
   image: gryadka:0.6.0
-  build: {context: .., dockerfile: configs/Dockerfile}
+  # Remove this line if you name an image in a registry.
+  pull_policy: never
+
+x-node: &node
+  <<: *image
+  depends_on: [image]
   # Unlike on-failure, this also starts the nodes after the engine or the machine has restarted.
   restart: unless-stopped
   stop_grace_period: 15s
@@ -33,6 +38,11 @@ x-etcd: &etcd
     GRYADKA_SELF_REPAIR: "true"
 
 services:
+  # It only builds the image. Several services that build one tag can collide.
+  image:
+    <<: *image
+    build: {context: .., dockerfile: configs/Dockerfile}
+    deploy: {replicas: 0}
   p1:
     <<: *caspaxos
     command: [p1]
