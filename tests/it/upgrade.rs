@@ -8,7 +8,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use gryadka::rpc::{FORMER_WIRE_VERSION, WIRE_VERSION};
+use gryadka::rpc::WIRE_VERSION;
 
 use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;
@@ -16,6 +16,8 @@ use crate::support::{
     Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request,
     wait_for_end, wait_until,
 };
+
+const NEWEST_LEVEL: u64 = 6;
 
 on_both_protocols! {
     a_rolling_restart_fails_no_request
@@ -28,7 +30,7 @@ fn a_rolling_restart_fails_no_request(protocol: Protocol) {
     let load = Load::retrying_writers(&cluster);
     for node in 0..cluster.size() {
         load.wait_for_answers(100);
-        assert_eq!(level(&cluster, node), 6, "a new cluster is at the newest level");
+        assert_eq!(level(&cluster, node), NEWEST_LEVEL, "a new cluster is at the newest level");
         cluster.stop(node);
         cluster.launch(node);
         cluster.wait_ready(node);
@@ -121,7 +123,14 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     }
     let mut cluster = programs.start(previous, protocol, &file, address);
     let load = Load::retrying_writers(&cluster);
-    let (new, old) = ((program("gryadka"), WIRE_VERSION), (previous.into(), FORMER_WIRE_VERSION));
+    let wire_of = |cluster: &Cluster, node| {
+        get(&format!("{}/version", cluster.url(node))).json()["wire"].take()
+    };
+    // Not every release adds a feature level or a wire version.
+    let former_level = level(&cluster, 0);
+    let adds_level = former_level < NEWEST_LEVEL;
+    let new = (program("gryadka"), serde_json::json!(WIRE_VERSION));
+    let old = (previous.into(), wire_of(&cluster, 0));
     for (binary, wire) in [&new, &old, &new] {
         for node in 0..cluster.size() {
             cluster.stop(node);
@@ -129,16 +138,17 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
             programs.install(node, binary);
             cluster.launch(node);
             cluster.wait_ready(node);
-            assert_eq!(get(&format!("{}/version", cluster.url(node))).json()["wire"], *wire);
-            if *wire == WIRE_VERSION && node == 1 {
+            assert_eq!(wire_of(&cluster, node), *wire);
+            if adds_level && binary != previous && node == 1 {
                 assert_cannot_finish(&cluster, on_redis);
+                assert_eq!(level(&cluster, 0), former_level);
             }
             load.wait_for_answers(1000);
         }
     }
     assert!(finish(&cluster).status.success());
     load.wait_for_answers(1000);
-    (0..3).for_each(|node| assert_eq!(level(&cluster, node), 6));
+    (0..3).for_each(|node| assert_eq!(level(&cluster, node), NEWEST_LEVEL));
     load.finish_and_check(&cluster);
     let snapshots = (0..3).map(|node| cluster.log(node).matches("is installed").count());
     println!("{} snapshots installed", snapshots.sum::<usize>());
@@ -147,7 +157,10 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     cluster.stop(0);
     programs.install(0, previous);
     cluster.launch(0);
-    if on_redis {
+    if !adds_level {
+        cluster.wait_ready(0);
+        assert_eq!(values(&cluster, 0), before, "a rollback is still possible");
+    } else if on_redis {
         wait_until("the old proposer is rejected", || {
             cluster.log(0).contains("at feature level 6")
         });
@@ -254,5 +267,4 @@ fn assert_cannot_finish(cluster: &Cluster, on_redis: bool) {
             "{response:?}"
         );
     }
-    assert_eq!(level(cluster, 0), 5);
 }

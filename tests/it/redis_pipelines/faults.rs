@@ -130,6 +130,24 @@ fn assert_linearizable(increments: &[&Increment], last_value: u64) {
     }
 }
 
+#[test]
+fn the_checker_rejects_bad_histories() {
+    let start = Instant::now() - Duration::from_secs(1);
+    let at = |ms| start + Duration::from_millis(ms);
+    let done = |ms, value| Increment { sent: at(ms), done: Some((at(ms + 1), value)) };
+    let unknown = |ms| Increment { sent: at(ms), done: None };
+    let passes = |history: [Increment; 2], last_value| {
+        std::panic::catch_unwind(|| assert_linearizable(&history.each_ref(), last_value)).is_ok()
+    };
+    assert!(passes([done(0, 1), done(5, 2)], 2));
+    assert!(passes([unknown(0), done(5, 2)], 2));
+    assert!(!passes([done(0, 1), done(5, 1)], 1), "one value twice");
+    assert!(!passes([done(0, 1), done(5, 2)], 1), "a lost increment");
+    assert!(!passes([done(0, 1), done(5, 3)], 3), "a doubled increment");
+    assert!(!passes([done(0, 2), done(5, 1)], 2), "against real time");
+    assert!(!passes([done(0, 2), unknown(5)], 2), "an effect before its request");
+}
+
 fn inject_faults(cluster: &mut Cluster, shared: &Shared) {
     let progress = |nodes: &[usize]| {
         let goals = Vec::from_iter(
