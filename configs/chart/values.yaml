@@ -154,9 +154,12 @@ restore:
 hooks:
   # Without them, the membership is fixed and you delete each pod yourself to update it.
   enabled: true
-  # The tag of the image for all jobs. The default is `image.tag`. If that names a release before this
-  # chart's, the chart's appVersion is used instead.
+  # The tag of the image for all jobs. It must have the programs of this chart's release. The default
+  # is `image.tag`, or the chart's appVersion if `image.tag` begins with a lower version.
   tag: ""
+  # Under `helm template`, the jobs get random names, so that `kubectl apply` runs them each time.
+  # With an ID, such as a commit's, the same values give the same names. Change it for each run.
+  runId: ""
   # How long to wait for one member to become healthy. Raise it for a large store, together with
   # Helm's --timeout.
   waitSeconds: 240

@@ -1,6 +1,8 @@
 # Runs kubeadm's static pod on this image (docs/run/containers.md):
 #
 #   kubeadm init --patches configs/kubeadm-patches
+#
+# With --config, set patches.directory in that file instead.
 spec:
   containers:
     - name: etcd

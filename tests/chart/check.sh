@@ -53,6 +53,24 @@ grep -q 'retention=1000000$' "$work/rendered" || fail "a large number is not ren
 grep -q 'helm.sh/hook: test' "$work/rendered" || fail "Helm gets no test"
 (($(cat "$chart"/scripts/* | wc -l) <= 435)) || fail "its shell has grown; decisions belong into gryadkactl"
 
+# images VALUES: prints the tags of all containers.
+images() { helm template "$chart" --set "$s3,archive.existingClaim=a,$1" | sed -n 's/.* image: gryadka://p' | sort -u | xargs; }
+[[ $(images image.tag=0.1.17,hooks.tag=0.1.17) == 0.1.17 && $(images image.tag=0.1.16,hooks.tag=0.1.17) == "0.1.16 0.1.17" ]] ||
+  fail "hooks.tag is not obeyed"
+
+renders archive.existingClaim=a 'archive-probe.sh, /archive/data'
+tests/chart/archive-probe.sh
+
+manifests() { helm template "$chart" --set "$1"; }
+job() { manifests "$1" | grep 'name: .*-apply-'; }
+[[ $(manifests hooks.runId=1) == "$(manifests hooks.runId=1)" ]] || fail "two renderings with one hooks.runId differ"
+[[ -z $(for it in replicas={3,3} hooks.runId={1,2,1\,replicas=5}; do job "$it"; done | sort | uniq -d) ]] ||
+  fail "kubectl would skip a job whose name is not new"
+[[ $(manifests hooks.runId=1 | grep other-values) == "$(manifests hooks.runId=2 | grep other-values)" ]] ||
+  fail "a new hooks.runId would keep Argo CD from lowering replicas"
+helm install main "$chart" --dry-run=client --set replicas=7 >"$work/rendered"
+grep -qe '^--timeout 15m' "$work/rendered" || fail "the notes do not warn of Helm's timeout"
+
 rejects replicas=8 replicas
 rejects replica=3 replica
 rejects protocol=paxos protocol

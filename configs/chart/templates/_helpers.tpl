@@ -64,11 +64,12 @@ labels:
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{/* The scripts need the gryadkactl of this chart's release, so a tag of an earlier one is passed over. */}}
+{{/* The scripts need the gryadkactl of this chart's release, so an image.tag of an earlier one is passed over. */}}
 {{- define "gryadka.hooksImage" -}}
-{{- $tag := .Values.hooks.tag | default .Values.image.tag | default .Chart.AppVersion | toString }}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion | toString }}
 {{- $release := regexFind `^v?\d+\.\d+\.\d+` $tag | default .Chart.AppVersion }}
-{{- .Values.image.repository }}:{{ semverCompare (print "<" .Chart.AppVersion) $release | ternary .Chart.AppVersion $tag }}
+{{- $usual := semverCompare (print "<" .Chart.AppVersion) $release | ternary .Chart.AppVersion $tag }}
+{{- .Values.image.repository }}:{{ .Values.hooks.tag | default $usual }}
 {{- end }}
 
 {{/* Not empty under `helm template`, which Argo CD uses too. Even an empty list has fields. */}}
@@ -91,7 +92,7 @@ labels:
 {{- end }}
 
 {{- define "gryadka.otherValues" -}}
-{{ list .Chart.Version (omit .Values "replicas" "hooks") (omit .Values.hooks "waitSeconds" "minReadySeconds") | toJson | sha256sum | trunc 16 }}
+{{ list .Chart.Version (omit .Values "replicas" "hooks") (omit .Values.hooks "waitSeconds" "minReadySeconds" "runId") | toJson | sha256sum | trunc 16 }}
 {{- end }}
 
 {{/* Helm reads each number of a values file as a float, and would print a large one as 1e+06. */}}

@@ -31,6 +31,12 @@ spec:
         {{- include "gryadka.script" (concat (list . "archive" "ctl.sh") $words) | nindent 8 }}
             - {name: archive, mountPath: /archive}
           ports: [{name: metrics, containerPort: 2381}]
+          {{- /* With a readiness probe, `--wait` would wait for this pod before the hooks that it needs. */}}
+          livenessProbe:
+            exec: {command: [bash, /etc/gryadka/chart/archive-probe.sh, /archive/data]}
+            periodSeconds: 30
+            timeoutSeconds: 30
+            failureThreshold: 10
 {{- if .Values.serviceMonitor.enabled }}
 {{- $job := printf "gryadka-archive/%s/%s" .Release.Namespace $name }}
 ---

@@ -29,6 +29,8 @@ rules:
   {{- end }}
   - {apiGroups: [""], resources: [persistentvolumeclaims], resourceNames: {{ toJson $claims }}, verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], resourceNames: {{ toJson $pods }}, verbs: [get, patch, delete]}
+  # The test's pod sets its own owner, for which some clusters require the right to delete it.
+  - {apiGroups: [""], resources: [pods], resourceNames: [{{ $name }}-test], verbs: [patch, delete]}
   - {apiGroups: [""], resources: [pods/eviction], resourceNames: {{ toJson $pods }}, verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -71,8 +73,8 @@ metadata:
     helm.sh/hook: test
 spec:
   {{- toYaml $pod.spec | nindent 2 }}
-  automountServiceAccountToken: false
+  serviceAccountName: {{ $name }}-hooks
   containers:
-    {{- include "gryadka.script" (list . "test" "test.sh") | nindent 4 }}
+    {{- include "gryadka.script" (list . "test" "test.sh" (print $name "-test")) | nindent 4 }}
 {{- end }}
 {{- end }}
