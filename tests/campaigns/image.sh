@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# the image runs the StatefulSet and kubeadm's static pod
+# the image runs the plain StatefulSet, whose pods lose their volumes in turn
 #
 #   bin/campaign image
 #

@@ -109,8 +109,7 @@ check_color green
 stop p1
 
 # What systemd makes of the service. It looks for the program at its place.
-chroot "$system" apt-get install -y -qq --no-install-recommends systemd man-db \
-  etcd-client logrotate openssl >/dev/null 2>&1
+chroot "$system" apt-get install -y -qq --no-install-recommends systemd man-db >/dev/null 2>&1
 for unit in gryadka@p1 gryadka-etcd gryadka-archive; do
   typed "systemd-analyze verify $unit.service"
   typed "systemd-analyze security --offline=true --threshold=20 $unit.service >score && tail -1 score"
@@ -118,7 +117,6 @@ done
 # Installing enables nothing, and an upgrade keeps the settings.
 [[ -z $(find "$system/etc/systemd" -name 'gryadka*') ]]
 typed 'grep -x /etc/default/gryadka-etcd /var/lib/dpkg/info/gryadka.conffiles'
-tests/campaigns/deployment/etcd_guide.sh "$system"
 typed 'man gryadkactl | head -5'
 typed 'ls /usr/share/gryadka/prometheus-alerts.yml /usr/share/gryadka/grafana-dashboard.json'
 

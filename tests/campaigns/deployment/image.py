@@ -1,4 +1,4 @@
-"""Runs the commands and settings of the shipped manifests in containers of the image."""
+"""Runs the commands and settings of the plain StatefulSet in containers of the image."""
 
 import json
 import re
@@ -42,12 +42,11 @@ class Pod(Container):
         return pod
 
     def passes(self, probe):
-        """Asks from the pod's network, since kubeadm's probes use the host's loopback."""
         request = self.spec[f"{probe}Probe"]["httpGet"]
         ports = {it["name"]: it["containerPort"] for it in self.spec.get("ports", [])}
         port = ports.get(request["port"], request["port"])
-        url = f"http://{request.get('host', self.name)}:{port}{request['path']}"
-        line = f"ip netns exec {self.name} curl -sfo/dev/null -m5 --noproxy * {url}"
+        url = f"http://{self.name}:{port}{request['path']}"
+        line = f"curl -sfo/dev/null -m5 --noproxy * {url}"
         return subprocess.run(line.split(), check=False).returncode == 0
 
     def wait_for(self, *probes):
@@ -55,8 +54,8 @@ class Pod(Container):
             wait_for(f"the {probe} probe of {self.name}", lambda probe=probe: self.passes(probe))
 
 
-def control_plane(directory, kube_bin, urls, mutual_tls):
-    store = SimpleNamespace(directory=directory, base_port=20000, urls=urls, mutual_tls=mutual_tls)
+def control_plane(directory, kube_bin, urls):
+    store = SimpleNamespace(directory=directory, base_port=20000, urls=urls, mutual_tls=False)
     return closing(ControlPlane(store, kube_bin, None))
 
 
@@ -81,7 +80,7 @@ def statefulset(engine, image, configs, kube_bin):
     for pod in pods:
         pod.wait_for("readiness")
     urls = [f"http://{pod.name}:2379" for pod in pods]
-    with control_plane(engine.directory, kube_bin, urls, False) as kube:
+    with control_plane(engine.directory, kube_bin, urls) as kube:
         kube.start_apiserver("5m")
         labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
         kube.api("POST", "/api/v1/namespaces", {"metadata": {"name": "t", "labels": labels}})
@@ -100,48 +99,6 @@ def statefulset(engine, image, configs, kube_bin):
     assert [pod.stop() for pod in pods] == [0] * 3
 
 
-def static_pod(engine, image, configs, kube_bin):
-    host = engine.directory / "host"
-    shutil.copytree(configs / "kubeadm-patches", host / "patches")
-    address, version = engine.connect("cp1"), "kubeadm.k8s.io/v1beta4"
-    node = {"name": "cp1", "criSocket": "unix:///none.sock"}
-    init = {"localAPIEndpoint": {"advertiseAddress": address}, "nodeRegistration": node}
-    release = output(f"{kube_bin}/kubeadm version -o short")
-    documents = [
-        {"apiVersion": version, "kind": "InitConfiguration", "patches": {"directory": "/patches"}, **init},
-        {"apiVersion": version, "kind": "ClusterConfiguration", "kubernetesVersion": release},
-    ]
-    (host / "config.yaml").write_text(yaml.safe_dump_all(documents))
-    certificates = ["etcd-ca", "etcd-server", "etcd-peer", "apiserver-etcd-client"]
-    for phase in [f"certs {name}" for name in certificates] + ["etcd local"]:
-        output(f"{kube_bin}/kubeadm --rootfs {host} init phase {phase} --config /config.yaml")
-    manifest = yaml.safe_load((host / "etc/kubernetes/manifests/etcd.yaml").read_text())
-    volumes = {it["name"]: host / it["hostPath"]["path"][1:] for it in manifest["spec"]["volumes"]}
-    pod = Pod.of(engine, image, "cp1", manifest["spec"], {}, volumes)
-    assert pod.spec["image"].startswith("gryadka:")
-    pod.start()
-    pod.wait_for("startup", "liveness", "readiness")
-    (host / "certs").mkdir()
-    client = "apiserver-etcd-client"
-    for name, source in [("ca.pem", "etcd/ca.crt"), ("client.pem", f"{client}.crt"), ("client.key", f"{client}.key")]:
-        shutil.copy(host / "etc/kubernetes/pki" / source, host / "certs" / name)
-    with control_plane(host, kube_bin, [f"https://{address}:2379"], True) as kube:
-        kube.start_apiserver("5m")
-        kube.api("POST", "/api/v1/namespaces", {"metadata": {"name": "t"}})
-        assert pod.stop() == 0
-        pod.start()
-        pod.wait_for("readiness")
-        kube.wait("the namespace", lambda: kube.call("GET", "/api/v1/namespaces/t")[0] == 200)
-        kube.api("POST", "/api/v1/namespaces/t/pods?dryRun=All", mirror(manifest))
-    assert pod.stop() == 0
-
-
-def mirror(manifest):
-    """As the kubelet reports a static pod, which needs no service account."""
-    metadata = {"name": "etcd", "annotations": {"kubernetes.io/config.mirror": "x"}}
-    return {**manifest, "metadata": metadata, "spec": {**manifest["spec"], "nodeName": "cp1"}}
-
-
 def main():
     images, configs, kube_bin = map(Path, sys.argv[1:])
     with workspace() as directory:
@@ -149,8 +106,6 @@ def main():
         assert re.fullmatch(r"[1-9]\d*:\d+", image.config["User"]), json.dumps(image.config)
         statefulset(engine, image, configs, kube_bin)
         say("PASS statefulset.yaml")
-        static_pod(engine, image, configs, kube_bin)
-        say("PASS kubeadm's static pod")
 
 
 if __name__ == "__main__":

@@ -1,19 +1,17 @@
 """Runs kubeadm's phases on three control-plane nodes whose etcd is gryadka-etcd.
 
 Each node has its own network and root directory, and runs its own member and API server. There is
-no container runtime, so a thread per node stands in for the kubelet. A client creates objects
+no container runtime, so the stand-in for the kubelet runs the pods. A client creates objects
 through all API servers meanwhile, and every member must have each one that was acknowledged.
 """
 
 import base64
 import functools
-import hashlib
 import http.client
 import itertools
 import json
 import os
 import shutil
-import signal
 import ssl
 import subprocess
 import sys
@@ -21,18 +19,18 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
 from pathlib import Path
 
 import yaml
+from containers import GATEWAY, Engine, Image
 from harness import b64, figure, say, wait_for, workspace
+from kubelet import StaticPods
 
-SUBNET = "10.99.0"
 ENDPOINT = "control-plane"
 SOCKET = "unix:///none.sock"
-PODS = "/api/v1/namespaces/kube-system/pods"
 OBJECTS = "/api/v1/namespaces/default/configmaps"
 PREFIX = "/registry/configmaps/default/"
+SYSTEM = [it for it in ("/bin", "/lib", "/lib64", "/usr/bin", "/usr/lib") if os.path.exists(it)]
 NO_RESPONSE = (OSError, http.client.HTTPException)
 # Parsing all manifests at every poll would keep a core busy.
 parse_manifest = functools.cache(yaml.safe_load)
@@ -75,155 +73,57 @@ def repeating(action):
             result.result()
 
 
-@dataclass
-class Pod:
-    manifest: dict
-    process: subprocess.Popen | None
-    is_reported: bool = False
-
-    @property
-    def container(self):
-        return self.manifest["spec"]["containers"][0]
-
-    def stop(self, how):
-        if self.process:
-            # bubblewrap does not forward signals to its child.
-            with suppress(subprocess.CalledProcessError, ProcessLookupError):
-                os.kill(int(run(f"pgrep -P {self.process.pid}")), how)
-            self.process.wait(30)
-
-
-class Kubelet:
-    """Runs a node's static pods, replaces those whose manifests change, and reports mirror pods."""
-
-    def __init__(self, node):
-        self.node, self.pods = node, {}
-        self.lock = threading.Lock()
-        # The pods that exited without being told to.
-        self.crashes = []
-
-    def sync(self):
-        with self.lock:
-            manifests = {}
-            for file in (self.node.root / "etc/kubernetes/manifests").glob("*.yaml"):
-                # kubeadm may be moving or writing the file.
-                with suppress(FileNotFoundError):
-                    if manifest := parse_manifest(file.read_text()):
-                        manifests[file.stem] = manifest
-            for name, pod in list(self.pods.items()):
-                if pod.process and pod.process.poll() is not None:
-                    self.crashes.append(f"{name} on {self.node.name} exited with {pod.process.returncode}")
-                    del self.pods[name]
-                elif pod.manifest != manifests.get(name):
-                    self.pods.pop(name).stop(signal.SIGTERM)
-            for name, manifest in manifests.items():
-                if name not in self.pods:
-                    self.pods[name] = Pod(manifest, self.start(name, manifest["spec"]))
-            for name, pod in self.pods.items():
-                pod.is_reported = pod.is_reported or self.report(name, pod.manifest)
-
-    def start(self, name, spec):
-        cluster, (container,) = self.node.cluster, spec["containers"]
-        if name == "etcd":
-            assert container["image"] in cluster.images, f"there is no image {container['image']}"
-            program = cluster.server
-        elif name == "kube-apiserver":
-            program = cluster.kube_bin / name
-        else:
-            # kubeadm needs only the mirror pods of the scheduler and the controller manager.
-            return None
-        options = ["--ro-bind", program, f"/opt/bin/{container['command'][0]}"]
-        options += ["--ro-bind", cluster.hosts, "/etc/hosts"]
-        volumes = {it["name"]: self.node.root / it["hostPath"]["path"][1:] for it in spec["volumes"]}
-        for mount in container["volumeMounts"]:
-            source = volumes[mount["name"]]
-            source.mkdir(parents=True, exist_ok=True)
-            options += ["--ro-bind" if mount.get("readOnly") else "--bind", source, mount["mountPath"]]
-        for variable in container.get("env", []):
-            options += ["--setenv", variable["name"], variable["value"]]
-        with self.node.log(name) as log:
-            # All nodes share this machine's cores, and API servers that start must not starve the members.
-            priority = [] if name == "etcd" else ["nice"]
-            line = self.node.line([], options, [*priority, *container["command"]])
-            return subprocess.Popen(line, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def report(self, name, manifest):
-        """Like the kubelet, it reports a pod as running without waiting for its probes."""
-        api, name = self.node.cluster.api, f"{name}-{self.node.name}"
-        digest = hashlib.sha256(json.dumps(manifest).encode()).hexdigest()
-        annotations = manifest["metadata"].get("annotations", {}) | {
-            "kubernetes.io/config.hash": digest,
-            "kubernetes.io/config.mirror": digest,
-        }
-        mirror = manifest | {
-            "metadata": manifest["metadata"] | {"name": name, "annotations": annotations},
-            "spec": manifest["spec"] | {"nodeName": self.node.name},
-        }
-        return (
-            api("DELETE", f"{PODS}/{name}?gracePeriodSeconds=0") in (200, 404)
-            and api("POST", PODS, mirror) == 201
-            and api("PATCH", f"{PODS}/{name}/status", {"status": {"phase": "Running"}}) == 200
-        )
-
-    def is_settled(self):
-        with self.lock:
-            return "etcd" in self.pods and all(pod.is_reported for pod in self.pods.values())
-
-    def kill_pods(self):
-        while self.pods:
-            self.pods.popitem()[1].stop(signal.SIGKILL)
-
-    @contextmanager
-    def powered_off(self):
-        with self.lock:
-            self.kill_pods()
-            yield
+def image_of(files, server, kube_bin):
+    """It has both servers, and this machine's libraries."""
+    (files / "opt").mkdir(parents=True)
+    # All nodes share this machine's cores, and API servers that start must not starve the members.
+    (files / "opt/kube-apiserver").write_text('#!/bin/sh\nexec nice /kube/kube-apiserver "$@"\n')
+    (files / "opt/kube-apiserver").chmod(0o755)
+    borrowed = {"/opt/etcd": server, "/kube": kube_bin} | {it: Path(it) for it in SYSTEM}
+    return Image(files, {"Env": ["PATH=/opt:/usr/bin"], "User": "0:0", "WorkingDir": "/"}, borrowed)
 
 
 class Node:
     def __init__(self, cluster, number):
-        self.cluster, self.name, self.address = cluster, f"cp{number}", f"{SUBNET}.{10 + number}"
+        self.cluster, self.name = cluster, f"cp{number}"
+        self.address = cluster.engine.connect(self.name)
         self.root = cluster.directory / self.name
-        self.kubelet = Kubelet(self)
+        self.kubelet = StaticPods(self.root, cluster, cluster.engine, cluster.images)
         self.write("var/lib/kubelet/instance-config.yaml", {
             "apiVersion": "kubelet.config.k8s.io/v1beta1",
             "kind": "KubeletConfiguration",
             "containerRuntimeEndpoint": SOCKET,
         })
-        run(f"ip netns add {self.name}")
-        run(f"ip link add {self.name} up master nodes type veth peer eth0 netns {self.name}")
-        run(f"ip -n {self.name} address add {self.address}/24 dev eth0")
-        for device in ("lo", "eth0"):
-            run(f"ip -n {self.name} link set {device} up")
         # kubeadm looks for the interface of the default route.
-        run(f"ip -n {self.name} route add default via {SUBNET}.1")
+        run(f"ip -n {self.name} route add default via {GATEWAY}")
 
     def write(self, path, *documents):
         (self.root / path).parent.mkdir(parents=True, exist_ok=True)
         (self.root / path).write_text(yaml.safe_dump_all(documents))
 
-    def log(self, name):
-        return (self.cluster.directory / f"{self.name}-{name}.log").open("a")
-
-    def line(self, root, options, command):
-        """The command in this node's network. Of the machine it sees only programs and libraries."""
-        line = f"""ip netns exec {self.name} bwrap --unshare-uts --hostname {self.name} --clearenv
-            --setenv PATH /opt/bin:/usr/bin:/bin --chdir /""".split()
-        line += [*root, "--dev", "/dev", "--proc", "/proc", "--tmpfs", "/tmp"]
-        for directory in ("/bin", "/lib", "/lib64", "/usr/bin", "/usr/lib"):
-            line += ["--ro-bind-try", directory, directory]
-        return [*line, *options, *command]
+    def manifests(self):
+        found = {}
+        for file in (self.root / "etc/kubernetes/manifests").glob("*.yaml"):
+            # kubeadm may be moving or writing the file.
+            with suppress(FileNotFoundError):
+                if manifest := parse_manifest(file.read_text()):
+                    found[file.stem] = manifest
+        return found
 
     def kubeadm(self, arguments):
+        """Runs it in this node's network. Of the machine it sees only programs and libraries."""
         cluster = self.cluster
-        options = ["--ro-bind", cluster.kube_bin / "kubeadm", "/opt/bin/kubeadm"]
-        options += ["--ro-bind", cluster.hosts, "/etc/hosts", "--ro-bind", cluster.patches, "/patches"]
-        line = self.line(["--bind", self.root, "/"], options, ["kubeadm", *arguments.split()])
+        line = f"""ip netns exec {self.name} bwrap --unshare-uts --hostname {self.name} --clearenv
+            --setenv PATH /usr/bin:/bin --chdir / --bind {self.root} / --dev /dev --proc /proc --tmpfs /tmp
+            --ro-bind {cluster.engine.hosts} /etc/hosts --ro-bind {cluster.patches} /patches""".split()
+        for path, source in cluster.image.borrowed.items():
+            line += ["--ro-bind", source, path]
+        line += ["/kube/kubeadm", *arguments.split()]
         done = subprocess.run(
             line, check=False, text=True, timeout=400,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
         )
-        with self.log("kubeadm") as log:
+        with (cluster.directory / f"{self.name}-kubeadm.log").open("a") as log:
             log.write(f"$ kubeadm {arguments}\n{done.stdout}")
         assert done.returncode == 0, f"{self.name}: kubeadm {arguments}\n{done.stdout}"
         return done.stdout
@@ -262,21 +162,21 @@ class Node:
     def register(self):
         # kubeadm waits for this label before it marks a node.
         node = {"metadata": {"name": self.name, "labels": {"kubernetes.io/hostname": self.name}}}
-        wait_for(f"the node {self.name}", lambda: self.cluster.api("POST", "/api/v1/nodes", node) in (201, 409))
+        wait_for(f"the node {self.name}", lambda: self.cluster.status("POST", "/api/v1/nodes", node) in (201, 409))
 
 
-class Cluster:
+class Kubernetes:
     def __init__(self, directory, server, kube_bin, patches):
-        self.directory, self.server, self.kube_bin = directory, server, kube_bin
+        self.directory = directory
         self.release = run(f"{kube_bin}/kubeadm version -o short")
         self.patches = shutil.copytree(patches, directory / "patches")
         (container,) = yaml.safe_load((patches / "etcd.yaml").read_text())["spec"]["containers"]
-        # The last one is in the patch. All of them hold the same program.
-        self.images = [container["image"]]
-        self.hosts = directory / "hosts"
-        run("mount -t tmpfs tmpfs /run")
-        run("ip link add nodes up type bridge")
-        run(f"ip address add {SUBNET}.1/24 dev nodes")
+        self.etcd_image = container["image"]
+        self.image = image_of(directory / "image", server, kube_bin)
+        # kubeadm needs only the mirror pods of the scheduler and the controller manager.
+        apiserver = f"localhost/kube-apiserver:{self.release.replace('+', '_')}"
+        self.images = dict.fromkeys([self.etcd_image, apiserver], self.image)
+        self.engine = Engine(directory)
         self.nodes = [Node(self, number) for number in (1, 2, 3)]
         self.route_to(self.nodes[0])
         self.api_tls = self.etcd_tls = self.id = None
@@ -284,9 +184,9 @@ class Cluster:
 
     def route_to(self, node):
         """Takes the place of a load balancer, which sends kubeadm to an API server that is ready."""
-        self.hosts.write_text(f"127.0.0.1 localhost\n{node.address} {ENDPOINT}\n")
+        self.engine.hosts.write_text(f"127.0.0.1 localhost\n{node.address} {ENDPOINT}\n")
 
-    def api(self, method, path, body=None):
+    def status(self, method, path, body=None):
         """Returns the status from the first API server that serves."""
         for node in self.nodes:
             status, _ = node.api(method, path, body)
@@ -342,6 +242,7 @@ def init(cluster, node):
             "apiVersion": "kubeadm.k8s.io/v1beta4",
             "kind": "ClusterConfiguration",
             "kubernetesVersion": cluster.release,
+            "imageRepository": "localhost",
             "controlPlaneEndpoint": f"{ENDPOINT}:6443",
         },
     )
@@ -379,7 +280,7 @@ def join(node, sponsor):
     assert "Announced new etcd member" in said, said
     node.kubeadm("join phase control-plane-join all --config /join.yaml")
     node.wait_until_ready()
-    assert node.kubelet.pods["etcd"].container["image"] == node.cluster.images[-1]
+    assert node.kubelet.pods["etcd"].definition["image"] == node.cluster.etcd_image
 
 
 def reset(node):
@@ -392,14 +293,15 @@ def reset(node):
 
 
 def upgrade(cluster):
-    old = cluster.images[-1]
+    old = cluster.etcd_image
     stem, _, number = old.rpartition(".")
     new = f"{stem}.{int(number) + 1}"
-    cluster.images.append(new)
+    cluster.etcd_image = new
+    cluster.images[new] = cluster.image
     patch = cluster.patches / "etcd.yaml"
     patch.write_text(patch.read_text().replace(old, new))
     for node in cluster.nodes:
-        before, identity = node.kubelet.pods["etcd"], node.identity()
+        before, identity = node.kubelet.pods["etcd"].container, node.identity()
         if node is cluster.nodes[0]:
             config = {"apiVersion": "kubeadm.k8s.io/v1beta4", "kind": "UpgradeConfiguration"}
             settings = {"kubernetesVersion": cluster.release, "patches": {"directory": "/patches"}}
@@ -410,7 +312,7 @@ def upgrade(cluster):
         # kubeadm also exits with 0 when it skips etcd.
         assert 'Component "etcd" upgraded successfully' in said, said
         assert before.process.returncode == 0, f"the old member exited with {before.process.returncode}"
-        assert node.kubelet.pods["etcd"].container["image"] == new
+        assert node.kubelet.pods["etcd"].definition["image"] == new
         assert node.identity() == identity
         node.wait_until_ready()
     return new
@@ -418,7 +320,7 @@ def upgrade(cluster):
 
 def lose_data(node):
     """The node comes back with its manifests and certificates, and with an empty data directory."""
-    identity, command = node.identity(), node.kubelet.pods["etcd"].container["command"]
+    identity, command = node.identity(), node.kubelet.pods["etcd"].definition["command"]
     # With these flags and no data, etcd would found a cluster of one.
     assert f"--initial-cluster={node.name}=https://{node.address}:2380" in command, command
     assert "--initial-cluster-state=existing" not in command, command
@@ -450,11 +352,11 @@ def lose_data(node):
 
 def main():
     with workspace() as directory, ExitStack() as stack:
-        cluster = Cluster(directory, *map(Path, sys.argv[1:]))
+        cluster = Kubernetes(directory, *map(Path, sys.argv[1:]))
         first, second, third = cluster.nodes
         for node in cluster.nodes:
             stack.callback(node.kubelet.kill_pods)
-            stack.enter_context(repeating(node.kubelet.sync))
+            stack.enter_context(repeating(lambda node=node: node.kubelet.sync(node.manifests)))
         init(cluster, first)
         for node in cluster.nodes:
             stack.enter_context(repeating(lambda node=node: cluster.create_object(node)))

@@ -22,6 +22,8 @@ def run(line, *more, **options):
 class Image:
     files: Path
     config: dict
+    # Files of this machine that it shows too, by their paths in the container.
+    borrowed: dict[str, Path] = field(default_factory=dict)
 
     @classmethod
     def load(cls, inspection):
@@ -69,6 +71,8 @@ class Container:
     mounts: dict[str, Path]
     user: str | None = None
     has_tmp: bool = True
+    # The paths of the mounts that it cannot write to.
+    read_only: tuple[str, ...] = ()
     process: subprocess.Popen | None = field(default=None, init=False)
 
     def as_user(self, command):
@@ -82,12 +86,14 @@ class Container:
         # The overlay takes the mount points, which other containers of the image must not see.
         line = f"""nsenter --net=/run/netns/{self.name} bwrap --overlay-src {self.image.files} --tmp-overlay /
             --dev /dev --proc /proc --unshare-pid --as-pid-1 --chdir {self.image.config["WorkingDir"] or "/"}"""
+        line += f" --unshare-uts --hostname {self.name}"
+        line += "".join(f" --ro-bind {source} {path}" for path, source in self.image.borrowed.items())
         if self.has_tmp:
             line += " --perms 1777 --tmpfs /tmp"
         for path, source in {"/etc/hosts": self.engine.hosts, **self.mounts}.items():
             # In the image, /var/run is an absolute link to /run.
             point = Path(path.replace("/var/run/", "/run/"))
-            line += f" --perms 755 --dir {point.parent} --bind {source} {point}"
+            line += f" --perms 755 --dir {point.parent} --{'ro-' * (path in self.read_only)}bind {source} {point}"
         line += " --remount-ro /"
         return [*line.split(), *self.as_user(command)]
 

@@ -1,21 +1,22 @@
 """Stands in for the scheduler, the kubelet, the volume provisioner and the cluster's DNS.
 
 Services have no addresses of their own here: their names resolve to their ready endpoints, which
-the real controller manager maintains.
+the real controller manager maintains. Pods come from the API server, or from a node's manifests.
 """
 
 import http.client
 import http.server
 import json
 import random
+import signal
 import socket
 import ssl
 import struct
 import threading
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 
 from containers import GATEWAY
-from pods import Pod
+from pods import Pod, StaticPod
 
 PORT = 10250
 
@@ -24,18 +25,65 @@ def in_background(function, *arguments):
     threading.Thread(target=function, args=arguments, daemon=True).start()
 
 
-class Kubelet:
-    name = "node"
+class PodSource:
+    """What a pod needs from its node, wherever its definition comes from."""
 
-    def __init__(self, kube, engine, images):
+    def __init__(self, name, kube, engine, images):
+        self.name = name
         self.kube, self.engine, self.images = kube, engine, images
         self.directory = engine.directory / "pods"
-        self.directory.mkdir()
-        self.pods, self.slices = {}, {}
+        self.directory.mkdir(exist_ok=True)
+        self.pods = {}
         # The names of the pods that may not start, by namespace.
         self.held = {}
         # The pods that have outlasted their grace period.
         self.killed = []
+
+
+class StaticPods(PodSource):
+    def __init__(self, root, kube, engine, images):
+        super().__init__(root.name, kube, engine, images)
+        self.root = root
+        self.lock = threading.Lock()
+        # The containers that exited without being told to.
+        self.crashes = []
+
+    def sync(self, read_manifests):
+        """Replaces the pods whose manifests have changed."""
+        with self.lock:
+            manifests = read_manifests()
+            for name, pod in list(self.pods.items()):
+                if pod.manifest != manifests.get(name):
+                    self.remove(name, signal.SIGTERM)
+            for name in manifests.keys() - self.pods.keys():
+                self.pods[name] = StaticPod(self, manifests[name])
+                self.pods[name].start()
+
+    def remove(self, name, how):
+        pod = self.pods.pop(name)
+        pod.stop_signal = how
+        pod.is_deleted.set()
+        pod.join()
+
+    def is_settled(self):
+        with self.lock:
+            return "etcd" in self.pods and all(pod.reported for pod in self.pods.values())
+
+    def kill_pods(self):
+        for name in sorted(self.pods):
+            self.remove(name, signal.SIGKILL)
+
+    @contextmanager
+    def powered_off(self):
+        with self.lock:
+            self.kill_pods()
+            yield
+
+
+class Kubelet(PodSource):
+    def __init__(self, kube, engine, images):
+        super().__init__("node", kube, engine, images)
+        self.slices = {}
         endpoints = {"kubeletEndpoint": {"Port": PORT}}
         status = {"addresses": [{"type": "InternalIP", "address": GATEWAY}], "daemonEndpoints": endpoints}
         kube.api("POST", "/api/v1/nodes", {"metadata": {"name": self.name}, "status": status})

@@ -1,7 +1,10 @@
 """Runs one pod as a kubelet does: its volumes, containers, probes, restarts and graceful end."""
 
 import base64
+import ctypes
+import hashlib
 import http.client
+import json
 import os
 import re
 import shutil
@@ -69,6 +72,8 @@ class Deleted(Exception):
 
 
 class Pod(threading.Thread):
+    stop_signal = signal.SIGTERM
+
     def __init__(self, kubelet, pod):
         super().__init__(daemon=True)
         self.kubelet, self.kube = kubelet, kubelet.kube
@@ -77,7 +82,7 @@ class Pod(threading.Thread):
         self.path = f"{self.space}/pods/{self.metadata['name']}"
         self.host = f"pod-{self.metadata['uid'][:8]}"
         self.directory = kubelet.directory / "{namespace}.{name}.{uid:.8}".format(**self.metadata)
-        self.group = self.spec["securityContext"]["fsGroup"]
+        self.group = self.spec["securityContext"].get("fsGroup", 0)
         self.is_deleted, self.is_ready = threading.Event(), False
         self.volumes, self.projected, self.statuses, self.reported = {}, {}, {}, None
         self.container = self.definition = None
@@ -186,7 +191,8 @@ class Pod(threading.Thread):
 
     def supervise(self, status, is_init):
         """Probes the container until it exits, and returns its exit code."""
-        due, failures = {}, {}
+        delay = self.definition.get("livenessProbe", {}).get("initialDelaySeconds", 0)
+        due, failures = {"liveness": time.monotonic() + delay}, {}
         while (code := self.container.process.poll()) is None:
             for kind in ("readiness", "liveness") if status["started"] else ("startup",):
                 probe = self.definition.get(f"{kind}Probe")
@@ -219,13 +225,16 @@ class Pod(threading.Thread):
             pass
 
     def passes(self, probe):
+        if "exec" in probe:
+            return self.container.execute(*probe["exec"]["command"]).returncode == 0
         request = probe["httpGet"]
+        host = request.get("host") or self.address
         (port,) = [it["containerPort"] for it in self.definition["ports"] if it["name"] == request["port"]]
-        connection = http.client.HTTPConnection(self.address, port, timeout=probe["timeoutSeconds"])
+        connection = http.client.HTTPConnection(host, port, timeout=probe["timeoutSeconds"])
         if request["scheme"] == "HTTPS":
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-            connection = http.client.HTTPSConnection(self.address, port, timeout=connection.timeout, context=context)
+            connection = http.client.HTTPSConnection(host, port, timeout=connection.timeout, context=context)
         try:
             connection.request("GET", request["path"])
             return connection.getresponse().status == 200
@@ -239,7 +248,7 @@ class Pod(threading.Thread):
             if hook := self.definition.get("lifecycle", {}).get("preStop"):
                 self.container.execute(*hook["exec"]["command"])
             try:
-                self.container.stop(seconds=self.spec["terminationGracePeriodSeconds"])
+                self.container.stop(self.stop_signal, self.spec["terminationGracePeriodSeconds"])
             except subprocess.TimeoutExpired:
                 self.kubelet.killed.append(self.metadata["name"])
                 self.container.stop(signal.SIGKILL)
@@ -262,3 +271,58 @@ class Pod(threading.Thread):
             self.reported = status
             patch = {"metadata": {"uid": self.metadata["uid"]}, "status": status}
             self.kube.api("PATCH", f"{self.path}/status", patch, want=(200, 404, 409))
+
+
+class StaticPod(Pod):
+    """A pod from a file. It has its node's network, and the API server gets only its mirror."""
+
+    def __init__(self, kubelet, manifest):
+        metadata = manifest["metadata"] | {"name": f"{manifest['metadata']['name']}-{kubelet.name}"}
+        spec = {"restartPolicy": "Always", "terminationGracePeriodSeconds": 30, "nodeName": kubelet.name} | manifest["spec"]
+        super().__init__(kubelet, {"metadata": metadata | {"uid": os.urandom(4).hex()}, "spec": spec})
+        digest = hashlib.sha256(json.dumps(manifest).encode()).hexdigest()
+        marks = {f"kubernetes.io/config.{it}": digest for it in ("hash", "mirror")}
+        metadata["annotations"] = metadata.get("annotations", {}) | marks
+        self.manifest = manifest
+        self.mirror = {"metadata": metadata, "spec": spec}
+        (self.definition,) = spec["containers"]
+
+    def run(self):
+        self.directory.mkdir(parents=True)
+        # The probes ask the node's loopback address.
+        with open(f"/run/netns/{self.kubelet.name}") as network:
+            assert ctypes.CDLL(None).setns(network.fileno(), 0) == 0
+        try:
+            self.mount()
+            self.run_container(self.definition)
+        except Deleted:
+            self.terminate()
+
+    def volume(self, volume):
+        path = self.kubelet.root / volume["hostPath"]["path"][1:]
+        if volume["hostPath"]["type"] == "DirectoryOrCreate":
+            path.mkdir(parents=True, exist_ok=True)
+        return path
+
+    def create(self, definition):
+        mounts = definition["volumeMounts"]
+        return Container(
+            self.kubelet.engine, self.kubelet.images[definition["image"]], self.kubelet.name,
+            *command_and_environment(definition, self.metadata),
+            {it["mountPath"]: self.volumes[it["name"]] for it in mounts},
+            read_only=tuple(it["mountPath"] for it in mounts if it.get("readOnly")),
+        )  # fmt: skip
+
+    def supervise(self, status, is_init):
+        code = super().supervise(status, is_init)
+        self.kubelet.crashes.append(f"{self.metadata['name']} exited with {code}")
+        return code
+
+    def report(self, phase, message=""):
+        """It says that the pod runs even without an image, which spares a node its scheduler."""
+        if not self.reported and not self.is_deleted.is_set():
+            self.reported = (
+                self.kube.status("DELETE", f"{self.path}?gracePeriodSeconds=0") in (200, 404)
+                and self.kube.status("POST", f"{self.space}/pods", self.mirror) == 201
+                and self.kube.status("PATCH", f"{self.path}/status", {"status": {"phase": "Running"}}) == 200
+            )
