@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from harness import figure, say, wait_for
-
 from hosts import guides
 from hosts.guides import ETCD_SHELL, MEMBERS, NODE_SHELL, OPERATOR, follow
 from hosts.lab import Lab

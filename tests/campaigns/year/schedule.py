@@ -1,0 +1,100 @@
+"""What happens on each day. A day ends once its writes are acknowledged, however long that takes."""
+
+import time
+from argparse import Namespace
+from collections import Counter
+from statistics import median
+
+from harness import figure, p99, say
+from hosts.guides import OPERATOR
+from year.certificates import Renewals
+from year.clients import Client, Report
+from year.sites import Site
+
+APPLICATION, LEAKER = 5, 6
+# A leak that stops the application also stops the calendar, so it then ends by the clock.
+LEAK_PATIENCE_SECONDS = 60
+# A day's measurements, by quantity and then by the name of a line in its plot.
+Sample = dict[str, dict[str, float]]
+
+
+class Schedule:
+    def __init__(self, site: Site, renewals: Renewals, options: Namespace) -> None:
+        self.site, self.renewals, self.options = site, renewals, options
+        self.weeks = options.weeks
+        self.outage = self.weeks * 2 // 5 + 1
+        leak_start = 7 * (self.outage + 4)
+        leak_days = 7 * (self.weeks // 13) if site.name == "etcd" else 0
+        self.leak_days = range(leak_start, leak_start + leak_days)
+        self.spans = {
+            "outage": range(7 * self.outage, 7 * self.outage + 14),
+            "lost disk": range(leak_start - 7, leak_start - 6),
+            "leak": self.leak_days,
+        }
+        self.client = Client(site.lab, APPLICATION, site.name)
+        self.leak: Client | None = None
+        self.samples: list[Sample] = []
+
+    def await_members(self) -> None:
+        """Like any rolling restart, the schedule takes a member away only while all are serving."""
+        self.site.lab.run(OPERATOR, self.site.shell + "gryadkactl status --wait 5m")
+
+    def begin_week(self, week: int) -> None:
+        members = self.site.members
+        if week - self.outage not in (1, 2):
+            self.await_members()
+        # Restarts would hide a slow leak, so the third member and the archive soon get no more.
+        turns = self.site.machines if week <= self.weeks // 6 else members[:2]
+        with self.renewals.hosts_up:
+            match week - self.outage:
+                case 0:
+                    members[0].stop()
+                case 1:
+                    pass
+                case 2:
+                    members[0].start()
+                case 3:
+                    members[1].crash(loses_disk=True)
+                case _ if week % 3 == 0:
+                    turns[week % len(turns)].crash()
+                case _:
+                    turns[week % len(turns)].restart()
+
+    def pass_day(self, day: int) -> None:
+        start, seconds = time.monotonic(), self.options.day_seconds
+        count = self.options.daily
+        self.client.order(day=day, count=count, batch=self.options.batch, seconds=seconds)
+        if day in self.leak_days[:1]:
+            self.leak = Client(self.site.lab, LEAKER, "leak")
+        if self.leak:
+            self.leak.order(count=self.options.leaked_keys // len(self.leak_days), seconds=seconds)
+        if day % 7 == 0:
+            self.begin_week(day // 7)
+        self.site.rotate_logs()
+        if self.leak:
+            self.leak.report()
+            if day == self.leak_days[-1] or not self.client.is_done_within(LEAK_PATIENCE_SECONDS):
+                self.leak.finish()
+                say(f"the leak ends on day {day}: {errors(self.leak.seen)}")
+                figure("etcd: leaked keys, thousands", sum(self.leak.seen["leaked"]) / 1000)
+                self.leak = None
+        self.record(day, self.client.report())
+        time.sleep(max(0, start + seconds - time.monotonic()))
+
+    def record(self, day: int, report: Report) -> None:
+        sample: Sample = {}
+        for machine in self.site.machines:
+            for quantity, value in machine.sample().items():
+                sample.setdefault(quantity, {})[machine.name] = value
+        for kind in ("latency", "reference"):
+            if times := report.get(kind):
+                sample[kind] = {"median": 1000 * median(times), "p99": 1000 * p99(times)}
+        self.samples.append(sample)
+        if day % 7 == 6:
+            parts = (f"{k} {'/'.join(f'{v:.3g}' for v in it.values())}" for k, it in sample.items())
+            say(f"{time.strftime('%T')} week {day // 7 + 1}: {', '.join(parts)}")
+
+
+def errors(seen: Report) -> str:
+    common = Counter(it.rsplit(": ", 1)[-1] for it in seen["errors"]).most_common(6)
+    return "; ".join(f"{count} times {text!r}" for text, count in common) or "no errors"
