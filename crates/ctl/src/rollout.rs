@@ -104,6 +104,8 @@ pub enum Step {
     /// Gives a pod's claim the size of another pod's.
     Enlarge(Ordinal, Ordinal),
     ApplyUsers,
+    /// Waits until a CASPaxos pod has loaded the users of the values.
+    ConfirmUsers(Ordinal),
     Add(Ordinal),
     Remove(Ordinal),
     Rescan,
@@ -170,6 +172,7 @@ pub fn next_step(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Step {
             let is_healthy = (0..wanted.replicas).all(|n| facts.pod(n).is_healthy);
             (!is_healthy).then(|| Step::Wait("not all members are healthy".into()))
         })
+        .or_else(|| confirm_users(wanted, tried))
         .or_else(|| next_removal(wanted, wanted.replicas, facts, tried))
         .or_else(|| {
             let is_named = facts.versions().iter().all(|it| it.0 == wanted.finished_release);
@@ -215,6 +218,12 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
         Some(n) => Step::Replace(n, Reason::NoneIsReady),
         None => Step::Wait("the cluster has no quorum".into()),
     })
+}
+
+/// Each CASPaxos pod has its own copy of the users. An outdated pod may not be able to confirm it.
+fn confirm_users(wanted: &Wanted, tried: &Tried) -> Option<Step> {
+    let pending = (0..wanted.replicas).map(Step::ConfirmUsers).find(|it| !has_done(tried, it));
+    pending.filter(|_| wanted.kind.has_users && !wanted.kind.is_raft)
 }
 
 /// Ends what an earlier hook has begun, or undoes it for a member that is not wanted any more.

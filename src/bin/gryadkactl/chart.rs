@@ -2,6 +2,7 @@
 
 mod backups;
 mod caspaxos_files;
+mod caspaxos_users;
 mod hooks;
 mod kubernetes;
 mod members;

@@ -57,6 +57,8 @@ fn run(wanted: &Wanted, pods: &str, updated: &str) -> String {
             }
             Step::Replace(n, Reason::MovesClients) => format!("move {n}"),
             Step::Serve(n, false) => format!("hide {n}"),
+            Step::ApplyUsers => "users".into(),
+            Step::ConfirmUsers(n) => format!("confirm {n}"),
             Step::Add(n) => {
                 set(n, "m");
                 format!("add {n}")
@@ -101,6 +103,20 @@ fn members_are_added_then_updated_then_removed() {
         (true, 3, "ddo", "; the cluster has no quorum"),
     ] {
         assert_eq!(run(&wanted(is_raft, replicas), pods, "m"), expected, "{pods} to {replicas}");
+    }
+}
+
+#[test]
+fn every_member_has_the_users_before_the_hook_is_done() {
+    for (is_raft, pods, expected) in [
+        (true, "mm", "users"),
+        (false, "mm", "confirm 0, confirm 1"),
+        (false, "mw", "add 1, confirm 0, confirm 1"),
+        (false, "mom", "evict 1, confirm 0, confirm 1, hide 2, move 2, remove 2, scale 2"),
+    ] {
+        let mut wanted = wanted(is_raft, 2);
+        wanted.kind.has_users = true;
+        assert_eq!(run(&wanted, pods, "m"), expected);
     }
 }
 

@@ -5,13 +5,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use gryadka::config::{Cluster, Role, Token, User, Users, write_deployment};
+use gryadka::config::{Cluster, write_deployment};
 use gryadka::ctl::rollout::Ordinal;
-use gryadka::ctl::warn;
 use serde_json::json;
 
-use super::Result;
 use super::release::{Release, failed};
+use super::{Result, caspaxos_users};
 
 type Ordinals = BTreeSet<Ordinal>;
 
@@ -62,7 +61,7 @@ pub fn write_cluster(
 /// Writes all that a pod's server reads, and returns its deployment file.
 pub fn write_all(release: &Release, own: Ordinal, initial: &Ordinals) -> Result<PathBuf> {
     let (name, tls) = (node(release, own), release.scratch.join("tls"));
-    write_users(release)?;
+    caspaxos_users::write(release)?;
     fs::create_dir_all(&tls).map_err(failed(&tls))?;
     for (source, link) in [
         ("ca.crt", "ca.pem".into()),
@@ -80,24 +79,4 @@ pub fn write_all(release: &Release, own: Ordinal, initial: &Ordinals) -> Result<
     let path = release.scratch.join(format!("{name}.json"));
     write_deployment(&cluster, &[name], &release.scratch).map_err(|error| error.to_string())?;
     Ok(path)
-}
-
-/// A user other than root is left out if it has no password, so that the server still starts.
-pub fn write_users(release: &Release) -> Result {
-    if !release.kind().has_users {
-        return Ok(());
-    }
-    let user =
-        |role, keys, password: String| User { role, keys, token: Some(Token::of(&password)) };
-    let mut users =
-        Users([("root".into(), user(Role::Admin, None, release.password("root")?))].into());
-    for it in release.users()? {
-        let keys = Some(it.prefix).filter(|prefix| !prefix.is_empty());
-        match release.password(&it.name) {
-            Ok(password) => drop(users.0.insert(it.name, user(it.role, keys, password))),
-            Err(why) => warn(why),
-        }
-    }
-    users.check().map_err(|why| format!("auth.users is invalid: {why}"))?;
-    users.save(&release.scratch.join("users.json")).map_err(|error| error.to_string())
 }

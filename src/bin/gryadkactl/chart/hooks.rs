@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::kubernetes::{self, Kubernetes, StatefulSet};
 use super::members::{self, View};
 use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready, requires_login};
-use super::{POLL, Result, caspaxos_files, users, within};
+use super::{POLL, Result, caspaxos_users, users, within};
 
 /// How long a Service may take to stop sending connections to a pod.
 const SERVICE_DELAY: Duration = Duration::from_secs(3);
@@ -141,7 +141,7 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
         release.password("root")?;
         release.users()?.iter().try_for_each(|user| release.password(&user.name).map(drop))?;
         if !release.is_raft() {
-            caspaxos_files::write_users(release)?;
+            caspaxos_users::write(release)?;
         }
     }
     let is_applied = async || match hook.kubernetes.stateful_set().await? {
@@ -149,6 +149,10 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
         _ => Err("the StatefulSet does not have these values, so no member was changed".into()),
     };
     within(hook.wait.min(PATIENCE), is_applied).await?;
+    if hook.wanted.kind.has_users && !release.is_raft() {
+        // The first survey may need root's new password. A failure here only delays that.
+        join_all((0..MAX_REPLICAS).map(|n| hook.kubernetes.refresh_mounts(n))).await;
+    }
     let facts = hook.run(Some(&arguments.values), rollout::next_step).await?;
     let (releases, finished) =
         (Vec::from_iter(facts.versions().iter().map(|it| &*it.0)), &hook.wanted.finished_release);
@@ -305,6 +309,12 @@ impl<'a> Hook<'a> {
             Step::ApplyUsers => {
                 let applied = users::apply(release, &view?.url).await;
                 applied.map_err(|why| format!("the users were not updated: {why}"))
+            }
+            Step::ConfirmUsers(n) => {
+                let version = survey.facts.pods[n as usize].version.as_ref();
+                let has_hooks_tools = kubernetes::copies_tools(&survey.pods[n as usize])
+                    || version.is_none_or(|(release, _)| release == env!("CARGO_PKG_VERSION"));
+                caspaxos_users::confirm(release, n, has_hooks_tools).await
             }
             Step::Add(n) => {
                 announce(format!("adding {} to the members", release.pod(n)));

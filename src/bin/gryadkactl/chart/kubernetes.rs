@@ -14,6 +14,8 @@ const SERVING_LABEL: &str = "gryadka-serving";
 const VALUES: &str = "gryadka/values";
 const OTHER_VALUES: &str = "gryadka/other-values";
 const HOOK: &str = "gryadka/hook";
+/// An annotation of a pod, whose value means nothing.
+const REFRESH: &str = "gryadka/refresh";
 const FIELD_MANAGER: &str = "gryadka-hook";
 
 pub struct Kubernetes<'a>(pub &'a Release);
@@ -84,6 +86,11 @@ pub fn parse_pod(pod: &Value, revision: Option<&str>) -> Pod {
         is_serving: metadata["labels"][SERVING_LABEL] == "true",
         ..Pod::default()
     }
+}
+
+/// Whether a pod takes `gryadkactl` from the hooks' image instead of its own.
+pub fn copies_tools(pod: &Value) -> bool {
+    !named(&pod["spec"]["initContainers"], "tools").is_null()
 }
 
 /// What changes whenever a pod's server starts again.
@@ -188,6 +195,12 @@ impl Kubernetes<'_> {
     pub async fn set_serving(&self, n: Ordinal, serves: bool) -> Result {
         let labels = json!({ SERVING_LABEL: serves.to_string() });
         self.patch(&self.pod_path(n), json!({ "metadata": { "labels": labels } })).await
+    }
+
+    /// A changed annotation makes the kubelet update the pod's mounted ConfigMaps and Secrets.
+    pub async fn refresh_mounts(&self, n: Ordinal) -> Result {
+        let annotations = json!({ REFRESH: format!("{:016x}", rand::random::<u64>()) });
+        self.patch(&self.pod_path(n), json!({ "metadata": { "annotations": annotations } })).await
     }
 
     /// Never deletes the pod's successor.

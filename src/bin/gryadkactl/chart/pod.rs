@@ -22,7 +22,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::members::{self, View};
 use super::release::{MAX_REPLICAS, Release, failed, is_ready};
-use super::{POLL, Result, caspaxos_files, within};
+use super::{POLL, Result, caspaxos_files, caspaxos_users, within};
 
 /// Empty files on the volume.
 const RECOVERS: &str = "recover";
@@ -267,7 +267,7 @@ pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result 
         // The server takes the signal only once it listens.
         if reloads(release) && digest != loaded && TcpStream::connect("127.0.0.1:2379").is_ok() {
             let reload = |()| kill_process(server, Signal::HUP).map_err(|error| error.to_string());
-            caspaxos_files::write_users(release).and_then(reload).unwrap_or_else(warn);
+            caspaxos_users::write(release).and_then(reload).unwrap_or_else(warn);
             loaded = digest;
         }
         if has_leftovers()

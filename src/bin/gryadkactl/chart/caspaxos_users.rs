@@ -1,0 +1,78 @@
+//! The users of CASPaxos, which each pod derives from its own mounts of the ConfigMap and the Secret.
+//!
+//! A kubelet updates those mounts only every minute or so, unless the pod changes. So the hook
+//! annotates the pods, and then logs in as a witness: an extra user whose password is a hash of all
+//! the others. A server of any release accepts that password only once it has the hook's users.
+
+use gryadka::config::{Role, Token, User, Users};
+use gryadka::ctl::rollout::{Ordinal, PATIENCE};
+use gryadka::ctl::{say, warn};
+use serde_json::json;
+
+use super::kubernetes::Kubernetes;
+use super::release::{Release, rejects_login};
+use super::{Result, within};
+
+/// No name in `auth.users` begins with an underscore. It may read only the key of the same name.
+const WITNESS: &str = "_chart-witness";
+
+fn user(role: Role, keys: Option<String>, password: &str) -> User {
+    User { role, keys, token: Some(Token::of(password)) }
+}
+
+/// A user other than root is left out if it has no password, so that the server still starts.
+fn read(release: &Release) -> Result<Users> {
+    let root = user(Role::Admin, None, &release.password("root")?);
+    let mut users = Users([("root".into(), root)].into());
+    for it in release.users()? {
+        let keys = Some(it.prefix).filter(|prefix| !prefix.is_empty());
+        match release.password(&it.name) {
+            Ok(password) => drop(users.0.insert(it.name, user(it.role, keys, &password))),
+            Err(why) => warn(why),
+        }
+    }
+    users.check().map_err(|why| format!("auth.users is invalid: {why}"))?;
+    Ok(users)
+}
+
+/// It depends on root's password itself, so it cannot be derived from the hashes in the users file.
+fn witness_password(release: &Release, users: &Users) -> Result<String> {
+    let hash = Token::of(&json!([release.password("root")?, users]).to_string());
+    Ok(json!(hash).as_str().ok_or("a hash is not a string")?.to_owned())
+}
+
+/// Writes the file that a pod's server reads.
+pub fn write(release: &Release) -> Result {
+    if !release.kind().has_users {
+        return Ok(());
+    }
+    let mut users = read(release)?;
+    let witness = user(Role::Read, Some(WITNESS.into()), &witness_password(release, &users)?);
+    users.0.insert(WITNESS.into(), witness);
+    users.save(&release.scratch.join("users.json")).map_err(|error| error.to_string())
+}
+
+/// Waits until a pod's server has exactly the users that this hook sees.
+///
+/// Under a tag that has moved, a pod may run the tools of an earlier release, which add no witness.
+pub async fn confirm(release: &Release, n: Ordinal, has_hooks_tools: bool) -> Result {
+    let is_loaded = async || {
+        let password = witness_password(release, &read(release)?)?;
+        match rejects_login(&release.url(n), WITNESS, &password).await {
+            Some(false) => Ok(()),
+            Some(true) | None => Err(format!(
+                "{} has not confirmed the users and passwords; see its log, or delete the pod",
+                release.pod(n)
+            )),
+        }
+    };
+    if is_loaded().await.is_ok() {
+        return Ok(());
+    }
+    Kubernetes(release).refresh_mounts(n).await?;
+    match within(PATIENCE, is_loaded).await {
+        Err(why) if !has_hooks_tools => say(&format!("warning: {why}")),
+        result => result?,
+    }
+    Ok(())
+}
