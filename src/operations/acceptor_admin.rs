@@ -1,5 +1,6 @@
 //! What operators can do about the acceptors of a node's proposer.
 
+mod former;
 mod merged;
 mod nodes;
 mod reach;

@@ -27,11 +27,8 @@ impl ClientState {
         actix::spawn(async move {
             loop {
                 while v3.awaits_users() {
-                    if let Err(why) = state.enable_authentication(&v3).await {
-                        warning.say(&format!(
-                            "{}: clients are rejected until there are users: {why}",
-                            state.node
-                        ));
+                    if let Err(why) = state.obtain_users(&v3).await {
+                        warning.say(&format!("{}: clients are rejected until {why}", state.node));
                     }
                     tokio::time::sleep(RETRY_AFTER).await;
                 }
@@ -46,13 +43,18 @@ impl ClientState {
         self.check_no_restore_began(true).is_ok() || v3.root_password().is_err()
     }
 
-    /// Other members may do the same at the same time, so each step can be repeated.
-    async fn enable_authentication(&self, v3: &V3) -> Result<(), String> {
-        self.restore_mark().await.map_err(|refusal| refusal.to_string())?;
-        // The member has caught up now, and may have found authentication on.
+    /// The error says what the member waits for. Until it has caught up, it cannot know whether the
+    /// cluster has users.
+    async fn obtain_users(&self, v3: &V3) -> Result<(), String> {
+        self.restore_mark().await.map_err(|why| format!("this member has caught up: {why}"))?;
         if !v3.awaits_users() {
             return Ok(());
         }
+        self.enable_authentication(v3).await.map_err(|why| format!("there are users: {why}"))
+    }
+
+    /// Other members may do the same at the same time, so each step can be repeated.
+    async fn enable_authentication(&self, v3: &V3) -> Result<(), String> {
         let file = v3.root_password().map_err(|why| format!("--root-password-file: {why}"))?;
         let text = |error: Error| error.to_string();
         self.check_not_restoring().await.map_err(|refusal| refusal.to_string())?;

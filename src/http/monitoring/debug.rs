@@ -129,6 +129,8 @@ async fn status(state: &ClientState) -> NodeStatus {
             if let Some(repair) = acceptors.describe_repair() {
                 all.repair = Repair { scrub: all.repair.scrub, ..repair };
             }
+            let former = acceptors.former_hosts();
+            all.address_problems.retain(|it| !it.split(' ').any(|word| former.contains(word)));
             all.configuration = configuration::describe(acceptors);
             all.other.insert("collector".into(), field_aliases::collector(collector));
             all.proposer = read(&acceptors.describe().await.unwrap_or_default());

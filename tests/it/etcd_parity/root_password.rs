@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::{Site, wait_until_ready};
+use crate::support::hosts::run_on_own_host;
 use crate::support::{program, request, request_with, wait_until};
 
 const FLAGS: &str = "--root-password-file=password --bcrypt-cost=4";
@@ -73,4 +74,26 @@ fn only_root_restores_an_awaited_backup_which_is_then_protected() {
     wait_until("it is ready", || is_ready(&site));
     assert_is_closed(&site);
     assert_eq!(ctl("v3 get --endpoints HOST:11379 k").unwrap().trim(), "v");
+}
+
+#[test]
+fn a_member_that_repairs_itself_does_not_claim_that_there_are_no_users() {
+    run_on_own_host(
+        r#"set -x
+        echo secret >password
+        member() {
+          exec gryadka-etcd --name=m$1 --root-password-file=password --bcrypt-cost=4 --self-repair \
+            --{listen,advertise}-client-urls=http://127.0.0.$1:2379 \
+            --{listen,initial-advertise}-peer-urls=http://127.0.0.$1:2380 \
+            --initial-cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.2:2380,m3=http://127.0.0.3:2380
+        }
+        for n in 1 2 3; do member $n 2>$n.log & pids[n]=$!; done
+        gryadkactl status --wait 100s --user root:secret --endpoints 127.0.0.1:2379,127.0.0.2:2379,127.0.0.3:2379
+        kill -KILL "${pids[@]:2}"; wait "${pids[@]:2}" || true
+        rm -r m3.etcd
+        member 3 2>repair.log &
+        until grep 'clients are rejected' repair.log >line; do sleep 1; done
+        grep 'until this member has caught up' line
+    "#,
+    );
 }
