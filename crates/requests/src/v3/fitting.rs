@@ -8,7 +8,7 @@ use mvcc::Proposal;
 use tokio::time::{Instant, sleep};
 
 use super::V3;
-use super::retention::{Fill, Fitter, History};
+use super::retention::{Fill, Fitter, History, bytes_with_snapshot};
 use crate::headroom::disk_room_bytes;
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -35,6 +35,7 @@ impl V3 {
                 compacted: status.compacted,
                 is_reclaiming: status.reclaimed < status.compacted,
                 old_versions: status.versions.saturating_sub(status.keys),
+                keys: status.keys,
             };
             let Some(step) = fitter.tick(started.elapsed(), history, self.fill()) else { continue };
             // A member that lags may not have seen the compaction that ended the shortage.
@@ -84,6 +85,7 @@ impl V3 {
             memory: permille(held_bytes, disk.memory().limit_bytes()),
             memory_stage: disk.memory().stage(),
             disk: permille(disk.size_bytes(), disk_bytes),
+            disk_with_snapshot: permille(bytes_with_snapshot(disk.size_bytes()), disk_bytes),
             is_disk_full: disk.is_full(),
             quota: permille(wanted_bytes, self.quota_bytes()),
         }

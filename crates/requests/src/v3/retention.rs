@@ -10,6 +10,8 @@ use etcd_proto::times::TimesResponse;
 const SETTLING_TIME: Duration = Duration::from_secs(3);
 /// The live data may take this much of the disk. Its garbage needs the rest.
 const DISK_PERMILLE: u64 = 700;
+/// The most that unpacking a snapshot adds to the two copies.
+const UNPACKING_BYTES: u64 = 128 << 20;
 const QUOTA_PERMILLE: u64 = 850;
 /// A smaller rise since the previous step is noise.
 const RISE_PERMILLE: u64 = 10;
@@ -25,6 +27,8 @@ pub struct Fill {
     pub memory: u64,
     pub memory_stage: MemoryStage,
     pub disk: u64,
+    /// How much of the disk it would take to install a snapshot.
+    pub disk_with_snapshot: u64,
     pub is_disk_full: bool,
     pub quota: u64,
 }
@@ -36,6 +40,12 @@ pub struct History {
     /// Whether compacted versions still take space.
     pub is_reclaiming: bool,
     pub old_versions: u64,
+    pub keys: u64,
+}
+
+/// The disk space for the live data, the garbage that remains in it, and a snapshot beside them.
+pub fn bytes_with_snapshot(live_bytes: u64) -> u64 {
+    live_bytes / 10 * 23 + live_bytes.min(UNPACKING_BYTES)
 }
 
 /// A compaction that is due.
@@ -112,6 +122,10 @@ impl Fitter {
             Some("memory is short")
         } else if fill.is_disk_full || fill.disk >= DISK_PERMILLE && has_grown(|it| it.disk) {
             Some("disk space is short")
+        } else if fill.disk_with_snapshot >= 1000 && history.old_versions > history.keys / 4 {
+            // A member that needs a snapshot cannot compact, so the room must be there beforehand.
+            // If the keys themselves take it, discarding the last of the history would not help.
+            Some("a snapshot would not fit on the disk")
         } else {
             None
         }
@@ -168,6 +182,29 @@ mod tests {
         assert_eq!(compactions(quota), [101, 188]);
         let full = Fill { is_disk_full: true, ..Fill::default() };
         assert_eq!(compactions(|_, _| full), [101, 188, 341, 456, 628, 714, 801]);
+    }
+
+    #[test]
+    fn history_leaves_room_for_a_snapshot_unless_the_keys_take_it() {
+        // Each version takes 1 MiB of a disk of 1,000 MiB.
+        let most_versions = |keys| {
+            let mut fitter = Fitter::default();
+            let mut history = History { keys, ..History::default() };
+            let sizes = (0..5000).map(|second| {
+                history.revision += 1;
+                history.old_versions = (history.revision - history.compacted) as u64;
+                let disk = keys + history.old_versions;
+                let disk_with_snapshot = bytes_with_snapshot(disk << 20) >> 20;
+                let fill = Fill { disk, disk_with_snapshot, ..Fill::default() };
+                if let Some(step) = fitter.tick(Duration::from_secs(second), history, fill) {
+                    history.compacted = step.revision;
+                }
+                history.old_versions
+            });
+            sizes.max().unwrap()
+        };
+        assert!((350..390).contains(&most_versions(0)));
+        assert!((125..135).contains(&most_versions(500)));
     }
 
     #[test]
