@@ -12,7 +12,8 @@ source "$root/bin/packages.sh"
 help_if_asked "$@"
 cd "$root"
 install_packages debootstrap:debootstrap
-bin/package
+# It tests the build that is shipped, which has more features than that of the other campaigns.
+env -u GRYADKA_BIN bin/package
 system=$(mktemp -d)
 chmod 755 "$system"
 declare -A nodes=()

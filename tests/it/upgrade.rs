@@ -18,6 +18,9 @@ use crate::support::{
 };
 
 const NEWEST_LEVEL: u64 = 6;
+/// Those of the previous release. Not every release adds a feature level or a wire version.
+const PREVIOUS_LEVEL: u64 = 6;
+const PREVIOUS_WIRE_VERSION: u64 = 15;
 
 on_both_protocols! {
     a_rolling_restart_fails_no_request
@@ -126,11 +129,12 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     let wire_of = |cluster: &Cluster, node| {
         get(&format!("{}/version", cluster.url(node))).json()["wire"].take()
     };
-    // Not every release adds a feature level or a wire version.
+    assert!(std::fs::read(previous).unwrap() != std::fs::read(program("gryadka")).unwrap());
     let former_level = level(&cluster, 0);
+    assert_eq!(former_level, PREVIOUS_LEVEL);
     let adds_level = former_level < NEWEST_LEVEL;
     let new = (program("gryadka"), serde_json::json!(WIRE_VERSION));
-    let old = (previous.into(), wire_of(&cluster, 0));
+    let old = (previous.into(), serde_json::json!(PREVIOUS_WIRE_VERSION));
     for (binary, wire) in [&new, &old, &new] {
         for node in 0..cluster.size() {
             cluster.stop(node);
