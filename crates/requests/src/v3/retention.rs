@@ -15,6 +15,12 @@ const UNPACKING_BYTES: u64 = 128 << 20;
 const QUOTA_PERMILLE: u64 = 850;
 /// A smaller rise since the previous step is noise.
 const RISE_PERMILLE: u64 = 10;
+/// With more keys than this for each old version, the history is unlikely to take much memory.
+const KEYS_PER_OLD_VERSION: u64 = 32;
+/// Steps then wait this long, so that a flood of keys leaves watchers and the archive some history.
+const SPARING_TIME: Duration = Duration::from_secs(60);
+/// If a snapshot of the keys alone needs this much of the disk, history does not make way for one.
+const CROWDED_PERMILLE: u64 = 950;
 /// Consecutive steps discard these fractions of the remaining revisions.
 const DIVISORS: [i64; 7] = [8, 8, 4, 4, 2, 2, 1];
 /// A clock that shows at most this, or two retentions, since the newest revision is believed.
@@ -65,6 +71,8 @@ pub struct Fitter {
     steps: usize,
     /// How much of the quota was in use when there was last no history to discard.
     live_quota: u64,
+    /// How many keys there were when they alone were seen to leave no room for a snapshot.
+    crowding_keys: Option<u64>,
 }
 
 impl Fitter {
@@ -80,14 +88,16 @@ impl Fitter {
         }
         let is_bare = history.old_versions == 0 || self.steps >= DIVISORS.len();
         self.live_quota = fill.quota.min(if is_bare { 1000 } else { self.live_quota });
+        self.crowding_keys = (is_bare.then_some(history.keys).or(self.crowding_keys))
+            .filter(|keys| history.keys >= keys - keys / 10)
+            .filter(|_| fill.disk_with_snapshot >= CROWDED_PERMILLE);
         let Some(why) = self.shortage(history, fill).filter(|_| history.old_versions > 0) else {
             self.short_since = None;
             self.steps = 0;
             return None;
         };
-        // The quota's count is exact, so it needs no time to settle.
-        if !self.is_quota_short(fill) && now < *self.short_since.get_or_insert(now) + SETTLING_TIME
-        {
+        let since = *self.short_since.get_or_insert(now);
+        if now < since + self.patience(history, fill) {
             return None;
         }
         let oldest = history.compacted.max(1);
@@ -97,6 +107,26 @@ impl Fitter {
         let newest = before_step.map_or(history.revision, |(it, _)| it.revision);
         let revision = (oldest + count).min(newest).max(oldest + 1);
         (revision <= history.revision).then_some(Step { revision, why })
+    }
+
+    /// How long a shortage must last before the next step.
+    fn patience(&self, history: History, fill: Fill) -> Duration {
+        let is_disk_short =
+            fill.is_disk_full || fill.disk >= DISK_PERMILLE || self.is_snapshot_short(fill);
+        let is_history_small = history.old_versions < history.keys / KEYS_PER_OLD_VERSION;
+        if self.is_quota_short(fill) {
+            // The quota's count is exact, so it needs no time to settle.
+            Duration::ZERO
+        } else if is_history_small && !is_disk_short && fill.memory_stage < MemoryStage::Full {
+            SPARING_TIME
+        } else {
+            SETTLING_TIME
+        }
+    }
+
+    /// A member that needs a snapshot cannot compact, so the room must be there beforehand.
+    fn is_snapshot_short(&self, fill: Fill) -> bool {
+        fill.disk_with_snapshot >= 1000 && self.crowding_keys.is_none()
     }
 
     /// History may always take half of what the live data leaves.
@@ -122,9 +152,7 @@ impl Fitter {
             Some("memory is short")
         } else if fill.is_disk_full || fill.disk >= DISK_PERMILLE && has_grown(|it| it.disk) {
             Some("disk space is short")
-        } else if fill.disk_with_snapshot >= 1000 && history.old_versions > history.keys / 4 {
-            // A member that needs a snapshot cannot compact, so the room must be there beforehand.
-            // If the keys themselves take it, discarding the last of the history would not help.
+        } else if self.is_snapshot_short(fill) {
             Some("a snapshot would not fit on the disk")
         } else {
             None
@@ -187,13 +215,14 @@ mod tests {
     #[test]
     fn history_leaves_room_for_a_snapshot_unless_the_keys_take_it() {
         // Each version takes 1 MiB of a disk of 1,000 MiB.
-        let most_versions = |keys| {
+        let most_versions = |live_mib: fn(u64) -> u64| {
             let mut fitter = Fitter::default();
-            let mut history = History { keys, ..History::default() };
-            let sizes = (0..5000).map(|second| {
+            let mut history = History::default();
+            let sizes = (0..900).map(|second| {
                 history.revision += 1;
                 history.old_versions = (history.revision - history.compacted) as u64;
-                let disk = keys + history.old_versions;
+                history.keys = 1000 * live_mib(second);
+                let disk = live_mib(second) + history.old_versions;
                 let disk_with_snapshot = bytes_with_snapshot(disk << 20) >> 20;
                 let fill = Fill { disk, disk_with_snapshot, ..Fill::default() };
                 if let Some(step) = fitter.tick(Duration::from_secs(second), history, fill) {
@@ -201,10 +230,27 @@ mod tests {
                 }
                 history.old_versions
             });
-            sizes.max().unwrap()
+            sizes.skip(600).max().unwrap()
         };
-        assert!((350..390).contains(&most_versions(0)));
-        assert!((125..135).contains(&most_versions(500)));
+        assert!((340..380).contains(&most_versions(|_| 10)));
+        assert!(most_versions(|_| 500) >= 200);
+        assert!(most_versions(|second| if second < 300 { 500 } else { 250 }) < 140);
+    }
+
+    #[test]
+    fn a_small_history_goes_slowly_until_the_memory_is_full() {
+        let first_step = |old_versions, memory_stage: MemoryStage| {
+            let mut fitter = Fitter::default();
+            let history =
+                History { revision: 99, old_versions, keys: 300_000, ..History::default() };
+            let fill =
+                Fill { memory: 10 * memory_stage.percent(), memory_stage, ..Fill::default() };
+            (0..99)
+                .find(|&second| fitter.tick(Duration::from_secs(second), history, fill).is_some())
+        };
+        assert_eq!(first_step(3_000, MemoryStage::Tight), Some(60));
+        assert_eq!(first_step(30_000, MemoryStage::Tight), Some(3));
+        assert_eq!(first_step(3_000, MemoryStage::Full), Some(3));
     }
 
     #[test]
