@@ -110,18 +110,23 @@ pub async fn reload_when_replaced(node: String, front: EtcdFront) {
         if due.is_some_and(|due| due <= SystemTime::now()) {
             due = report().or(Some(SystemTime::now() + WARNING_INTERVAL));
         }
+        let mut has_reloaded = false;
         for (name, tls) in all.clone() {
             // A slow volume must not stall the event loop.
             match tokio::task::spawn_blocking(move || tls.reload_if_changed()).await {
                 Ok(Some(Ok(()))) => {
                     log::info!("{node}: reloaded the {name} certificates");
-                    due = report();
+                    has_reloaded = true;
                 }
                 Ok(Some(Err(error))) => {
                     log::warn!("{node}: keeping the previous {name} certificates: {error}");
                 }
                 Ok(None) | Err(_) => {}
             }
+        }
+        // Between the two reloads, the report would warn of a certificate that has been replaced.
+        if has_reloaded {
+            due = report();
         }
     }
 }

@@ -56,22 +56,25 @@ pub fn write(release: &Release) -> Result {
 ///
 /// Under a tag that has moved, a pod may run the tools of an earlier release, which add no witness.
 pub async fn confirm(release: &Release, n: Ordinal, has_hooks_tools: bool) -> Result {
-    let is_loaded = async || {
+    let is_rejected = async || {
         let password = witness_password(release, &read(release)?)?;
-        match rejects_login(&release.url(n), WITNESS, &password).await {
-            Some(false) => Ok(()),
-            Some(true) | None => Err(format!(
-                "{} has not confirmed the users and passwords; see its log, or delete the pod",
-                release.pod(n)
-            )),
-        }
+        Result::Ok(rejects_login(&release.url(n), WITNESS, &password).await)
+    };
+    let is_loaded = async || match is_rejected().await? {
+        Some(false) => Ok(()),
+        Some(true) | None => Err(format!(
+            "{} has not confirmed the users and passwords; see its log, or delete the pod",
+            release.pod(n)
+        )),
     };
     if is_loaded().await.is_ok() {
         return Ok(());
     }
     Kubernetes(release).refresh_mounts(n).await?;
     match within(PATIENCE, is_loaded).await {
-        Err(why) if !has_hooks_tools => say(&format!("warning: {why}")),
+        Err(why) if !has_hooks_tools && is_rejected().await? == Some(true) => {
+            say(&format!("warning: {why}"))
+        }
         result => result?,
     }
     Ok(())
