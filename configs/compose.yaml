@@ -6,8 +6,6 @@
 # e1 to e3 serve etcd v3 on localhost:2379, 22379 and 32379.
 x-image: &image
   image: gryadka:0.6.0
-  # Remove this line if you name an image in a registry.
-  pull_policy: never
 
 x-node: &node
   <<: *image
