@@ -6,6 +6,7 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Self
 
 from harness import say
 
@@ -32,7 +33,7 @@ class Lab:
         self.shared = self.directory / "labs" / self.name / "shared"
         self.environment = {**os.environ, "REAL_NODE": str(self.directory), "LAB": self.name}
 
-    def __enter__(self) -> "Lab":
+    def __enter__(self) -> Self:
         self.script("prepare", seconds=3600)
         if not self.keep:
             # It waits for the end of its input in a session of its own, so it also cleans up

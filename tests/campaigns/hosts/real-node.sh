@@ -18,9 +18,9 @@
 #   real-node.sh cut N...              kills all processes of a host at once; the page cache survives
 #   real-node.sh pid N                 prints the ID of a host's first process
 #   real-node.sh cpu                   prints the CPU seconds that the hosts have used
-#   real-node.sh down                  ends all hosts and deletes their disks; prepared files and images stay
+#   real-node.sh down                  ends all hosts and deletes their disks and images; the prepared system stays
 #
-#   REAL_NODE     the directory of the prepared system and the images (default: target/real-node)
+#   REAL_NODE     the directory of the prepared system and the labs (default: target/real-node)
 #   LAB           the name of this set of hosts (default: default). Several labs can run at once, and do not see one
 #                 another. Every host has $REAL_NODE/labs/$LAB/shared as /shared
 #   KUBE_PREFIX   a conda prefix with kubernetes, kubernetes-helm, coredns and docker-compose
@@ -43,7 +43,8 @@ self=$(realpath "$0")
 REAL_NODE=$(realpath -m "${REAL_NODE:-target/real-node}")
 KUBE_PREFIX=$(realpath -m "${KUBE_PREFIX:-$HOME/.cache/kube}")
 export REAL_NODE KUBE_PREFIX LAB=${LAB:-default}
-state=$REAL_NODE/labs/$LAB images=$REAL_NODE/images
+state=$REAL_NODE/labs/$LAB
+images=$state/images
 
 fail() { echo "real-node.sh: $*" >&2 && exit 1; }
 put() { mkdir -p "$(dirname "$1")" && cat >"$1"; }
@@ -72,4 +73,4 @@ declare -F "do_${1:-}" >/dev/null || { sed -n '2,/^set /s/^# \?//p' "$self" && e
 [[ $LAB =~ ^[a-z0-9][a-z0-9_-]*$ ]] || fail "LAB takes small letters, digits, - and _"
 ((EUID == 0)) || do_check
 [[ ! -d $state || $1 == prepare ]] || export TMPDIR=$state
-"do_$1" "${@:2}"; exit
+"do_$1" "${@:2}"

@@ -16,7 +16,7 @@ def main(names: list[str]) -> None:
         with Lab(name) as lab:
             try:
                 importlib.import_module(f"hosts.{name}").run(lab)
-            except Exception:
+            except Exception:  # noqa: BLE001 # The other scenes go on.
                 say(traceback.format_exc())
                 failed.append(name)
             else:

@@ -18,7 +18,7 @@ make_lab() {
   local name path rule pid
   [[ -e $REAL_NODE/prepared ]] || fail "run prepare first"
   do_check
-  mkdir -p "$state/shared" && touch "$state/cgroups"
+  mkdir -p "$state/shared" "$images" && touch "$state/cgroups"
   while IFS=: read -r _ name path; do
     name=${name#name=} && name=${name:-unified}
     [[ -d /sys/fs/cgroup/$name ]] || continue
@@ -131,7 +131,7 @@ do_up() {
 
 do_exec() {
   local pid
-  pid=$(pid_of "$1") && [[ $(<"/proc/$pid/comm") == systemd ]] || fail "host $1 is not up; see $state/$1.log"
+  { pid=$(pid_of "$1") && [[ $(<"/proc/$pid/comm") == systemd ]]; } || fail "host $1 is not up; see $state/$1.log"
   enter_cgroup "node$1/commands"
   exec nsenter --target "$pid" --net --mount --pid --ipc --uts --cgroup "${confined[@]}" "${@:2}"
 }

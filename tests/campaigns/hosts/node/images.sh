@@ -11,13 +11,14 @@ pack() {
     config: {Env: ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"], Entrypoint: ($entry | split(" "))}
   }' >"$work/config.json"
   jq -n --arg tags "$1" '[{Config: "config.json", RepoTags: ($tags | split(" ")), Layers: ["base.tar", "top.tar"]}]' >"$work/manifest.json"
-  tar -C "$work" -hcf "$file.$$" manifest.json config.json base.tar top.tar && mv "$file.$$" "$file"
+  tar -C "$work" -hcf "$file" manifest.json config.json base.tar top.tar
   rm -r "$work" "$2" && echo "$file"
 }
 
 # The first program is the entry point. TAG may be several, with spaces between them.
 do_wrap() {
   local top program
+  [[ -d $state ]] || fail "run up first"
   top=$(mktemp -d) && mkdir -p "$top/usr/local/bin"
   for program in "${@:2}"; do ln -s "$(realpath "$program")" "$top/usr/local/bin/${program##*/}"; done
   pack "$1" "$top" "${2:+${2##*/}}"
@@ -37,7 +38,7 @@ do_build() {
     on "$1" docker load <"$(do_wrap "$base")"
     tar -C "$3" -c configs | on "$1" docker build --quiet --network none --file configs/Dockerfile --tag "$2" -
   } >&2
-  on "$1" docker save "$2" >"$file.$$" && mv "$file.$$" "$file" && echo "$file"
+  on "$1" docker save "$2" >"$file" && echo "$file"
 }
 
 do_load() {

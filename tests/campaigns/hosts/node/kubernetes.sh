@@ -34,7 +34,10 @@ registration='nodeRegistration: {taints: [], imagePullPolicy: Never, ignorePrefl
 token=abcdef.0123456789abcdef certificate_key=$(printf '%064d' 0)
 
 do_init() {
-  local version edit
+  local version edit patient='{extraArgs: [{name: leader-elect-lease-duration, value: 90s},
+    {name: leader-elect-renew-deadline, value: 60s}, {name: leader-elect-retry-period, value: 10s}]}'
+  # Within the lab's share of the CPU, the first control plane weighs as much as two other hosts.
+  echo 2048 >"$(awk '$1 ~ /^cpu(,|$)/ { print $2 }' "$state/cgroups")/node1/cpu.shares"
   version=$(load_kubernetes 1 control-plane)
   on 1 tee /etc/kubeadm.yaml >/dev/null <<END
 apiVersion: kubeadm.k8s.io/v1beta4
@@ -53,6 +56,9 @@ controlPlaneEndpoint: 10.77.0.1:6443
 encryptionAlgorithm: ECDSA-P256
 networking: {serviceSubnet: 10.79.0.0/16}
 apiServer: {extraArgs: [{name: allow-privileged, value: "false"}]}
+# With the usual ten seconds, they exit when the machine is busy.
+controllerManager: $patient
+scheduler: $patient
 dns: {imageTag: $version}
 proxy: {disabled: true}
 ---

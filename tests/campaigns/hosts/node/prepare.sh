@@ -25,7 +25,7 @@ do_check() {
 
 do_prepare() {
   do_check
-  mkdir -p "$images" "$REAL_NODE/labs"
+  mkdir -p "$REAL_NODE/labs"
   exec 9>"$REAL_NODE/lock" && flock 9
   ! grep -qsxF "${packages[*]}" "$REAL_NODE/prepared" || return 0
   [[ -z $(ls "$REAL_NODE/labs") ]] || fail "the prepared system is outdated, but those in $REAL_NODE/labs use it; run down for each"
@@ -37,7 +37,7 @@ do_prepare() {
 
 do__unpack() {
   local mirror
-  cd "$REAL_NODE"
+  cd "$REAL_NODE" || exit
   rm -rf --one-file-system system debootstrap debootstrap_*.deb
   # shellcheck disable=SC2016
   mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | sed -n '\|/debian/$|p' | sed -n 1p)
