@@ -57,14 +57,15 @@ grep -q 'helm.sh/hook: test' "$work/rendered" || fail "Helm gets no test"
 images() { helm template "$chart" --set "$s3,archive.existingClaim=a,$1" | sed -n 's/.* image: gryadka://p' | sort -u | xargs; }
 [[ $(images image.tag=0.1.17,hooks.tag=0.1.17) == 0.1.17 && $(images image.tag=0.1.16,hooks.tag=0.1.17) == "0.1.16 0.1.17" ]] ||
   fail "hooks.tag is not obeyed"
+[[ $(images image.tag=0.5.0,hooks.tag=0.5.0) == "0.5.0 $(images hooks.tag=)" ]] || fail "the values of 0.5.0 get hooks that cannot run"
 
 renders archive.existingClaim=a 'archive-probe.sh, /archive/data'
 tests/chart/archive-probe.sh
 
 manifests() { helm template "$chart" --set "$1"; }
 job() { manifests "$1" | grep 'name: .*-apply-'; }
-[[ $(manifests hooks.runId=1) == "$(manifests hooks.runId=1)" ]] || fail "two renderings with one hooks.runId differ"
-[[ -z $(for it in replicas={3,3} hooks.runId={1,2,1\,replicas=5}; do job "$it"; done | sort | uniq -d) ]] ||
+[[ $(manifests hooks.runId=0) == "$(manifests hooks.runId=0)" ]] || fail "two renderings with one hooks.runId differ"
+[[ -z $(for it in replicas={3,3} hooks.runId={null,null} hooks.runId={1,2,1\,replicas=5}; do job "$it"; done | sort | uniq -d) ]] ||
   fail "kubectl would skip a job whose name is not new"
 [[ $(manifests hooks.runId=1 | grep other-values) == "$(manifests hooks.runId=2 | grep other-values)" ]] ||
   fail "a new hooks.runId would keep Argo CD from lowering replicas"

@@ -9,7 +9,7 @@ A job that fails says why and is not repeated, unless Kubernetes has taken its p
 */}}
 {{- define "gryadka.hook" -}}
 {{- $isOffline := include "gryadka.isOffline" (first .) }}
-{{- $run := empty (first .).Values.hooks.runId | ternary (randAlphaNum 5 | lower) (include "gryadka.values" (first .) | trunc 8) }}
+{{- $run := list nil "" | has (first .).Values.hooks.runId | ternary (randAlphaNum 5 | lower) (include "gryadka.values" (first .) | trunc 8) }}
 {{- $suffix := empty $isOffline | ternary "" (print "-" $run) -}}
 apiVersion: batch/v1
 kind: Job
