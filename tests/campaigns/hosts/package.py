@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from harness import figure, say, wait_for
+from history import assert_kept
 from hosts import guides
 from hosts.guides import ETCD_SHELL, MEMBERS, NODE_SHELL, OPERATOR, follow
 from hosts.lab import Lab
@@ -33,9 +34,10 @@ def writing(lab: Lab, name: str, shell: str, put: str, get: str) -> Iterator[Non
     yield
     await_write()
     lab.run(OPERATOR, "systemctl stop writer")
-    found = lab.run(OPERATOR, f"{shell}for i in $(</shared/acknowledged); do {get} /app/$i; done")
-    assert found.split() == log.read_text().split(), f"{name} has lost a write: {found.split()}"
-    figure(f"package: acknowledged writes read back from {name}", len(found.split()))
+    read = f'for i in $(</shared/acknowledged); do echo "$i=$({get} /app/$i)"; done'
+    found = dict(line.split("=", 1) for line in lab.run(OPERATOR, shell + read).splitlines())
+    assert_kept(name, {key: key for key in log.read_text().split()}, found)
+    figure(f"package: acknowledged writes read back from {name}", len(found))
 
 
 def check_installation(lab: Lab) -> None:

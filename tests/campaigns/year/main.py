@@ -22,6 +22,8 @@ OUTPUT = ROOT / "target/year"
 SITES = {site.name: site for site in (LocksSite, EtcdSite)}
 # What may be added to a level. The store grows in files of 64 MiB.
 ALLOWANCES = {"memory": 8, "disk": 64, "descriptors": 4}
+# This includes retries, and the client waits 10 s for a host that has died.
+SLOWEST_WRITE_SECONDS = 30
 RANKS = ("smallest member", "middle member", "largest member")
 
 
@@ -55,15 +57,17 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     say(f"the application saw: {errors(seen)}")
     figure(f"{site.name}: planned stops and crashes", sum(len(it.lives) for it in site.machines))
     figure(f"{site.name}: single writes", len(seen["latency"]))
-    for name, statistic in ("median", median), ("p99", p99), ("slowest", max):
+    for name, statistic in ("median", median), ("p99", p99):
         figure(f"{site.name}: {name} single write, ms", 1000 * statistic(seen["latency"]))
+    figure(f"{site.name}: slowest single write, s", max(seen["latency"]), SLOWEST_WRITE_SECONDS)
     for machine in site.machines:
         machine.end_life(stops=False)
     lives = [life for machine in site.machines for life in machine.lives]
     return {
         "quantities that did not level off": judge_levels(site, schedule.samples),
         "unexpected exits": verdicts.unexpected_exits(lives),
-        **site.judge(seen),
+        **schedule.faults,
+        **site.judge(seen, len(schedule.samples) * schedule.options.daily),
         "hosts that ran out of memory": verdicts.memory_kills(
             {it.name: it.count_memory_kills() for it in site.machines}
         ),

@@ -9,10 +9,11 @@ from harness import figure, p99, say
 from hosts.guides import OPERATOR
 from year.certificates import Renewals
 from year.clients import Client, Report
-from year.sites import Site
+from year.sites import Faults, Site
+from year.verdicts import wrong_leak
 
 APPLICATION, LEAKER = 5, 6
-# A leak that stops the application also stops the calendar, so it then ends by the clock.
+# A leak that stops the application also stops the calendar, so it is then ended, as a fault.
 LEAK_PATIENCE_SECONDS = 60
 # A day's measurements, by quantity and then by the name of a line in its plot.
 Sample = dict[str, dict[str, float]]
@@ -33,6 +34,7 @@ class Schedule:
         }
         self.client = Client(site.lab, APPLICATION, site.name)
         self.leak: Client | None = None
+        self.faults: Faults = {}
         self.samples: list[Sample] = []
 
     def await_members(self) -> None:
@@ -44,7 +46,7 @@ class Schedule:
         if week - self.outage not in (1, 2):
             self.await_members()
         # Restarts would hide a slow leak, so the third member and the archive soon get no more.
-        turns = self.site.machines if week <= self.weeks // 6 else members[:2]
+        turns = self.site.machines if week < self.weeks // 5 - 1 else members[:2]
         with self.renewals.hosts_up:
             match week - self.outage:
                 case 0:
@@ -76,7 +78,11 @@ class Schedule:
             if day == self.leak_days[-1] or not self.client.is_done_within(LEAK_PATIENCE_SECONDS):
                 self.leak.finish()
                 say(f"the leak ends on day {day}: {errors(self.leak.seen)}")
-                figure("etcd: leaked keys, thousands", sum(self.leak.seen["leaked"]) / 1000)
+                keys = sum(self.leak.seen["leaked"])
+                figure("etcd: leaked keys, thousands", keys / 1000)
+                self.faults["faults around the leak"] = wrong_leak(
+                    keys, self.leak.seen["errors"], self.leak_days[-1] - day
+                )
                 self.leak = None
         self.record(day, self.client.report())
         time.sleep(max(0, start + seconds - time.monotonic()))

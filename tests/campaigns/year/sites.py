@@ -56,8 +56,9 @@ class EtcdSite:
             for it in json.loads(self.lab.run(OPERATOR, ETCD_SHELL + command)).get("kvs", [])
         }
 
-    def judge(self, seen: Report) -> Faults:
+    def judge(self, seen: Report, ordered: int) -> Faults:
         writes = {key: block["Version"] for block in seen["blocks"] for key in block["Keys"]}
+        assert sum(writes.values()) >= ordered, "the client has made too few writes"
         diary = {key: n for key, n in writes.items() if key.startswith("/app/diary/")}
         figure("etcd: acknowledged writes, millions", sum(writes.values()) / 1e6)
         figure("etcd: compactions that overtook the year's watch", seen["events"].count(None))
@@ -69,7 +70,7 @@ class EtcdSite:
             final = self.keys(host)
             lost += verdicts.wrong_keys(writes, {key: it[:2] for key, it in final.items()})
         newest = self.lab.run(OPERATOR, "cd /var/lib/gryadka-archive; ls *.backup | tail -1")
-        figure("etcd: gaps in the archive", int(newest.split("_")[0]) - 1)
+        figure("etcd: gaps in the archive", int(newest.split("_")[0]) - 1, 0)
         guides.restore_from_archive(self.lab)
         return {
             "lost or wrong writes": lost,
@@ -83,15 +84,19 @@ class LocksSite:
     """CASPaxos for Redis's clients, as three-hosts.md sets it up."""
 
     name, shell = "locks", NODE_SHELL
-    weeks, daily, day_seconds = 13, 600, 2
+    weeks, daily, day_seconds = 13, 3_000, 2
 
-    def __init__(self, lab: Lab, disk_mib: int, _day_seconds: float) -> None:
+    def __init__(self, lab: Lab, disk_mib: int, day_seconds: float) -> None:
         self.lab = lab
         self.members = [Machine(lab, n, f"r{n}", f"gryadka@r{n}", disk_mib) for n in MEMBERS]
         self.machines = self.members
         lab.up(OPERATOR)
         guides.install(lab)
-        guides.start_nodes(lab, "CASPaxos", "[23]")
+        # The minute for which deleted keys stay would be a month here.
+        shorten = f"""file=/etc/gryadka/cluster.json
+            text=$(jq '.collection.retain_ms = {round(3000 * day_seconds)}' $file); echo "$text" >$file
+            """
+        guides.start_nodes(lab, "CASPaxos", "[23]", shorten)
 
     def renew(self, before: str) -> str:
         self.lab.run(
@@ -110,10 +115,11 @@ class LocksSite:
     def rotate_logs(self) -> None:
         """The guide sets up only the journal, which rotates itself."""
 
-    def judge(self, seen: Report) -> Faults:
+    def judge(self, seen: Report, ordered: int) -> Faults:
         holds = [Hold.of(*it) for it in seen["holds"]]
         figure("locks: locks taken", len(holds))
         figure("locks: attempts that found the lock taken", len(seen["refusals"]))
+        assert len(holds) == ordered, "the clients have taken too few locks"
         assert seen["refusals"], "no lock was contended"
         scan = "cd /shared; redis-cli -h 10.77.0.1 --tls --cacert ca.pem --cert app.pem --key app.pem --scan"
         wait_for("all locks to expire", lambda: self.lab.run(OPERATOR, scan) == "counter", 3)

@@ -20,17 +20,27 @@ class Writes(unittest.TestCase):
             self.assertTrue(verdicts.wrong_keys({"k": 3}, found))
 
     def test_a_watch_gets_each_write_once_unless_it_is_told_otherwise(self) -> None:
-        a, b, c = ("x", 1), ("x", 2), ("y", 1)
-        for events in [a, b, c], [a, None, c]:
-            self.assertFalse(verdicts.wrong_events({"x": 2, "y": 1}, events))
-        for events in [], [a, c], [a, b], [b, a, c], [a, None, a, b, c], [None, a, c], [a, None]:
-            self.assertTrue(verdicts.wrong_events({"x": 2, "y": 1}, events), events)
+        writes = {"x": 2, "y": 998}
+        a, b, rest = ("x", 1), ("x", 2), [("y", n + 1) for n in range(998)]
+        for start in [a, b], [a, None]:
+            self.assertFalse(verdicts.wrong_events(writes, start + rest))
+        for start in [], [a], [b, a], [a, None, a, b], [None, a]:
+            self.assertTrue(verdicts.wrong_events(writes, start + rest), start)
+        for events in [], [a, b, *rest[:-1]], [None, *rest[20:]]:
+            self.assertTrue(verdicts.wrong_events(writes, events))
 
     def test_leases_end_but_not_early(self) -> None:
-        good = ["expired", "revoked", "not started"]
+        good = 50 * ["expired", "revoked"] + ["not started"]
         self.assertFalse(verdicts.wrong_sessions(good))
-        for outcomes in [*good, "expired early"], [*good, "no event: <nil>"], ["not started"]:
-            self.assertTrue(verdicts.wrong_sessions(outcomes))
+        for more in ["expired early"], ["no event: <nil>"], 9 * ["not started"]:
+            self.assertTrue(verdicts.wrong_sessions(good + more))
+        self.assertTrue(verdicts.wrong_sessions([]))
+
+    def test_a_leak_reaches_the_limit_and_lasts(self) -> None:
+        full = ["etcdserver: mvcc: database space exceeded"]
+        self.assertFalse(verdicts.wrong_leak(100, full, 0))
+        for leak in (0, full, 0), (100, ["EOF"], 0), (100, full, 1):
+            self.assertTrue(verdicts.wrong_leak(*leak))
 
     def test_an_unknown_increment_counts_at_most_once(self) -> None:
         self.assertFalse(verdicts.wrong_counts([1, None, 2, 4]))

@@ -8,6 +8,9 @@ from typing import NamedTuple
 # How much a level may rise from the early period to the late one, beyond its fixed allowance.
 RESOURCE_FACTOR = 1.15
 TIME_FACTOR = 1.5
+# The shares of events and leases that compactions and failed requests may hide from the checks.
+UNSEEN_EVENTS = 0.01
+UNSEEN_LEASES = 0.05
 
 
 class Life(NamedTuple):
@@ -45,7 +48,7 @@ def wrong_keys(writes: Mapping[str, int], found: Mapping[str, tuple[int, str]]) 
     return differences({key: (n, value_of(key, n)) for key, n in writes.items() if n}, found)
 
 
-def wrong_events(writes: Mapping[str, int], events: Iterable[tuple[str, int] | None]) -> list[str]:
+def wrong_events(writes: Mapping[str, int], events: Sequence[tuple[str, int] | None]) -> list[str]:
     """The keys were written in order. None is a notice of compaction, which excuses one gap."""
     written = [(key, n + 1) for key in sorted(writes) for n in range(writes[key])]
     places = {event: place for place, event in enumerate(written)}
@@ -57,13 +60,27 @@ def wrong_events(writes: Mapping[str, int], events: Iterable[tuple[str, int] | N
                 faults.append(f"the watch got {event} instead of {written[due : due + 1]}")
             due = max(due, place + 1)
         may_skip = event is None
+    if (count := len(events) - events.count(None)) < (1 - UNSEEN_EVENTS) * len(written):
+        faults.append(f"the watch got only {count} of {len(written)} events")
     return faults + [f"the watch never got {event}" for event in written[due : due + 1]]
 
 
 def wrong_sessions(outcomes: Sequence[str]) -> list[str]:
     needed = ("expired", "revoked")
     faults = [it for it in outcomes if it not in (*needed, "not started", "compacted")]
+    if (count := sum(it in needed for it in outcomes)) < (1 - UNSEEN_LEASES) * len(outcomes):
+        faults.append(f"only {count} of {len(outcomes)} leases were seen to end")
     return faults + [f"no lease was {it}" for it in needed if it not in outcomes]
+
+
+def wrong_leak(keys: int, errors: Iterable[str], days_left: int) -> list[str]:
+    """A leak must reach the cluster's limit, and the application must live with it to its end."""
+    faults = {
+        "no key was leaked": not keys,
+        "the leak was never rejected": not any("space exceeded" in it for it in errors),
+        f"the leak stalled the application, and was ended {days_left} days early": days_left,
+    }
+    return [fault for fault, holds in faults.items() if holds]
 
 
 def wrong_counts(counts: Iterable[int | None]) -> list[str]:

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	contenders  = 6
+	contenders  = 96
+	rivals      = 6
 	sharedLocks = 2
 	lockTTL     = time.Second
 	holdTime    = 3 * time.Millisecond
@@ -48,11 +49,11 @@ func (c *connection) exchange(words []string) (string, error) {
 	return c.reader.ReadString('\n')
 }
 
-func (c *connection) moveOn() {
+func (c *connection) moveTo(node int) {
 	if c.socket != nil {
 		c.socket.Close()
 	}
-	*c = connection{node: c.node + 1}
+	*c = connection{node: node}
 }
 
 // call returns "" after an error.
@@ -65,7 +66,7 @@ func (c *connection) call(words ...string) string {
 		return reply
 	}
 	note("errors", reply[1:])
-	c.moveOn()
+	c.moveTo(c.node + 1)
 	time.Sleep(retryPause)
 	return ""
 }
@@ -93,12 +94,13 @@ func newLocks() workload {
 	return l
 }
 
-// In every fourth round, all contend for the shared locks. Each other lock has a new name.
+// The rivals contend for the shared locks in every other round. Each other lock has a new name,
+// which is long so that the nodes' caches are full before the early period.
 func (l *locks) day(today order) {
 	spread(today.Count, contenders, today.Seconds, func(worker, number int) {
 		c, token := &l.connections[worker], rand.Text()
-		name, abandons := "lock:"+token, number%10 == 0
-		if number/contenders%4 == 0 {
+		name, abandons := "lock:"+strings.Repeat(token, 7), number%10 == 0
+		if worker < rivals && number/contenders%2 == 0 {
 			name, abandons = fmt.Sprint("lock:", number%sharedLocks), number == 0
 		}
 		asked := now()
@@ -121,7 +123,12 @@ func (l *locks) day(today order) {
 		}
 		note("holds", []any{name, asked, granted, lockTTL.Seconds(), released})
 	})
-	l.connections[today.Day%contenders].moveOn()
+	// Each client returns to its own node, or they would all gather on the one that never restarts.
+	for i := range l.connections {
+		if c := &l.connections[i]; c.node != i || i == today.Day%contenders {
+			c.moveTo(i)
+		}
+	}
 }
 
 func (l *locks) finish() { l.counting.Wait() }
