@@ -36,7 +36,7 @@ class Life:
         say(f"PASS {self.name}: install the previous release")
 
     def roll_out(self, what: str, commands: str, repository: str) -> None:
-        with self.writer.step(what):
+        with self.writer.step(what, stopped_members=3):
             began = time.monotonic()
             self.release.run(commands)
             (minutes,) = re.findall(r"--timeout (\d+)m", commands)
@@ -84,7 +84,7 @@ class Life:
         with self.writer.step("grow from 3 to 5"):
             self.release.run(command)
             self.release.test(5)
-        with self.writer.step("shrink from 5 to 3"):
+        with self.writer.step("shrink from 5 to 3", stopped_members=2):
             self.release.run(command.replace("replicas=5", "replicas=3"))
             self.release.test(3)
 
@@ -187,7 +187,7 @@ def make_cluster(lab: Lab) -> None:
 
 def drain(lab: Lab, lives: list[Life]) -> None:
     command = printed("kubernetes.md", "Draining a node and enlarging a volume")[0].strip()
-    with lives[0].writer.step("drain a node"), lives[1].writer.step("drain a node"):
+    with lives[0].writer.step("drain a node", stopped_members=1), lives[1].writer.step("drain a node", stopped_members=1):
         lab.run(1, command.replace("worker-3", "node2"), seconds=300)
         side_by_side(lives, lambda it: it.release.wait_until_ready(2))
         second = lab.attempt(1, f"{command.replace('worker-3', 'node3')} --timeout=10s")

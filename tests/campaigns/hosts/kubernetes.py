@@ -73,7 +73,7 @@ class Writer(Client):
         assert not self.violations, self.violations[:5]
 
     @contextmanager
-    def step(self, what: str, allowed_failures: int | None = 0) -> Iterator[None]:
+    def step(self, what: str, allowed_failures: int | None = 0, stopped_members: int = 0) -> Iterator[None]:
         """Afterwards, all connections must write again, and all new writes must be there."""
         began, failed = time.monotonic(), len(self.failures)
         yield
@@ -83,8 +83,14 @@ class Writer(Client):
         self.check(new)
         self.checked.update(new)
         say(f"PASS {self.name}: {what} ({seconds:.0f} s)")
-        figure(f"{self.name}: failed requests: {what}", len(self.failures) - failed, allowed_failures)
-        for failure in self.failures[failed:][:3]:
+        failures = self.failures[failed:]
+        # Redis's protocol cannot announce the end of a connection, so a command may cross it. Other
+        # clients would send that command again.
+        crossed = sum("Connection closed by server" in it for it in failures) if stopped_members else 0
+        if crossed:
+            figure(f"{self.name}: commands on a closing connection: {what}", crossed, self.CONNECTIONS * stopped_members)
+        figure(f"{self.name}: failed requests: {what}", len(failures) - crossed, allowed_failures)
+        for failure in failures[:3]:
             say(f"  {failure}")
 
 
