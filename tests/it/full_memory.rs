@@ -169,6 +169,29 @@ async fn the_mode_fit_discards_history_once_memory_is_short() {
 }
 
 #[tokio::test]
+async fn the_mode_fit_takes_overwrites_while_it_rejects_new_keys() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "mode": "fit" })));
+    let client = connect(&cluster).await;
+    let key = |number: u32| put_of(format!("{number}/{}", "x".repeat(100_000)));
+    for number in 0..400 {
+        client.call(key(number)).await.unwrap();
+    }
+    let is_rejected = async |number| {
+        client.call(key(number)).await.is_err_and(|it| it.message().contains("space exceeded"))
+    };
+    let began = Instant::now();
+    for new in 400.. {
+        assert!(began.elapsed() < TIMEOUT, "{}", memory(&cluster, 0));
+        let used_kib = memory(&cluster, 0)["usedBytes"].as_u64().unwrap() >> 10;
+        set_limit(&mut cluster, 0, used_kib * 100 / 82);
+        if is_rejected(new).await && client.call(key(0)).await.is_ok() && is_rejected(new).await {
+            break;
+        }
+    }
+}
+
+#[tokio::test]
 async fn periodic_compaction_runs_although_no_process_lives_for_the_retention() {
     let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "retention": "5s" })));
     let client = connect(&cluster).await;

@@ -52,7 +52,6 @@ use crate::clients::Holder;
 use crate::context::Context;
 use crate::failed_proposals::FAILED_PROPOSALS;
 use crate::handoff::{self, Handoff, Inbox};
-use crate::headroom::census;
 use crate::permit::Permit;
 use crate::raft_loop::RaftLoop;
 
@@ -245,7 +244,7 @@ impl V3 {
     }
 
     fn admit_growth(&self, command: &Command) -> Result<(), Error> {
-        self.context().headroom.admit(census::of_v3(command)).map_err(v3_error)
+        self.context().headroom.admit(self.growth_bytes(command)).map_err(v3_error)
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {

@@ -1,7 +1,7 @@
 //! Rough sizes of data, to compare clients and kinds of data with each other. No I/O.
 
-use etcd_proto::TxnRequest;
 use etcd_proto::request_op::Request;
+use etcd_proto::{PutRequest, TxnRequest};
 use kv::v2::{Operation, Write};
 use kv::{Command, Key};
 
@@ -32,19 +32,20 @@ pub(crate) fn of_write(write: &Write) -> u64 {
     }
 }
 
-pub(crate) fn of_v3(command: &mvcc::Command) -> u64 {
+/// The puts for which `is_free` holds count for nothing.
+pub(crate) fn of_v3(command: &mvcc::Command, is_free: &impl Fn(&PutRequest) -> bool) -> u64 {
     match command {
-        mvcc::Command::Put(put) => KEY_BYTES + put.key.len() as u64,
-        mvcc::Command::Txn(txn) => of_txn(txn),
+        mvcc::Command::Put(put) if !is_free(put) => KEY_BYTES + put.key.len() as u64,
+        mvcc::Command::Txn(txn) => of_txn(txn, is_free),
         mvcc::Command::Grant(_) => LEASE_BYTES,
         _ => 0,
     }
 }
 
-fn of_txn(txn: &TxnRequest) -> u64 {
+fn of_txn(txn: &TxnRequest, is_free: &impl Fn(&PutRequest) -> bool) -> u64 {
     let sizes = txn.success.iter().chain(&txn.failure).map(|operation| match &operation.request {
-        Some(Request::RequestPut(put)) => KEY_BYTES + put.key.len() as u64,
-        Some(Request::RequestTxn(nested)) => of_txn(nested),
+        Some(Request::RequestPut(put)) if !is_free(put) => KEY_BYTES + put.key.len() as u64,
+        Some(Request::RequestTxn(nested)) => of_txn(nested, is_free),
         _ => 0,
     });
     sizes.sum()

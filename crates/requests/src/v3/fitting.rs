@@ -1,25 +1,57 @@
 //! The mode of automatic compaction that keeps as much history as fits.
 
+use std::cell::Cell;
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use etcd_proto::Error;
-use mvcc::Proposal;
+use etcd_proto::{Error, PutRequest, RangeRequest};
+use mvcc::{Command, Proposal, Reader};
 use tokio::time::{Instant, sleep};
 
 use super::V3;
 use super::retention::{Fill, Fitter, History, bytes_with_snapshot};
-use crate::headroom::disk_room_bytes;
+use crate::headroom::{census, disk_room_bytes};
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// How long a write waits for a compaction to make room in the quota.
 const QUOTA_PATIENCE: Duration = Duration::from_secs(2);
+/// While this much of the memory is in use, an overwrite does not count against its client, because
+/// compaction takes its memory back. Below, that is not worth a lookup. Above, compaction is not
+/// keeping up, and the busiest writers must wait before the memory is full for everybody.
+const FREE_OVERWRITES_PERCENT: Range<u64> = 50..86;
+/// The lookups run on an event loop. Any further puts of a transaction count as new keys.
+const MAX_LOOKUPS: usize = 256;
+
+/// Whether a put adds only a version. Attaching a key to its first lease also copies its name.
+fn is_overwrite(reader: &Reader, put: &PutRequest) -> bool {
+    let range = RangeRequest { key: put.key.clone(), keys_only: true, ..RangeRequest::default() };
+    let found = reader.range(&range).unwrap_or_default();
+    found.kvs.first().is_some_and(|old| old.lease != 0 || put.lease == 0)
+}
 
 impl V3 {
     /// Whether this member discards the oldest history when room is short.
     #[doc(hidden)]
     pub fn fits_history(&self) -> bool {
         self.member.fits_history.load(Relaxed)
+    }
+
+    /// Roughly how much memory a command takes for good.
+    pub(super) fn growth_bytes(&self, command: &Command) -> u64 {
+        let gauge = &self.context().headroom.gauge;
+        let is_lenient =
+            |limit: u64| FREE_OVERWRITES_PERCENT.contains(&(gauge.used_bytes() * 100 / limit));
+        if self.fits_history()
+            && gauge.limit_bytes().is_some_and(is_lenient)
+            && let Ok(reader) = self.replica().state().try_v3()
+        {
+            let lookups = Cell::new(0);
+            return census::of_v3(command, &|put| {
+                lookups.replace(lookups.get() + 1) < MAX_LOOKUPS && is_overwrite(&reader, put)
+            });
+        }
+        census::of_v3(command, &|_| false)
     }
 
     /// Every voter acts on its own shortage, because it cannot follow the leader once it is full.
@@ -36,6 +68,7 @@ impl V3 {
                 is_reclaiming: status.reclaimed < status.compacted,
                 old_versions: status.versions.saturating_sub(status.keys),
                 keys: status.keys,
+                size_bytes: status.size_bytes,
             };
             let Some(step) = fitter.tick(started.elapsed(), history, self.fill()) else { continue };
             // A member that lags may not have seen the compaction that ended the shortage.

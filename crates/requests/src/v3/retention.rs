@@ -47,6 +47,15 @@ pub struct History {
     pub is_reclaiming: bool,
     pub old_versions: u64,
     pub keys: u64,
+    /// The size of the keys and their history.
+    pub size_bytes: u64,
+}
+
+/// It is unknown if many keys came or went during the compaction.
+fn freed_per_version(before: History, after: History) -> Option<u64> {
+    let versions = before.old_versions.checked_sub(after.old_versions)?;
+    let bytes = before.size_bytes.checked_sub(after.size_bytes)?;
+    bytes.checked_div(versions).filter(|_| before.keys.abs_diff(after.keys) <= versions / 8)
 }
 
 /// The disk space for the live data, the garbage that remains in it, and a snapshot beside them.
@@ -71,8 +80,10 @@ pub struct Fitter {
     steps: usize,
     /// How much of the quota was in use when there was last no history to discard.
     live_quota: u64,
-    /// How many keys there were when they alone were seen to leave no room for a snapshot.
-    crowding_keys: Option<u64>,
+    /// The average size of the versions that the latest compaction has freed.
+    version_bytes: Option<u64>,
+    /// The state before a compaction whose effect has not been measured yet.
+    unmeasured: Option<History>,
 }
 
 impl Fitter {
@@ -80,6 +91,7 @@ impl Fitter {
         let previous = self.previous.replace((history, fill));
         if previous.is_some_and(|(it, _)| it.compacted != history.compacted) {
             self.before_step = previous;
+            self.unmeasured = previous.map(|(it, _)| it);
             self.short_since = None;
             self.steps += 1;
         }
@@ -88,9 +100,9 @@ impl Fitter {
         }
         let is_bare = history.old_versions == 0 || self.steps >= DIVISORS.len();
         self.live_quota = fill.quota.min(if is_bare { 1000 } else { self.live_quota });
-        self.crowding_keys = (is_bare.then_some(history.keys).or(self.crowding_keys))
-            .filter(|keys| history.keys >= keys - keys / 10)
-            .filter(|_| fill.disk_with_snapshot >= CROWDED_PERMILLE);
+        if let Some(before) = self.unmeasured.take() {
+            self.version_bytes = freed_per_version(before, history).or(self.version_bytes);
+        }
         let Some(why) = self.shortage(history, fill).filter(|_| history.old_versions > 0) else {
             self.short_since = None;
             self.steps = 0;
@@ -111,8 +123,9 @@ impl Fitter {
 
     /// How long a shortage must last before the next step.
     fn patience(&self, history: History, fill: Fill) -> Duration {
-        let is_disk_short =
-            fill.is_disk_full || fill.disk >= DISK_PERMILLE || self.is_snapshot_short(fill);
+        let is_disk_short = fill.is_disk_full
+            || fill.disk >= DISK_PERMILLE
+            || self.is_snapshot_short(history, fill);
         let is_history_small = history.old_versions < history.keys / KEYS_PER_OLD_VERSION;
         if self.is_quota_short(fill) {
             // The quota's count is exact, so it needs no time to settle.
@@ -125,8 +138,14 @@ impl Fitter {
     }
 
     /// A member that needs a snapshot cannot compact, so the room must be there beforehand.
-    fn is_snapshot_short(&self, fill: Fill) -> bool {
-        fill.disk_with_snapshot >= 1000 && self.crowding_keys.is_none()
+    fn is_snapshot_short(&self, history: History, fill: Fill) -> bool {
+        let may_help = |version_bytes: u64| {
+            let old_bytes = version_bytes.saturating_mul(history.old_versions);
+            let keys_permille =
+                history.size_bytes.saturating_sub(old_bytes) * 1000 / history.size_bytes.max(1);
+            fill.disk_with_snapshot.saturating_mul(keys_permille) / 1000 < CROWDED_PERMILLE
+        };
+        fill.disk_with_snapshot >= 1000 && self.version_bytes.is_none_or(may_help)
     }
 
     /// History may always take half of what the live data leaves.
@@ -152,7 +171,7 @@ impl Fitter {
             Some("memory is short")
         } else if fill.is_disk_full || fill.disk >= DISK_PERMILLE && has_grown(|it| it.disk) {
             Some("disk space is short")
-        } else if self.is_snapshot_short(fill) {
+        } else if self.is_snapshot_short(history, fill) {
             Some("a snapshot would not fit on the disk")
         } else {
             None
@@ -187,6 +206,7 @@ mod tests {
         let mut fitter = Fitter::default();
         let mut history = History { revision: 801, old_versions: 800, ..History::default() };
         Vec::from_iter((0..60).filter_map(|second| {
+            history.size_bytes = 4000 + history.old_versions;
             let step = fitter.tick(Duration::from_secs(second), history, fill(second, history))?;
             history.compacted = step.revision;
             history.old_versions = (history.revision - step.revision) as u64;
@@ -223,6 +243,7 @@ mod tests {
                 history.old_versions = (history.revision - history.compacted) as u64;
                 history.keys = 1000 * live_mib(second);
                 let disk = live_mib(second) + history.old_versions;
+                history.size_bytes = disk << 20;
                 let disk_with_snapshot = bytes_with_snapshot(disk << 20) >> 20;
                 let fill = Fill { disk, disk_with_snapshot, ..Fill::default() };
                 if let Some(step) = fitter.tick(Duration::from_secs(second), history, fill) {
@@ -235,6 +256,12 @@ mod tests {
         assert!((340..380).contains(&most_versions(|_| 10)));
         assert!(most_versions(|_| 500) >= 200);
         assert!(most_versions(|second| if second < 300 { 500 } else { 250 }) < 140);
+    }
+
+    #[test]
+    fn a_start_on_a_disk_that_the_keys_crowd_costs_one_step() {
+        let crowded = Fill { disk: 600, disk_with_snapshot: 1500, ..Fill::default() };
+        assert_eq!(compactions(|_, _| crowded), [101]);
     }
 
     #[test]
