@@ -77,7 +77,8 @@ def judge(site: Site, schedule: Schedule) -> Faults:
 def save(site: Site, schedule: Schedule) -> None:
     if schedule.samples:
         (OUTPUT / f"{site.name}.json").write_text(json.dumps(schedule.samples))
-        (OUTPUT / f"{site.name}.svg").write_text(plot.draw(schedule.samples, schedule.spans))
+        days = schedule.samples + [{}] * (7 * schedule.weeks - len(schedule.samples))
+        (OUTPUT / f"{site.name}.svg").write_text(plot.draw(days, schedule.spans))
     for machine in site.machines:
         (OUTPUT / f"{machine.name}.log").write_text(machine.journal())
     say(f"the plot, the samples and the journals are in {OUTPUT}")
