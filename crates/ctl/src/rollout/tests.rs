@@ -112,7 +112,7 @@ fn every_member_has_the_users_before_the_hook_is_done() {
         (true, "mm", "users"),
         (false, "mm", "confirm 0, confirm 1"),
         (false, "mw", "add 1, confirm 0, confirm 1"),
-        (false, "mom", "evict 1, confirm 0, confirm 1, hide 2, move 2, remove 2, scale 2"),
+        (false, "mom", "evict 1, confirm 0, confirm 1, hide 2, remove 2, scale 2"),
     ] {
         let mut wanted = wanted(is_raft, 2);
         wanted.kind.has_users = true;
