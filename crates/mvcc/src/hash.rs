@@ -17,18 +17,34 @@ impl Reader {
         let hash_revision = if revision > 0 { revision } else { current };
         check_revision(hash_revision, compact_revision, current)?;
         let mut hash = Xxh3::new();
-        self.feed(compact_revision, hash_revision, &mut |bytes| hash.update(bytes))?;
+        self.feed(compact_revision, hash_revision, &|| true, &mut |bytes| hash.update(bytes))?;
         let header = Some(ResponseHeader { revision: current, ..ResponseHeader::default() });
         Ok(HashKvResponse { header, hash: hash.digest() as u32, compact_revision, hash_revision })
     }
 
     /// Passes the readable contents of its [history rows](crate::HISTORY_ROWS) to a hash function.
     pub fn hash_history(&self, update: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
-        let meta = Meta::load(self.query().rows)?;
-        self.feed(meta.compacted, meta.revision, update)
+        self.hash_history_while(&|| true, update)
     }
 
-    fn feed(&self, from: i64, to: i64, update: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+    /// The same, but it fails with [`Error::Stopped`] once the result is no longer wanted.
+    #[doc(hidden)]
+    pub fn hash_history_while(
+        &self,
+        is_wanted: &dyn Fn() -> bool,
+        update: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), Error> {
+        let meta = Meta::load(self.query().rows)?;
+        self.feed(meta.compacted, meta.revision, is_wanted, update)
+    }
+
+    fn feed(
+        &self,
+        from: i64,
+        to: i64,
+        is_wanted: &dyn Fn() -> bool,
+        update: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), Error> {
         let query = self.query();
         let start = Position::start_of(from);
         let begin = |versions: Versions| {
@@ -44,6 +60,9 @@ impl Reader {
             },
         );
         for page in pages(readable, |(_, version)| version.attributes.value_bytes) {
+            if !is_wanted() {
+                return Err(Error::Stopped);
+            }
             for ((key, version), value) in page.iter().zip(values(query.rows, &page)?) {
                 let (row, value) = version.write(key, value);
                 update(&row);

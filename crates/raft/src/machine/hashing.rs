@@ -18,17 +18,25 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Reads all rows. `pace` hears of the bytes as they are read.
-    pub fn hash(self, mut pace: impl FnMut(usize)) -> Result<StateHash, StoreError> {
+    /// Reads all rows, and fails early once the result is no longer wanted. `pace` is called with
+    /// the size of each read.
+    pub fn hash(
+        self,
+        is_wanted: &dyn Fn() -> bool,
+        mut pace: impl FnMut(usize),
+    ) -> Result<StateHash, StoreError> {
         let (mut hash, mut keys) = (Xxh3::new(), 0);
         let mut update = |bytes: &[u8]| {
             hash.update(bytes);
             pace(bytes.len());
         };
-        self.v3.hash_history(&mut update).map_err(broken)?;
+        self.v3.hash_history_while(is_wanted, &mut update).map_err(broken)?;
         let (space, history) = (Space::State(self.state_number), mvcc::HISTORY_ROWS);
         let before = Pairs::new(&self.view, space, Vec::new(), Some(history.start.into()));
         for row in before.chain(Pairs::new(&self.view, space, history.end.into(), None)) {
+            if !is_wanted() {
+                return Err(broken(etcd_proto::Error::Stopped));
+            }
             let (key, value) = row?;
             keys += u64::from(&key[..] < AFTER_RECORDS);
             update(&encode(&(key, value)));

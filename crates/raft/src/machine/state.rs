@@ -403,10 +403,10 @@ impl State {
     pub fn hash(&self) -> Result<StateHash, StoreError> {
         let failed =
             |why: Refusal| StoreError::Broken { path: "the state".into(), why: why.to_string() };
-        self.capture().map_err(failed)?.hash(|_| ())
+        self.capture().map_err(failed)?.hash(&|| true, |_| ())
     }
 
-    fn capture(&self) -> Result<Capture, Refusal> {
+    pub(crate) fn capture(&self) -> Result<Capture, Refusal> {
         let (view, summary, v3) = self.full_view()?;
         Ok(Capture { view, state_number: summary.state_number, applied: summary.applied, v3 })
     }

@@ -1,6 +1,7 @@
 //! Members compare digests of their states at one entry, which finds what checksums cannot.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -66,8 +67,14 @@ impl Replica {
                     bytes = 0;
                 }
             };
+            // A node that stops drops this task, and then waits for the thread, which could
+            // otherwise read for minutes.
+            let task = Arc::new(());
+            let weak_task = Arc::downgrade(&task);
+            let is_wanted = move || weak_task.strong_count() > 0;
             // A store that cannot be read ends the process.
-            let hash = self.blocking.run(move || next.hash(pace).map_err(io::Error::other));
+            let hash =
+                self.blocking.run(move || next.hash(&is_wanted, pace).map_err(io::Error::other));
             let Ok(hash) = hash.await else { return };
             let digest = (hash.applied.index().unwrap_or(0), hash.hash);
             self.repair.set_digest(digest);

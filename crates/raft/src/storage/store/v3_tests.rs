@@ -81,6 +81,17 @@ fn compaction_frees_the_disk_despite_a_power_cut_after_every_step() {
     assert!(store.disk.usage().written_bytes < written / 2);
 }
 
+#[test]
+fn a_hash_that_is_no_longer_wanted_stops_reading() {
+    let store = filled(&Default::default());
+    let read_bytes = std::cell::Cell::new(0);
+    let count = |bytes| read_bytes.set(read_bytes.get() + bytes);
+    assert!(store.state.capture().unwrap().hash(&|| read_bytes.get() == 0, count).is_err());
+    let partial_bytes = read_bytes.take();
+    store.state.capture().unwrap().hash(&|| true, count).unwrap();
+    assert!(partial_bytes < read_bytes.get() / 4, "{partial_bytes} bytes were read");
+}
+
 #[tokio::test]
 async fn a_snapshot_amid_compaction_carries_the_history_and_spares_older_readers() {
     let (mut leader, mut follower) = (filled(&Default::default()), open(&Default::default()));
