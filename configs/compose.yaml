@@ -1,15 +1,13 @@
 # Two clusters of three nodes, without authentication (docs/run/containers.md):
 #
+#   docker compose -f configs/compose.yaml build p1
 #   docker compose -f configs/compose.yaml up
 #
 # p1 to p3 serve Redis locks on localhost:6379 to 6381, v2 on 8001 to 8003, and a dashboard on 8201.
 # e1 to e3 serve etcd v3 on localhost:2379, 22379 and 32379.
-x-image: &image
-  image: gryadka:0.6.0
-
 x-node: &node
-  <<: *image
-  depends_on: [image]
+  image: gryadka:0.6.0
+  build: {context: .., dockerfile: configs/Dockerfile}
   # Unlike on-failure, this also starts the nodes after the engine or the machine has restarted.
   restart: unless-stopped
   stop_grace_period: 15s
@@ -36,11 +34,6 @@ x-etcd: &etcd
     GRYADKA_SELF_REPAIR: "true"
 
 services:
-  # It only builds the image. Several services that build one tag can collide.
-  image:
-    <<: *image
-    build: {context: .., dockerfile: configs/Dockerfile}
-    deploy: {replicas: 0}
   p1:
     <<: *caspaxos
     command: [p1]

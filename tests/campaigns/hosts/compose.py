@@ -119,6 +119,8 @@ def start(lab: Lab, commands: str) -> None:
     # This leaves the Dockerfile's base images on the host. Compose must build its own tag,
     # also for a single service.
     lab.build(1, "bases:compose", Path(os.environ["GRYADKA_BIN"])).unlink()
+    shell(lab, f"{COMPOSE} build e2")
+    assert shell(lab, "docker images -q gryadka")
     shell(lab, f"{COMPOSE} up --no-start e2")
     shell(lab, f"{COMPOSE} down --volumes --rmi all")
     assert not shell(lab, "docker images -q gryadka")
