@@ -35,7 +35,7 @@ impl Capture {
         let before = Pairs::new(&self.view, space, Vec::new(), Some(history.start.into()));
         for row in before.chain(Pairs::new(&self.view, space, history.end.into(), None)) {
             if !is_wanted() {
-                return Err(broken(etcd_proto::Error::Stopped));
+                return Err(broken(mvcc::Error::Stopped));
             }
             let (key, value) = row?;
             keys += u64::from(&key[..] < AFTER_RECORDS);
