@@ -75,9 +75,22 @@ impl<V: Weighed> Cache<V> {
             self.bytes -= Self::cost(&key, &old);
         }
         while self.bytes > self.limit_bytes {
-            let (key, old) = self.by_key.pop_lru().expect("bytes are of entries");
-            self.bytes -= Self::cost(&key, &old);
+            self.evict_oldest();
         }
+    }
+
+    /// Drops the least recently used entries, up to the first that has not expired. Entries that
+    /// linger keep the allocator from returning the pages around them.
+    #[doc(hidden)]
+    pub fn evict_expired(&mut self, is_expired: impl Fn(&V) -> bool) {
+        while self.by_key.peek_lru().is_some_and(|(_, value)| is_expired(value)) {
+            self.evict_oldest();
+        }
+    }
+
+    fn evict_oldest(&mut self) {
+        let (key, old) = self.by_key.pop_lru().expect("the cache is not empty");
+        self.bytes -= Self::cost(&key, &old);
     }
 
     fn cost(key: &Key, value: &V) -> usize {

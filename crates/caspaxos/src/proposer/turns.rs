@@ -26,6 +26,7 @@ const MAX_PATIENCE: Duration = Duration::from_millis(30);
 
 impl Context {
     fn contest(&mut self, key: &Key) -> Option<Contest> {
+        self.contests.evict_expired(|contest| contest.ends_at <= self.now);
         if self.contests.is_empty() {
             return None;
         }

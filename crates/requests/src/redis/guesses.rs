@@ -43,10 +43,31 @@ impl Guesses {
         };
         // A copy does not keep a larger buffer alive.
         let state = State { value: Some(value.to_vec().into()), ..state };
-        self.lock().insert(key.clone(), Guess(state, Instant::now()));
+        let now = Instant::now();
+        let mut guesses = self.lock();
+        guesses.evict_expired(|Guess(_, seen_at)| *seen_at + MAX_AGE <= now);
+        guesses.insert(key.clone(), Guess(state, now));
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache<Guess>> {
         self.0.lock().expect("a panic ends the process")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn abandoned_locks_do_not_stay_in_memory() {
+        let guesses = Guesses::new();
+        let key = |number| Key::try_from(format!("lock:{number}").as_str()).unwrap();
+        let held = State { value: Some("me".into()), ..State::default() };
+        for number in 0..100 {
+            tokio::time::advance(MAX_AGE / 4).await;
+            guesses.put(&key(number), held.clone());
+        }
+        assert_eq!(guesses.lock().len(), 4);
+        assert_eq!(guesses.take(&key(96)), Some(held));
     }
 }
