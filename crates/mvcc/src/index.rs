@@ -48,6 +48,8 @@ pub struct Index {
     pub version_count: u64,
     /// The sum of [`Version::size_bytes`].
     pub size_bytes: u64,
+    /// The part of that which belongs to the latest versions of live keys.
+    pub live_bytes: u64,
     /// Reads before this revision may miss versions.
     pub floor: i64,
 }
@@ -74,7 +76,12 @@ impl Index {
         let new = latest.version;
         self.version_count += 1;
         self.size_bytes += new.size_bytes(key);
-        if !new.is_live() {
+        if old.is_live() {
+            self.live_bytes -= old.size_bytes(key);
+        }
+        if new.is_live() {
+            self.live_bytes += new.size_bytes(key);
+        } else {
             self.last_deletion = position;
         }
         if old.is_live() != new.is_live() {

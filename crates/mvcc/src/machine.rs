@@ -34,6 +34,9 @@ pub struct Status {
     pub versions: u64,
     /// Roughly what those versions and the leases take. A quota limits this.
     pub size_bytes: u64,
+    /// The part of that which compaction can free.
+    #[doc(hidden)]
+    pub history_bytes: u64,
     /// Leases.
     pub leases: u64,
     /// Applied puts, including those in transactions.
@@ -204,6 +207,7 @@ impl Machine {
             keys: index.keys.live_count() as u64,
             versions: index.version_count,
             size_bytes: index.size_bytes + index.leases.size_bytes(),
+            history_bytes: index.size_bytes - index.live_bytes,
             leases: index.leases.count(),
             ..self.counters
         };

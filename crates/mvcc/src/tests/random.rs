@@ -123,7 +123,14 @@ fn run(seed: u64) {
         }
         let reader = store.reader();
         assert_eq!(reader.hash_kv(0).unwrap(), unreclaimed.reader().hash_kv(0).unwrap());
-        assert_eq!(store.machine.moment().status().keys, model.keys().len() as u64);
+        let status = store.machine.moment().status();
+        assert_eq!(status.keys, model.keys().len() as u64);
+        let live_bytes: usize =
+            model.keys().values().map(|it| 64 + it.key.len() + it.value.len()).sum();
+        assert_eq!(
+            status.size_bytes - status.history_bytes,
+            live_bytes as u64 + 64 * status.leases
+        );
         check_keys(&model, &reader);
         check_history(&model, &reader, &KeyRange::all());
         check_history(&model, &reader, &KeyRange::new(generator.key(), generator.end()));

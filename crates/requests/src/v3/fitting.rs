@@ -68,7 +68,8 @@ impl V3 {
                 is_reclaiming: status.reclaimed < status.compacted,
                 old_versions: status.versions.saturating_sub(status.keys),
                 keys: status.keys,
-                size_bytes: status.size_bytes,
+                old_bytes: status.history_bytes,
+                size_bytes: status.size_bytes.max(self.replica().state().disk().size_bytes()),
             };
             let Some(step) = fitter.tick(started.elapsed(), history, self.fill()) else { continue };
             // A member that lags may not have seen the compaction that ended the shortage.

@@ -47,15 +47,17 @@ pub struct History {
     pub is_reclaiming: bool,
     pub old_versions: u64,
     pub keys: u64,
-    /// The size of the keys and their history.
+    /// The size of the old versions.
+    pub old_bytes: u64,
+    /// The size of all stored data, including those.
     pub size_bytes: u64,
 }
 
-/// It is unknown if many keys came or went during the compaction.
-fn freed_per_version(before: History, after: History) -> Option<u64> {
-    let versions = before.old_versions.checked_sub(after.old_versions)?;
-    let bytes = before.size_bytes.checked_sub(after.size_bytes)?;
-    bytes.checked_div(versions).filter(|_| before.keys.abs_diff(after.keys) <= versions / 8)
+/// A member that needs a snapshot cannot compact, so the room must be there beforehand.
+fn is_snapshot_short(history: History, fill: Fill) -> bool {
+    let keys_permille = (history.size_bytes - history.old_bytes) * 1000 / history.size_bytes.max(1);
+    fill.disk_with_snapshot >= 1000
+        && fill.disk_with_snapshot.saturating_mul(keys_permille) / 1000 < CROWDED_PERMILLE
 }
 
 /// The disk space for the live data, the garbage that remains in it, and a snapshot beside them.
@@ -80,10 +82,6 @@ pub struct Fitter {
     steps: usize,
     /// How much of the quota was in use when there was last no history to discard.
     live_quota: u64,
-    /// The average size of the versions that the latest compaction has freed.
-    version_bytes: Option<u64>,
-    /// The state before a compaction whose effect has not been measured yet.
-    unmeasured: Option<History>,
 }
 
 impl Fitter {
@@ -91,7 +89,6 @@ impl Fitter {
         let previous = self.previous.replace((history, fill));
         if previous.is_some_and(|(it, _)| it.compacted != history.compacted) {
             self.before_step = previous;
-            self.unmeasured = previous.map(|(it, _)| it);
             self.short_since = None;
             self.steps += 1;
         }
@@ -100,9 +97,6 @@ impl Fitter {
         }
         let is_bare = history.old_versions == 0 || self.steps >= DIVISORS.len();
         self.live_quota = fill.quota.min(if is_bare { 1000 } else { self.live_quota });
-        if let Some(before) = self.unmeasured.take() {
-            self.version_bytes = freed_per_version(before, history).or(self.version_bytes);
-        }
         let Some(why) = self.shortage(history, fill).filter(|_| history.old_versions > 0) else {
             self.short_since = None;
             self.steps = 0;
@@ -123,9 +117,8 @@ impl Fitter {
 
     /// How long a shortage must last before the next step.
     fn patience(&self, history: History, fill: Fill) -> Duration {
-        let is_disk_short = fill.is_disk_full
-            || fill.disk >= DISK_PERMILLE
-            || self.is_snapshot_short(history, fill);
+        let is_disk_short =
+            fill.is_disk_full || fill.disk >= DISK_PERMILLE || is_snapshot_short(history, fill);
         let is_history_small = history.old_versions < history.keys / KEYS_PER_OLD_VERSION;
         if self.is_quota_short(fill) {
             // The quota's count is exact, so it needs no time to settle.
@@ -135,17 +128,6 @@ impl Fitter {
         } else {
             SETTLING_TIME
         }
-    }
-
-    /// A member that needs a snapshot cannot compact, so the room must be there beforehand.
-    fn is_snapshot_short(&self, history: History, fill: Fill) -> bool {
-        let may_help = |version_bytes: u64| {
-            let old_bytes = version_bytes.saturating_mul(history.old_versions);
-            let keys_permille =
-                history.size_bytes.saturating_sub(old_bytes) * 1000 / history.size_bytes.max(1);
-            fill.disk_with_snapshot.saturating_mul(keys_permille) / 1000 < CROWDED_PERMILLE
-        };
-        fill.disk_with_snapshot >= 1000 && self.version_bytes.is_none_or(may_help)
     }
 
     /// History may always take half of what the live data leaves.
@@ -171,7 +153,7 @@ impl Fitter {
             Some("memory is short")
         } else if fill.is_disk_full || fill.disk >= DISK_PERMILLE && has_grown(|it| it.disk) {
             Some("disk space is short")
-        } else if self.is_snapshot_short(history, fill) {
+        } else if is_snapshot_short(history, fill) {
             Some("a snapshot would not fit on the disk")
         } else {
             None
@@ -206,6 +188,7 @@ mod tests {
         let mut fitter = Fitter::default();
         let mut history = History { revision: 801, old_versions: 800, ..History::default() };
         Vec::from_iter((0..60).filter_map(|second| {
+            history.old_bytes = history.old_versions;
             history.size_bytes = 4000 + history.old_versions;
             let step = fitter.tick(Duration::from_secs(second), history, fill(second, history))?;
             history.compacted = step.revision;
@@ -243,6 +226,7 @@ mod tests {
                 history.old_versions = (history.revision - history.compacted) as u64;
                 history.keys = 1000 * live_mib(second);
                 let disk = live_mib(second) + history.old_versions;
+                history.old_bytes = history.old_versions << 20;
                 history.size_bytes = disk << 20;
                 let disk_with_snapshot = bytes_with_snapshot(disk << 20) >> 20;
                 let fill = Fill { disk, disk_with_snapshot, ..Fill::default() };
@@ -259,9 +243,26 @@ mod tests {
     }
 
     #[test]
-    fn a_start_on_a_disk_that_the_keys_crowd_costs_one_step() {
+    fn a_disk_that_the_keys_crowd_keeps_its_history() {
         let crowded = Fill { disk: 600, disk_with_snapshot: 1500, ..Fill::default() };
-        assert_eq!(compactions(|_, _| crowded), [101]);
+        assert!(compactions(|_, _| crowded).is_empty());
+    }
+
+    #[test]
+    fn large_versions_make_room_for_a_snapshot_after_small_ones_have_gone() {
+        let mut fitter = Fitter::default();
+        let mut history = History { revision: 100_400, ..History::default() };
+        for second in 0..60 {
+            history.old_versions = (history.revision - history.compacted) as u64;
+            history.old_bytes = 100 * history.old_versions + (history.old_versions.min(400) << 20);
+            history.size_bytes = history.old_bytes + (1 << 20);
+            let disk_with_snapshot = bytes_with_snapshot(history.size_bytes) >> 20;
+            let fill = Fill { disk_with_snapshot, ..Fill::default() };
+            if let Some(step) = fitter.tick(Duration::from_secs(second), history, fill) {
+                history.compacted = step.revision;
+            }
+        }
+        assert!(bytes_with_snapshot(history.size_bytes) < 1000 << 20);
     }
 
     #[test]
