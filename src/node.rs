@@ -97,7 +97,9 @@ pub(crate) fn start_and_run(
     context().memory_within(options.memory_budget).announce(node, options.memory_budget);
     let measuring = context().headroom.start_measuring();
     measuring.map_err(|error| StartError::Thread { of: "the memory gauge".into(), error })?;
-    actix::System::new().block_on(async {
+    let runtime = threads::new_runtime()
+        .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
+    actix::System::with_tokio_rt(|| runtime).block_on(async {
         let node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
             actix::spawn(v3.clone().watch_quota());

@@ -13,7 +13,7 @@ use std::time::Duration;
 use prometheus::{CounterVec, IntGauge, IntGaugeVec, register_counter_vec, register_int_gauge_vec};
 use requests::context::context;
 use requests::handoff;
-use tokio::runtime::RuntimeMetrics;
+use tokio::runtime::{Builder, Runtime, RuntimeMetrics};
 use tokio::sync::mpsc;
 
 pub use self::per_thread::PerThread;
@@ -25,6 +25,9 @@ use crate::raft::lock;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// As much as the main thread has, where the same handlers run with one thread.
 const STACK_BYTES: usize = 8 << 20;
+/// How long a thread for blocking work may be idle. Such threads take turns, and each holds about
+/// 2 MiB of freed memory. With Tokio's 10 s, a few jobs a second keep all threads of a burst alive.
+const BLOCKING_KEEP_ALIVE: Duration = Duration::from_millis(100);
 
 static CONNECTIONS: LazyLock<IntGaugeVec> = LazyLock::new(|| {
     let help = "Open client sockets of a connection thread.";
@@ -119,6 +122,11 @@ impl Pool {
     }
 }
 
+/// The runtime of an event loop that serves clients.
+pub(super) fn new_runtime() -> io::Result<Runtime> {
+    Builder::new_current_thread().enable_all().thread_keep_alive(BLOCKING_KEEP_ALIVE).build()
+}
+
 /// Starts an event loop that runs `jobs`, and ends with them.
 fn start_thread(
     name: &str,
@@ -130,8 +138,7 @@ fn start_thread(
     let handle = thread.spawn(move || {
         let headroom = context.headroom.clone();
         context.enter();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = match runtime {
+        let runtime = match new_runtime() {
             Ok(runtime) => runtime,
             Err(error) => return drop(report.send(Err(error))),
         };
@@ -201,7 +208,29 @@ impl Drop for Placement {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+    use std::sync::Barrier;
+
     use super::*;
+
+    #[test]
+    fn occasional_jobs_do_not_keep_the_threads_of_a_burst_alive() {
+        thread_local!(static HELD: Cell<Option<Arc<Barrier>>> = const { Cell::new(None) });
+        let runtime = new_runtime().unwrap();
+        let burst = Arc::new(Barrier::new(16));
+        for burst in vec![burst.clone(); 16] {
+            runtime.spawn_blocking(move || {
+                burst.wait();
+                HELD.set(Some(burst));
+            });
+        }
+        let have_ended = (0..600).any(|_| {
+            runtime.block_on(runtime.spawn_blocking(|| ())).unwrap();
+            std::thread::sleep(Duration::from_millis(100));
+            Arc::strong_count(&burst) < 5
+        });
+        assert!(have_ended);
+    }
 
     #[test]
     fn a_connection_goes_to_the_thread_with_the_fewest() {
