@@ -112,11 +112,20 @@ class Life:
         command = f"{IN_ARCHIVE} getent hosts {names} || true"
         wait_for("the pods' names", lambda: self.release.run(command).split()[::2] == addresses * 8, 5)
 
+    def check_archive_probes(self) -> None:
+        """The probe has never failed. One that is killed with its pod is also reported, but has no output."""
+        pods = self.release.run("kubectl get pods -o name")
+        events = self.release.run("kubectl get events --field-selector reason=Unhealthy -o json")
+        for event in json.loads(events)["items"]:
+            pod, message = event["involvedObject"]["name"], event["message"].strip()
+            is_silent = message == "Liveness probe failed:" or message.startswith("Liveness probe errored")
+            was_interrupted = is_silent and event["count"] == 1 and pod not in pods
+            assert "gryadka-archive" not in pod or was_interrupted, event
+
     def hang_archive(self) -> None:
         release = self.release
         with self.writer.step("restart a hanging archive"):
-            events = release.run("kubectl get events --field-selector reason=Unhealthy")
-            assert "gryadka-archive" not in events, events
+            self.check_archive_probes()
             probe = {"name": "archive", "livenessProbe": {"periodSeconds": 5, "failureThreshold": 2}}
             patch = json.dumps({"spec": {"template": {"spec": {"containers": [probe]}}}})
             release.run(f"""kubectl patch deployment gryadka-archive -p '{patch}'
