@@ -221,8 +221,11 @@ def run(lab: Lab) -> None:
         with lab.network(1):
             try:
                 side_by_side(lives, lambda it: it.release.prepare())
-                for action in (Life.install, Life.upgrade, Life.remove_user, Life.scale):
+                for action in (Life.install, Life.upgrade, Life.remove_user):
                     side_by_side(lives, action)
+                # Ten members and a rescan need more than the hosts' one core, and heartbeats then time out.
+                for life in lives:
+                    life.scale()
                 drain(lab, lives)
                 lose_node(lab, lives)
                 for action in (Life.hang_archive, Life.restore, Life.stop_cluster):
