@@ -59,6 +59,11 @@ fn every_command_and_option_of_4fb07ad4_exists() {
     assert_commands_exist(include_str!("command_line_4fb07ad4.txt"), 12);
 }
 
+#[test]
+fn every_command_and_option_of_0_7_0_exists() {
+    assert_commands_exist(include_str!("command_line_0.7.0.txt"), 34);
+}
+
 fn assert_commands_exist(pinned: &str, count: usize) {
     let pinned: Vec<_> = pinned.lines().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(pinned.len(), count);
@@ -83,8 +88,8 @@ fn assert_commands_exist(pinned: &str, count: usize) {
 fn every_released_script_exists() {
     let scripts = "autoconfig_remote_servers.sh bench campaign chaos-client.sh check client.sh \
         concurrent-suite.sh example.sh gryadka import-gryadka.sh init-proposer.sh init-redis.sh \
-        lab lint node-control.sh package raftexample raftkvd start_server.sh stop_server.sh \
-        suite.sh test.sh";
+        lab lint node-control.sh package raftexample raftkvd release start_server.sh \
+        stop_server.sh suite.sh test.sh";
     for name in scripts.split(' ') {
         let mode = fs::metadata(format!("{ROOT}/bin/{name}")).expect(name).permissions().mode();
         assert_ne!(mode & 0o100, 0, "{name} is not executable");

@@ -1,8 +1,9 @@
 //! Routes, JSON fields, metrics and JSON output of earlier releases.
 //!
-//! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916, ac5bc9ee
-//! and 4fb07ad4 gave. A response may gain parts, but must not lose any. To add the shapes of another
-//! release, set `GRYADKA_RECORD_FROM` to a directory with its binaries.
+//! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916, ac5bc9ee,
+//! 4fb07ad4 and 0.7.0 gave. A response may gain parts, but must not lose any. To add the shapes of
+//! another release, set `GRYADKA_RECORD_FROM` to a directory with its binaries. Then remove the new
+//! parts that depend on timing or on the machine, such as the problems of a starting member.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
