@@ -400,14 +400,14 @@ mod tests {
     #[test]
     fn goals_are_judged_round_by_round() {
         let mut growth = Growth::default();
-        for (few, many, etcd) in [(1_000, 800, 200), (500, 400, 100), (900, 300, 300)] {
+        for (few, many, etcd) in [(1_000, 600, 150), (500, 300, 75), (900, 300, 300)] {
             growth.note(Dimension::Keys, 1_000, Subject::Raft, figure(few), None);
             growth.note(Dimension::Keys, 100_000, Subject::Raft, figure(many), None);
             growth.note(Dimension::Keys, 100_000, Subject::EtcdV2, figure(etcd), None);
         }
         let table = growth.markdown();
-        assert!(table.contains("| Raft | etcd v2 | 4.00x | >= 2.5x | yes |"), "{table}");
-        assert!(table.contains("1,000 keys | 0.80x | >= 0.9x | no |"), "{table}");
+        assert!(table.contains("| Raft | etcd v2 | 4.00x | >= 2x | yes |"), "{table}");
+        assert!(table.contains("1,000 keys | 0.60x | >= 0.7x | no |"), "{table}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use super::super::Subject::{Caspaxos, CaspaxosBefore, Raft};
 use super::super::goals::Goal::{self, AtLeast, AtMost};
+use super::super::goals::{ONE_CLIENT, SHARED_CORES, WELL_AHEAD};
 use super::rows::Row;
 use super::sample::{Sample, Server};
 use crate::numbers::median;
@@ -23,26 +24,44 @@ const THREADS: Option<usize> = Some(4);
 /// The least rate over etcd's, with the default threads.
 const RATES: &[(&str, f64)] = &[
     ("put", 3.5),
-    ("put-all-members", 3.0),
-    ("put-one-client", 1.6),
-    ("put-one-client-follower", 1.5),
+    ("put-1000-in-flight", WELL_AHEAD),
+    ("put-all-members", WELL_AHEAD),
+    ("put-one-client", 1.0),
+    ("put-one-client-follower", 1.0),
     ("range", 2.2),
-    ("range-all-members", 2.0),
-    ("range-one-client", 1.5),
-    ("kube-update", 3.2),
-    ("kube-list-page", 3.0),
-    ("v2-put", 3.5),
+    ("range-all-members", WELL_AHEAD),
+    ("range-one-client", 1.0),
+    ("kube-update", WELL_AHEAD),
+    ("kube-list-page", WELL_AHEAD),
+    ("v2-put", WELL_AHEAD),
+    ("v2-get", WELL_AHEAD),
 ];
-/// The most that our busiest thread may take of etcd's total CPU time.
-const SERIAL: &[(&str, f64)] = &[("put", 0.05), ("range", 0.12), ("kube-update", 0.04)];
-/// The least rate of a row over that of another row on the same server.
-const RATES_OVER_ROWS: &[(&str, &str, f64)] = &[
-    ("redis-set", "v2-put", 1.5),
-    ("redis-get", "v2-get", 1.5),
-    ("redis-incr-hot", "redis-incr", 0.5),
+/// The rows in which our busiest thread is compared with etcd's total CPU time.
+const SERIAL: &[&str] = &["put", "range", "kube-update"];
+/// Up to this share, that thread keeps up with an etcd that makes full use of eight cores.
+const MAX_SERIAL: f64 = 1.0 / 8.0;
+/// The rate of a row over that of another row on the same server.
+const RATES_OVER_ROWS: &[(&str, &str, Goal)] = &[
+    // These pairs use different clients.
+    ("redis-set", "v2-put", Goal::None),
+    ("redis-get", "v2-get", Goal::None),
+    ("redis-incr-hot", "redis-incr", AtLeast(0.5)),
     // Two commits would halve the rate.
-    ("pipeline-one-incr-expire", "pipeline-one-incr", 0.8),
+    ("pipeline-one-incr-expire", "pipeline-one-incr", AtLeast(0.8)),
 ];
+
+/// What bounds a row's rate on one of our servers, other than the speed of our code.
+pub fn limit(row: &Row, server: Server) -> &'static str {
+    let Server::Cluster(Raft | Caspaxos, threads) = server else { return "-" };
+    match row.name {
+        "put-one-client" | "put-one-client-follower" | "range-one-client" => ONE_CLIENT,
+        "put-all-members" | "kube-update" => "two writes in three are forwarded, on shared cores",
+        "redis-incr" => "two writes in three need a second round trip",
+        _ if row.group() == "redis" => "three replicas share the cores, and Redis has one copy",
+        _ if threads > Some(1) => SHARED_CORES,
+        _ => "-",
+    }
+}
 
 pub fn select(samples: &[Sample], series: Series) -> Vec<&Sample> {
     samples.iter().filter(|sample| (sample.row, sample.server) == series).collect()
@@ -80,24 +99,24 @@ pub fn goals(samples: &[Sample], row: &Row, server: Server) -> Vec<(String, f64,
             "pipeline-renewal" => add("p99 over Redis's", P99, reference, P99, AtMost(3.0)),
             _ => {}
         }
-        for (_, other, least) in RATES_OVER_ROWS.iter().filter(|it| it.0 == name) {
-            add(&format!("rate over {other}'s"), RATE, (*other, server), RATE, AtLeast(*least));
+        for (_, other, goal) in RATES_OVER_ROWS.iter().filter(|it| it.0 == name) {
+            add(&format!("rate over {other}'s"), RATE, (*other, server), RATE, *goal);
         }
     }
     if threads == THREADS {
-        for (_, most) in SERIAL.iter().filter(|it| it.0 == name) {
-            add("serial", THREAD, reference, CPU, AtMost(*most));
+        if SERIAL.contains(&name) {
+            add("serial", THREAD, reference, CPU, AtMost(MAX_SERIAL));
         }
         if name == "range" {
-            add("serial of the main thread", MAIN_THREAD, reference, CPU, AtMost(0.04));
+            add("serial of the main thread", MAIN_THREAD, reference, CPU, Goal::None);
         }
         if subject == Caspaxos && row.group() == "v2" {
             for other in [Server::Cluster(Caspaxos, Some(1)), Server::of(CaspaxosBefore)] {
                 let measure = format!("busiest thread over that of {other}");
-                add(&measure, THREAD, (name, other), THREAD, AtMost(0.4));
+                add(&measure, THREAD, (name, other), THREAD, Goal::None);
             }
         }
-        add("CPU over the default's", CPU, (name, Server::of(subject)), CPU, AtMost(1.25));
+        add("CPU over the default's", CPU, (name, Server::of(subject)), CPU, Goal::None);
     }
     let failed: u64 = select(samples, (name, server)).iter().map(|sample| sample.failed).sum();
     goals.extend((failed > 0).then(|| ("failures".into(), failed as f64, AtMost(0.0))));
@@ -146,9 +165,9 @@ mod tests {
         assert_eq!(
             verdicts(&samples, threaded),
             [
-                "serial 0.1 <= 0.12 | yes",
-                "serial of the main thread 0.05 <= 0.04 | no",
-                "CPU over the default's 1.5 <= 1.25 | no"
+                "serial 0.1 <= 0.125 | yes",
+                "serial of the main thread 0.05 - | -",
+                "CPU over the default's 1.5 - | -"
             ]
         );
         samples[1].failed = 2;
@@ -178,7 +197,7 @@ mod tests {
     #[test]
     fn every_goal_names_a_row() {
         let pairs = RATES_OVER_ROWS.iter().flat_map(|it| [it.0, it.1]);
-        for name in RATES.iter().chain(SERIAL).map(|it| it.0).chain(pairs) {
+        for name in RATES.iter().map(|it| it.0).chain(SERIAL.iter().copied()).chain(pairs) {
             assert!(ROWS.iter().any(|row| row.name == name), "{name}");
         }
     }

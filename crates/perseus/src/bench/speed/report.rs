@@ -1,13 +1,13 @@
 //! The samples and their goals as Markdown tables.
 
-use super::goals::{CPU, Field, MEDIAN, P99, RATE, THREAD, goals, ratio, select};
+use super::goals::{CPU, Field, MEDIAN, P99, RATE, THREAD, goals, limit, ratio, select};
 use super::rows::{ROWS, Row};
 use super::sample::{Sample, Server};
 use crate::numbers::{median, short};
 
 const HEAD: &str = "| row | server | per second | ratio | p99, ms | CPU, µs | busiest thread, µs \
-    | main thread, µs | serial | projected ceiling per second | failed |\n\
-    |---|---|---|---|---|---|---|---|---|---|---|\n";
+    | main thread, µs | serial | projected ceiling per second | failed | limit |\n\
+    |---|---|---|---|---|---|---|---|---|---|---|---|\n";
 const GOALS_HEAD: &str = "| row | server | measure | result | goal | reached |\n\
     |---|---|---|---|---|---|\n";
 const ARRIVALS_HEAD: &str = "| row | server | median, ms | median over etcd's | p99, ms \
@@ -77,6 +77,7 @@ fn line(samples: &[Sample], row: &Row, server: Server) -> String {
         against(THREAD, CPU).map_or("-".into(), |serial| format!("{serial:.3}")),
         if server == row.reference() { "-".into() } else { of(|it| 1e6 / it.busiest_thread_us) },
         own.iter().map(|sample| sample.failed).sum::<u64>().to_string(),
+        limit(row, server).into(),
     ];
     format!("| {} |\n", cells.join(" | "))
 }
