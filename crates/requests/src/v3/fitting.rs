@@ -62,6 +62,7 @@ impl V3 {
         loop {
             sleep(INTERVAL).await;
             let status = self.status();
+            let (_, state_bytes) = self.replica().state_sizes();
             let history = History {
                 revision: status.revision,
                 compacted: status.compacted,
@@ -69,7 +70,7 @@ impl V3 {
                 old_versions: status.versions.saturating_sub(status.keys),
                 keys: status.keys,
                 old_bytes: status.history_bytes,
-                size_bytes: status.size_bytes.max(self.replica().state().disk().size_bytes()),
+                size_bytes: status.size_bytes.max(state_bytes),
             };
             let Some(step) = fitter.tick(started.elapsed(), history, self.fill()) else { continue };
             // A member that lags may not have seen the compaction that ended the shortage.

@@ -49,7 +49,7 @@ pub struct History {
     pub keys: u64,
     /// The size of the old versions.
     pub old_bytes: u64,
-    /// The size of all stored data, including those.
+    /// The size of the data that a snapshot has: it includes those, but not the Raft log.
     pub size_bytes: u64,
 }
 
