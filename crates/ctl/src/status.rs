@@ -290,6 +290,11 @@ async fn complete(
     troubles.extend(status.is_disk_full().then(|| "its disk is full".to_owned()));
     let keeps_history = status.v3.as_ref().is_some_and(|v3| !v3.fits_history);
     troubles.extend(status.memory_use.as_ref().and_then(|memory| memory.warning(keeps_history)));
+    let is_stuck = status.is_memory_full() && status.v3.is_some() && reason.is_some();
+    troubles.extend(is_stuck.then(|| {
+        "if it stays behind after a delete, see docs/run/disasters.md#a-member-no-longer-fits"
+            .into()
+    }));
     troubles.extend(repair::trouble(&status.repair));
     troubles.extend(status.address_problems.iter().cloned().chain(links::troubles(&status)));
     shown["isDamaged"] = status.repair.scrub.damage.is_some().into();
