@@ -1,5 +1,5 @@
 # For `promtool test rules`, at Prometheus's default scrape interval.
-rule_files: [../../../configs/prometheus-alerts.yml]
+rule_files: [../../../configs/prometheus-alerts.yml, ../../../configs/prometheus-archive-alerts.yml]
 evaluation_interval: 61s
 tests:
   - interval: 1m
@@ -74,3 +74,19 @@ tests:
         exp_samples:
           - {labels: '{job="gryadka-never"}', value: 1}
           - {labels: '{job="gryadka-old"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="archive-gryadka",instance="current"}', values: 1+0x10}
+      - {series: 'gryadka_archive_lag_seconds{job="archive-gryadka",instance="current"}', values: 2+0x10}
+      - {series: 'gryadka_archive_full_backup_delay_seconds{job="archive-gryadka",instance="current"}', values: 0+0x10}
+      - {series: 'up{job="archive-gryadka",instance="stalled"}', values: 1+0x10}
+      - {series: 'gryadka_archive_lag_seconds{job="archive-gryadka",instance="stalled"}', values: 0+60x10}
+      - {series: 'gryadka_archive_full_backup_delay_seconds{job="archive-gryadka",instance="stalled"}', values: 3500+60x10}
+      - {series: 'up{job="archive-gryadka",instance="down"}', values: 0+0x10}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="GryadkaArchiveBehind",instance="stalled"}', value: 1}
+          - {labels: '{alertname="GryadkaArchiveBehind",instance="down"}', value: 1}
+          - {labels: '{alertname="GryadkaArchiveFullBackupLate",instance="stalled"}', value: 1}

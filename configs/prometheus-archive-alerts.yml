@@ -1,0 +1,16 @@
+# Alerts for `gryadkactl backup --follow`. List this file under rule_files in prometheus.yml.
+# They apply to jobs named archive-gryadka*, one per archive. The Helm chart has its own.
+groups:
+  - name: gryadka-archive
+    rules:
+      - alert: GryadkaArchiveBehind
+        expr: >-
+          gryadka_archive_lag_seconds{job=~"archive-gryadka.*"} > 60
+          or (up{job=~"archive-gryadka.*"} unless on (job, instance) gryadka_archive_lag_seconds)
+        for: 2m
+        annotations:
+          summary: "{{ $labels.job }} is missing recent changes; see the log of the archive's process"
+      - alert: GryadkaArchiveFullBackupLate
+        expr: gryadka_archive_full_backup_delay_seconds{job=~"archive-gryadka.*"} > 3600
+        annotations:
+          summary: "{{ $labels.job }}: the full backup is an hour late; see the log of the archive's process"
