@@ -72,7 +72,9 @@ impl V3 {
                 old_bytes: status.history_bytes,
                 size_bytes: status.size_bytes.max(state_bytes),
             };
-            let Some(step) = fitter.tick(started.elapsed(), history, self.fill()) else { continue };
+            let Some(step) = fitter.tick(started.elapsed(), history, self.fill(state_bytes)) else {
+                continue;
+            };
             // A member that lags may not have seen the compaction that ended the shortage.
             let is_done = !self.replica().state().members().is_learner(self.member.id)
                 && self.catch_up().await.is_ok()
@@ -107,7 +109,7 @@ impl V3 {
         Ok(())
     }
 
-    fn fill(&self) -> Fill {
+    fn fill(&self, state_bytes: u64) -> Fill {
         let permille =
             |bytes: u64, limit: Option<u64>| limit.map_or(0, |limit| bytes * 1000 / limit.max(1));
         let disk = self.replica().state().disk();
@@ -120,7 +122,8 @@ impl V3 {
             memory: permille(held_bytes, disk.memory().limit_bytes()),
             memory_stage: disk.memory().stage(),
             disk: permille(disk.size_bytes(), disk_bytes),
-            disk_with_snapshot: permille(bytes_with_snapshot(disk.size_bytes()), disk_bytes),
+            disk_with_snapshot: permille(bytes_with_snapshot(state_bytes), disk_bytes),
+            raft_log: permille(disk.size_bytes().saturating_sub(state_bytes), disk_bytes),
             is_disk_full: disk.is_full(),
             quota: permille(wanted_bytes, self.quota_bytes()),
         }

@@ -33,8 +33,10 @@ pub struct Fill {
     pub memory: u64,
     pub memory_stage: MemoryStage,
     pub disk: u64,
-    /// How much of the disk it would take to install a snapshot.
+    /// How much of the disk it would take to install a snapshot, apart from the Raft log.
     pub disk_with_snapshot: u64,
+    /// How much of the disk the Raft log takes. No snapshot copies it, and no compaction frees it.
+    pub raft_log: u64,
     pub is_disk_full: bool,
     pub quota: u64,
 }
@@ -56,8 +58,10 @@ pub struct History {
 /// A member that needs a snapshot cannot compact, so the room must be there beforehand.
 fn is_snapshot_short(history: History, fill: Fill) -> bool {
     let keys_permille = (history.size_bytes - history.old_bytes) * 1000 / history.size_bytes.max(1);
-    fill.disk_with_snapshot >= 1000
-        && fill.disk_with_snapshot.saturating_mul(keys_permille) / 1000 < CROWDED_PERMILLE
+    let keys_with_snapshot = fill.disk_with_snapshot.saturating_mul(keys_permille) / 1000;
+    let log_with_garbage = fill.raft_log * 13 / 10;
+    fill.disk_with_snapshot + log_with_garbage >= 1000
+        && keys_with_snapshot + log_with_garbage < CROWDED_PERMILLE
 }
 
 /// The disk space for the live data, the garbage that remains in it, and a snapshot beside them.
@@ -263,6 +267,21 @@ mod tests {
             }
         }
         assert!(bytes_with_snapshot(history.size_bytes) < 1000 << 20);
+    }
+
+    #[test]
+    fn beside_a_long_raft_log_history_goes_only_if_that_makes_room_for_a_snapshot() {
+        // The disk has 1,000 bytes.
+        let is_short = |raft_log, key_bytes: u64, old_bytes| {
+            let size_bytes = key_bytes + old_bytes;
+            let disk_with_snapshot = bytes_with_snapshot(size_bytes);
+            let history = History { old_bytes, size_bytes, ..History::default() };
+            is_snapshot_short(history, Fill { disk_with_snapshot, raft_log, ..Fill::default() })
+        };
+        assert!(!is_short(400, 10, 80), "a snapshot fits");
+        assert!(!is_short(0, 10, 200), "a snapshot fits without the log");
+        assert!(is_short(400, 10, 200));
+        assert!(!is_short(400, 150, 60), "none would fit without the history");
     }
 
     #[test]
