@@ -1,7 +1,7 @@
 //! The goals: what each figure is divided by, and what the ratio is to be.
 //!
-//! A goal guards a claim of the manual, and compares like work within one run. Other figures are
-//! shown without one.
+//! A goal guards a claim of the manual, whatever the machine's speed. Other figures are shown
+//! without one.
 
 use self::Beside::{Nothing, Number, Other, Own, Same};
 use self::Goal::{AtLeast, AtMost};
@@ -73,7 +73,7 @@ impl Table {
 /// The goal for many clients: the README's three times etcd's rate, less the third by which it varies.
 pub(super) const WELL_AHEAD: f64 = 2.0;
 
-pub(super) const ONE_CLIENT: &str = "about 1x: both wait for the same round trips and syncs";
+pub(super) const ONE_CLIENT: &str = "a lone client waits for as many round trips as in etcd";
 pub(super) const SHARED_CORES: &str = "the nodes and the client share this machine's cores";
 
 /// What bounds a figure, other than the speed of our code.
@@ -81,7 +81,7 @@ fn limit(metric: Metric, beside: Beside, subject: Subject) -> &'static str {
     match (metric, beside, subject) {
         // Two thirds of the keys were last written through another node: 1 / (1 + 2/3).
         (SpreadPut, Own(_), Caspaxos) => {
-            "0.6x: two writes in three need a second round trip; less on shared cores"
+            "about 0.6x: two writes in three need a second round trip; less on shared cores"
         }
         (SpreadPut, Own(_), _) => "below 1x: two writes in three are forwarded, on shared cores",
         (SpreadPut, _, Caspaxos) => "two writes in three need a second round trip",
@@ -108,7 +108,7 @@ enum Beside {
     Own(Metric),
     /// A number that was read elsewhere.
     Number(f64),
-    /// Nothing: the figure itself has a goal.
+    /// Nothing: a goal applies to the figure itself.
     Nothing,
 }
 
@@ -200,7 +200,7 @@ mod tests {
         table.note(SpreadPut, Caspaxos, 1_000.0);
         table.note(SpreadPut, EtcdV2, 1_250.0);
         let rows = table.markdown();
-        assert!(rows.contains("| 0.50x | - | - | 0.6x: two writes in three"), "{rows}");
+        assert!(rows.contains("| 0.50x | - | - | about 0.6x: two writes in three"), "{rows}");
         assert!(rows.contains("| 0.80x | >= 1x | no |"), "{rows}");
     }
 

@@ -23,7 +23,7 @@ impl Growth {
                 let (of_own, limit) = match (dimension, subject) {
                     (Dimension::Keys, Subject::Caspaxos) => (
                         Some(Goal::None),
-                        "a key without a cached promise needs a second round trip",
+                        "a key that was not written recently needs a second round trip",
                     ),
                     (Dimension::Keys, _) => (Some(AtLeast(0.7)), "-"),
                     _ => (None, SHARED_CORES),

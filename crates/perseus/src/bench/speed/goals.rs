@@ -56,7 +56,7 @@ pub fn limit(row: &Row, server: Server) -> &'static str {
     match row.name {
         "put-one-client" | "put-one-client-follower" | "range-one-client" => ONE_CLIENT,
         "put-all-members" | "kube-update" => "two writes in three are forwarded, on shared cores",
-        "redis-incr" => "two writes in three need a second round trip",
+        "redis-incr" => "three replicas share the cores, and most writes need two round trips",
         _ if row.group() == "redis" => "three replicas share the cores, and Redis has one copy",
         _ if threads > Some(1) => SHARED_CORES,
         _ => "-",
