@@ -7,9 +7,10 @@ groups:
         expr: >-
           gryadka_archive_lag_seconds{job=~"archive-gryadka.*"} > 60
           or (up{job=~"archive-gryadka.*"} unless on (job, instance) gryadka_archive_lag_seconds)
+          or absent(up{job=~"archive-gryadka.*"})
         for: 2m
         annotations:
-          summary: "{{ $labels.job }} is missing recent changes; see the log of the archive's process"
+          summary: "The archive {{ $labels.job }} is missing recent changes, or is not scraped; see its log"
       - alert: GryadkaArchiveFullBackupLate
         expr: gryadka_archive_full_backup_delay_seconds{job=~"archive-gryadka.*"} > 3600
         annotations:

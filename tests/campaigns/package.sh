@@ -119,7 +119,7 @@ done
 [[ -z $(find "$system/etc/systemd" -name 'gryadka*') ]]
 typed 'grep -x /etc/default/gryadka-etcd /var/lib/dpkg/info/gryadka.conffiles'
 typed 'man gryadkactl | head -5'
-typed 'ls /usr/share/gryadka/prometheus-alerts.yml /usr/share/gryadka/grafana-dashboard.json'
+typed 'ls /usr/share/gryadka/prometheus{,-archive}-alerts.yml /usr/share/gryadka/grafana-dashboard.json'
 
 # The manifests' ports and settings are their own.
 unset GRYADKA_CLUSTER GRYADKA_CACERT GRYADKA_TOKEN

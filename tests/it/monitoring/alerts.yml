@@ -4,6 +4,8 @@ evaluation_interval: 61s
 tests:
   - interval: 1m
     input_series:
+      - {series: 'up{job="archive-gryadka"}', values: 1+0x40}
+      - {series: 'gryadka_archive_lag_seconds{job="archive-gryadka"}', values: 2+0x40}
       # p3 is partitioned.
       - {series: 'up{job="gryadka",instance="p1"}', values: 1+0x20}
       - {series: 'up{job="gryadka",instance="p3"}', values: 1+0x20}
