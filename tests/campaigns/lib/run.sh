@@ -8,7 +8,7 @@ source "$lib/../../../bin/lib.sh"
 source "$root/bin/packages.sh"
 # The system's interpreter, which the postgres user can run too.
 python=/usr/bin/python3
-previous_release=4fb07ad4
+previous_release=ee46409e
 campaigns=$(dirname "$lib")
 export PYTHONPATH=$lib:$campaigns PYTHONDONTWRITEBYTECODE=1
 
