@@ -43,6 +43,12 @@ pub trait Directory: Send + Sync + 'static {
     /// The space that is left for it; `u64::MAX` if the file system reports no size.
     fn free_bytes(&self) -> io::Result<u64>;
 
+    /// The size of its file system, if that reports one.
+    #[doc(hidden)]
+    fn capacity_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// How a file is called in messages.
     fn path(&self, name: &str) -> PathBuf;
 
@@ -136,6 +142,11 @@ impl Directory for RealDirectory {
     fn free_bytes(&self) -> io::Result<u64> {
         let disk = rustix::fs::fstatvfs(&self.handle)?;
         Ok(if disk.f_blocks == 0 { u64::MAX } else { disk.f_bavail.saturating_mul(disk.f_frsize) })
+    }
+
+    fn capacity_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::fstatvfs(&self.handle).ok().filter(|disk| disk.f_blocks > 0)?;
+        Some(disk.f_blocks.saturating_mul(disk.f_frsize))
     }
 
     fn path(&self, name: &str) -> PathBuf {

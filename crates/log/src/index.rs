@@ -52,6 +52,23 @@ pub struct Index {
     current_view: Arc<ViewId>,
 }
 
+/// What the index has allocated, in all and for one space.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct IndexMemory {
+    /// For all spaces, names and views.
+    pub total_bytes: u64,
+    /// For the names that packed keys refer to.
+    pub name_bytes: u64,
+    /// For the keys of the space, without those names.
+    pub space_bytes: u64,
+    /// The part of that for its packed keys.
+    pub packed_bytes: u64,
+    /// The number of its packed keys.
+    pub packed_keys: u64,
+    /// What one of its other keys allocates for its name, on average.
+    pub mean_name_bytes: u64,
+}
+
 /// What a commit took out of the index at once. Counting and freeing it may take long, and needs
 /// no lock.
 #[derive(Default)]
@@ -260,6 +277,23 @@ impl Index {
     /// How many keys a space has.
     pub fn key_count(&self, space: u32) -> usize {
         self.spaces.get(&space).map_or(0, Places::len)
+    }
+
+    /// What it has allocated, with the details of one space.
+    pub fn memory(&self, space: u32) -> IndexMemory {
+        let noted = self.views.values().flat_map(|view| view.places.values());
+        let place_bytes: usize = self.spaces.values().chain(noted).map(Places::memory_bytes).sum();
+        let name_bytes = self.names.memory_bytes();
+        let places = self.spaces.get(&space);
+        let (packed_keys, packed_bytes) = places.map_or((0, 0), Places::packed_memory);
+        IndexMemory {
+            total_bytes: (place_bytes + name_bytes) as u64,
+            name_bytes: name_bytes as u64,
+            space_bytes: places.map_or(0, Places::memory_bytes) as u64,
+            packed_bytes: packed_bytes as u64,
+            packed_keys: packed_keys as u64,
+            mean_name_bytes: places.map_or(0, Places::mean_name_bytes) as u64,
+        }
     }
 
     /// The keys of all spaces in their order, and where their records are.

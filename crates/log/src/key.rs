@@ -20,6 +20,11 @@ impl IndexKey {
     /// The most that takes no more space than a long key.
     const SHORT_BYTES: usize = 30;
 
+    /// What a key of this length allocates.
+    pub fn heap_bytes(length: usize) -> usize {
+        if length > Self::SHORT_BYTES { packed::block_bytes(length) } else { 0 }
+    }
+
     /// The first bytes as a number, padded with zeros.
     #[inline]
     fn head(&self) -> u128 {

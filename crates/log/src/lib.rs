@@ -89,6 +89,8 @@ pub use cold::without_waiting;
 pub use error::{Damage, Error};
 pub use files::{Directory, File, RealDirectory, create_private, inherit_owner};
 #[doc(hidden)]
+pub use index::IndexMemory;
+#[doc(hidden)]
 pub use log::loader::Loader;
 pub use log::{Log, Usage};
 pub use planted::Bug;

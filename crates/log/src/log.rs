@@ -285,6 +285,12 @@ impl Log {
         self.shared.directory.free_bytes().unwrap_or(u64::MAX)
     }
 
+    /// The size of the file system, if it has one.
+    #[doc(hidden)]
+    pub fn capacity_bytes(&self) -> Option<u64> {
+        self.shared.directory.capacity_bytes()
+    }
+
     /// Whether little was committed for some seconds. The log is then cleaned thoroughly.
     #[doc(hidden)]
     pub fn is_resting(&self) -> bool {
@@ -367,6 +373,12 @@ impl Log {
     /// How many keys a space has.
     pub fn key_count(&self, space: u32) -> usize {
         self.shared.readable().index.key_count(space)
+    }
+
+    /// What its index has allocated, with the details of one space.
+    #[doc(hidden)]
+    pub fn index_memory(&self, space: u32) -> crate::index::IndexMemory {
+        self.shared.readable().index.memory(space)
     }
 
     /// What the records take that count, in bytes.

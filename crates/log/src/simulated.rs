@@ -288,6 +288,10 @@ impl Directory for SimulatedDirectory {
         Ok(capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(taken) as u64))
     }
 
+    fn capacity_bytes(&self) -> Option<u64> {
+        self.lock_alive().ok()?.capacity_bytes.map(|bytes| bytes as u64)
+    }
+
     fn path(&self, name: &str) -> PathBuf {
         PathBuf::from("simulated").join(name)
     }

@@ -3,6 +3,26 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+/// What the allocator takes for a block. It has four sizes for each power of two.
+pub fn block_bytes(wanted_bytes: usize) -> usize {
+    match wanted_bytes {
+        0..=128 => wanted_bytes.next_multiple_of(16),
+        // The end of a large block stays untouched.
+        0x10000.. => wanted_bytes,
+        _ => wanted_bytes.next_multiple_of(1 << (wanted_bytes.ilog2() - 2)),
+    }
+}
+
+/// What the allocator takes for the items of a vector.
+pub fn vector_bytes<T>(items: &Vec<T>) -> usize {
+    block_bytes(items.capacity() * size_of::<T>())
+}
+
+/// What one entry of a B-tree takes. Its nodes are between half and two thirds full.
+pub const fn tree_entry_bytes<K, V>() -> usize {
+    (size_of::<K>() + size_of::<V>()) * 2
+}
+
 /// Makes room for more items. Doubling the capacity would leave a quarter of all memory unused.
 pub fn reserve<T>(items: &mut Vec<T>, additional: usize) {
     if items.capacity() - items.len() < additional {

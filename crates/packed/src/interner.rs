@@ -7,7 +7,7 @@ use std::ops::Range;
 use foldhash::quality::RandomState;
 use hashbrown::HashTable;
 
-use crate::arrays::resize_range;
+use crate::arrays::{block_bytes, resize_range, vector_bytes};
 
 const PAGE_SLOTS: usize = if cfg!(test) { 4 } else { 64 };
 /// A hash table is copied when it grows, so each has only a part of the strings.
@@ -22,6 +22,8 @@ pub struct Interner {
     vacant: BTreeSet<usize>,
     shards: Vec<HashTable<u32>>,
     hasher: RandomState,
+    /// The sum of [`Page::memory_bytes`].
+    page_bytes: usize,
 }
 
 /// A string's number selects its page and slot. A page without strings is freed.
@@ -42,6 +44,10 @@ impl Page {
     #[inline]
     fn range(&self, slot: usize) -> Range<usize> {
         slot.checked_sub(1).map_or(0, |it| self.ends[it].into())..self.ends[slot].into()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        block_bytes(size_of::<Page>()) + vector_bytes(&self.bytes)
     }
 
     fn set(&mut self, slot: usize, string: &[u8]) {
@@ -72,6 +78,7 @@ impl Default for Interner {
             vacant: BTreeSet::new(),
             shards: vec![HashTable::new()],
             hasher: RandomState::default(),
+            page_bytes: 0,
         }
     }
 }
@@ -83,6 +90,13 @@ impl Interner {
     /// The number of distinct strings.
     pub fn count(&self) -> usize {
         self.shards.iter().map(HashTable::len).sum()
+    }
+
+    /// What it has allocated.
+    pub fn memory_bytes(&self) -> usize {
+        let table_bytes: usize =
+            self.shards.iter().map(|it| block_bytes(it.allocation_size())).sum();
+        self.page_bytes + vector_bytes(&self.pages.0) + table_bytes
     }
 
     /// The string with a number, to which the caller must hold a reference.
@@ -129,6 +143,7 @@ impl Interner {
             self.pages.0.push(None);
             self.vacant.insert(number);
         }
+        self.page_bytes -= self.pages.0[number].as_ref().map_or(0, |page| page.memory_bytes());
         let page = self.pages.0[number].get_or_insert_with(|| Box::new(Page::EMPTY));
         let slot = page.references.iter().position(|it| *it == 0).expect("the page is vacant");
         page.set(slot, string);
@@ -140,6 +155,7 @@ impl Interner {
                 page.bytes = page.bytes.clone();
             }
         }
+        self.page_bytes += page.memory_bytes();
         u32::try_from(number * PAGE_SLOTS + slot).expect("there are fewer than 2^32 strings")
     }
 
@@ -151,9 +167,11 @@ impl Interner {
             return;
         }
         let hash = self.hasher.hash_one(&page.bytes[page.range(slot)]);
+        self.page_bytes -= page.memory_bytes();
         page.set(slot, &[]);
         let number = id as usize / PAGE_SLOTS;
         self.pages.0[number].take_if(|page| page.references == [0; PAGE_SLOTS]);
+        self.page_bytes += self.pages.0[number].as_ref().map_or(0, |page| page.memory_bytes());
         self.vacant.insert(number);
         let shard = self.shard_of(hash);
         let shard = &mut self.shards[shard];
@@ -161,5 +179,10 @@ impl Interner {
         if shard.len() < shard.capacity() / 8 {
             shard.shrink_to_fit(|id| self.hasher.hash_one(self.pages.get(*id)));
         }
+    }
+
+    #[cfg(test)]
+    pub(crate) fn miscounted_bytes(&self) -> usize {
+        self.page_bytes.abs_diff(self.pages.0.iter().flatten().map(|it| it.memory_bytes()).sum())
     }
 }

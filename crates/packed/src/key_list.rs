@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use smallvec::SmallVec;
 
-use crate::arrays::search;
+use crate::arrays::{block_bytes, search};
 use crate::prefix_leaf::Leaf;
 
 const LEAF_KEYS: usize = if cfg!(test) { 4 } else { 64 };
@@ -25,6 +25,13 @@ impl KeyList {
     /// Whether it has no keys.
     pub fn is_empty(&self) -> bool {
         self.leaves.is_empty()
+    }
+
+    /// What it has allocated.
+    pub fn memory_bytes(&self) -> usize {
+        let list_bytes = if self.leaves.spilled() { self.leaves.capacity() } else { 0 };
+        let leaf_bytes: usize = self.leaves.iter().map(Leaf::memory_bytes).sum();
+        block_bytes(list_bytes * size_of::<Leaf>()) + leaf_bytes
     }
 
     /// Appends a key.

@@ -4,6 +4,8 @@
 //! store what a leaf's entries share only once. The compression is lossless, and no operation
 //! rewrites more than a few leaves, so none pauses or needs a second copy of the data.
 //!
+//! Each collection keeps a total of the memory that it has allocated.
+//!
 //! | collection | entries |
 //! |---|---|
 //! | `Table` | records of numbers, ordered by their first fields |
@@ -24,6 +26,7 @@ mod varint;
 
 #[doc(hidden)]
 pub use {
+    arrays::{block_bytes, tree_entry_bytes},
     interner::Interner,
     key_list::KeyList,
     prefix_map::{Cursor, PrefixMap},

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use crate::arrays::{reserve, resize_range, search, shrink};
+use crate::arrays::{reserve, resize_range, search, shrink, vector_bytes};
 
 /// Bounds how much a leaf grows when a key arrives that lacks its prefix.
 const MAX_PREFIX_BYTES: usize = if cfg!(test) { 5 } else { 256 };
@@ -31,6 +31,11 @@ impl Leaf {
 
     pub fn size_bytes(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// What it has allocated.
+    pub fn memory_bytes(&self) -> usize {
+        vector_bytes(&self.bytes) + vector_bytes(&self.ends)
     }
 
     #[inline]

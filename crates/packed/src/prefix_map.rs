@@ -8,6 +8,7 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
 use smallvec::SmallVec;
 
+use crate::arrays::{block_bytes, tree_entry_bytes};
 use crate::prefix_leaf::{Leaf, common_length};
 
 /// A leaf above either limit is split. One below a quarter of both joins its predecessor.
@@ -26,6 +27,15 @@ pub struct PrefixMap {
     /// The bounds of the leaves that have a live entry.
     live_leaves: BTreeSet<LowerBound>,
     live_count: usize,
+    /// The sum of [`entry_bytes`].
+    memory_bytes: usize,
+}
+
+/// What a leaf takes with its entries in both trees.
+fn entry_bytes(bound: &LowerBound, leaf: &Leaf) -> usize {
+    let bound_bytes = if bound.len() > bound.inline_size() { block_bytes(bound.len()) } else { 0 };
+    let tree_bytes = tree_entry_bytes::<LowerBound, Leaf>() + tree_entry_bytes::<LowerBound, ()>();
+    tree_bytes + 2 * bound_bytes + leaf.memory_bytes()
 }
 
 fn up_to(key: &[u8]) -> (Bound<&[u8]>, Bound<&[u8]>) {
@@ -55,6 +65,11 @@ impl PrefixMap {
         self.live_count
     }
 
+    /// What it has allocated.
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
+    }
+
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
         let (_, leaf) = self.leaves.range::<[u8], _>(up_to(key)).next_back()?;
@@ -74,7 +89,7 @@ impl PrefixMap {
         change: impl FnOnce(Option<&[u8]>) -> (V, bool),
     ) {
         if self.leaves.is_empty() {
-            self.leaves.insert(LowerBound::new(), Leaf::default());
+            self.store(LowerBound::new(), Leaf::default());
         }
         let found = self.leaves.range_mut::<[u8], _>(up_to(key)).next_back();
         let (bound, leaf) = found.expect("the first bound is empty");
@@ -82,10 +97,12 @@ impl PrefixMap {
         let was_live = found.is_ok_and(|at| !leaf.is_tombstone(at));
         let had_live = was_live || leaf.has_live();
         let (value, is_tombstone) = change(found.ok().map(|at| leaf.entry(at).1));
+        self.memory_bytes -= leaf.memory_bytes();
         match found {
             Ok(at) => leaf.replace(at, key, value.as_ref(), is_tombstone),
             Err(at) => leaf.insert(at, key, value.as_ref(), is_tombstone),
         }
+        self.memory_bytes += leaf.memory_bytes();
         self.live_count = self.live_count + usize::from(!is_tombstone) - usize::from(was_live);
         if is_tombstone || !had_live {
             note_liveness(&mut self.live_leaves, bound, leaf, had_live);
@@ -93,15 +110,18 @@ impl PrefixMap {
         if is_oversized(leaf) {
             let bound = bound.clone();
             let leaf = std::mem::take(leaf);
+            self.memory_bytes -= entry_bytes(&bound, &leaf);
             self.store(bound, leaf);
         }
     }
 
-    /// Replaces the leaf at a bound, and splits it if it is too large.
+    /// Puts a leaf at a bound, and splits it if it is too large. A leaf that it replaces must no
+    /// longer be counted.
     fn store(&mut self, bound: LowerBound, leaf: Leaf) {
         if !is_oversized(&leaf) {
             let had_live = self.live_leaves.contains(&bound);
             note_liveness(&mut self.live_leaves, &bound, &leaf, had_live);
+            self.memory_bytes += entry_bytes(&bound, &leaf);
             self.leaves.insert(bound, leaf);
             return;
         }
@@ -118,7 +138,9 @@ impl PrefixMap {
         let Some((bound, leaf)) = earlier.next_back() else { return };
         let Ok(at) = leaf.search(key) else { return };
         let was_live = !leaf.is_tombstone(at);
+        self.memory_bytes -= leaf.memory_bytes();
         leaf.remove(at);
+        self.memory_bytes += leaf.memory_bytes();
         if was_live {
             self.live_count -= 1;
             note_liveness(&mut self.live_leaves, bound, leaf, true);
@@ -127,6 +149,7 @@ impl PrefixMap {
             && leaf.size_bytes() < MAX_BYTES / 4
             && let Some((previous_bound, previous)) = earlier.next_back()
         {
+            self.memory_bytes -= entry_bytes(previous_bound, previous) + entry_bytes(bound, leaf);
             let mut joined = std::mem::take(previous);
             (0..leaf.len()).for_each(|at| {
                 joined.insert(joined.len(), &leaf.key(at), leaf.entry(at).1, leaf.is_tombstone(at))
@@ -164,6 +187,11 @@ impl PrefixMap {
     #[cfg(test)]
     pub(crate) fn leaf_count(&self) -> usize {
         self.leaves.len()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn recounted_bytes(&self) -> usize {
+        self.leaves.iter().map(|(bound, leaf)| entry_bytes(bound, leaf)).sum()
     }
 }
 

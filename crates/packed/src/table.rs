@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 
+use crate::arrays::tree_entry_bytes;
 use crate::table_leaf::Leaf;
 
 /// A leaf with more records is split, and one with fewer joins its predecessor.
@@ -11,11 +12,22 @@ const MIN_RECORDS: usize = MAX_RECORDS / 4;
 
 /// Records of `N` fields, of which the first `K` are the key. A record takes about as many bytes
 /// as vary among its neighbors.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub struct Table<const K: usize, const N: usize> {
     /// By a lower bound of their keys, which is zero for the first. None is empty.
     leaves: BTreeMap<[u64; K], Box<Leaf<N>>>,
     count: usize,
+    /// The sum of [`Leaf::memory_bytes`].
+    leaf_bytes: usize,
+}
+
+/// A copy has no spare capacity, so it is counted anew.
+impl<const K: usize, const N: usize> Clone for Table<K, N> {
+    fn clone(&self) -> Self {
+        let leaves = self.leaves.clone();
+        let leaf_bytes = leaves.values().map(|leaf| leaf.memory_bytes()).sum();
+        Table { leaves, count: self.count, leaf_bytes }
+    }
 }
 
 fn key_of<const K: usize>(record: &[u64]) -> [u64; K] {
@@ -31,6 +43,11 @@ impl<const K: usize, const N: usize> Table<K, N> {
     /// Whether it has no records.
     pub fn is_empty(&self) -> bool {
         self.count == 0
+    }
+
+    /// What it has allocated.
+    pub fn memory_bytes(&self) -> usize {
+        self.leaf_bytes + self.leaves.len() * tree_entry_bytes::<[u64; K], usize>()
     }
 
     /// The record with a key.
@@ -72,7 +89,11 @@ impl<const K: usize, const N: usize> Table<K, N> {
         self.count += usize::from(old.is_none());
         match found {
             Err(at) if leaf.len() == MAX_RECORDS => self.insert_into_full(at, record),
-            Ok(at) | Err(at) => leaf.put(at, &record, old.is_some()),
+            Ok(at) | Err(at) => {
+                self.leaf_bytes -= leaf.memory_bytes();
+                leaf.put(at, &record, old.is_some());
+                self.leaf_bytes += leaf.memory_bytes();
+            }
         }
         old
     }
@@ -83,7 +104,9 @@ impl<const K: usize, const N: usize> Table<K, N> {
         let (&bound, leaf) = self.leaves.range_mut(..=key).next_back().expect("it was found");
         if is_last {
             // Ascending keys leave full leaves behind. A clone has no spare capacity.
+            self.leaf_bytes -= leaf.memory_bytes();
             *leaf = leaf.clone();
+            self.leaf_bytes += leaf.memory_bytes();
             return self.store(key, &[record]);
         }
         let mut records = leaf.records();
@@ -98,8 +121,15 @@ impl<const K: usize, const N: usize> Table<K, N> {
             self.store(bound, lower);
             self.store(key_of(&upper[0]), upper);
         } else if !records.is_empty() {
-            self.leaves.insert(bound, Box::new(Leaf::new(records)));
+            let leaf = Box::new(Leaf::new(records));
+            self.leaf_bytes += leaf.memory_bytes();
+            let replaced = self.leaves.insert(bound, leaf);
+            self.leaf_bytes -= replaced.map_or(0, |leaf| leaf.memory_bytes());
         }
+    }
+
+    fn remove_leaf(&mut self, bound: [u64; K]) {
+        self.leaf_bytes -= self.leaves.remove(&bound).expect("it was found").memory_bytes();
     }
 
     /// Removes and returns the record with a key.
@@ -117,16 +147,18 @@ impl<const K: usize, const N: usize> Table<K, N> {
         let (&bound, leaf) = earlier.next_back()?;
         let at = leaf.search(&key).ok()?;
         let record = Some(leaf.get(at)).filter(condition)?;
+        self.leaf_bytes -= leaf.memory_bytes();
         leaf.remove(at);
+        self.leaf_bytes += leaf.memory_bytes();
         self.count -= 1;
         if leaf.len() == 0 {
-            self.leaves.remove(&bound);
+            self.remove_leaf(bound);
             self.lower_first_bound();
         } else if leaf.len() < MIN_RECORDS
             && let Some((&previous_bound, previous)) = earlier.next_back()
         {
             let records = [previous.records(), leaf.records()].concat();
-            self.leaves.remove(&bound);
+            self.remove_leaf(bound);
             self.store(previous_bound, &records);
         }
         Some(record)
@@ -135,8 +167,12 @@ impl<const K: usize, const N: usize> Table<K, N> {
     /// Removes and returns the records before a key. It moves whole leaves.
     pub fn remove_before(&mut self, key: [u64; K]) -> Self {
         let rest = self.leaves.split_off(&key);
-        let mut removed = Table { leaves: std::mem::replace(&mut self.leaves, rest), count: 0 };
+        let leaves = std::mem::replace(&mut self.leaves, rest);
+        let leaf_bytes = leaves.values().map(|leaf| leaf.memory_bytes()).sum();
+        self.leaf_bytes -= leaf_bytes;
+        let mut removed = Table { leaves, count: 0, leaf_bytes };
         if let Some((bound, leaf)) = removed.leaves.pop_last() {
+            removed.leaf_bytes -= leaf.memory_bytes();
             let records = leaf.records();
             let (lower, upper) = records.split_at(leaf.search(&key).unwrap_or_else(|at| at));
             removed.store(bound, lower);
@@ -207,6 +243,12 @@ impl<const K: usize, const N: usize> Table<K, N> {
     #[cfg(test)]
     pub(crate) fn leaf_count(&self) -> usize {
         self.leaves.len()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn recounted_bytes(&self) -> usize {
+        let entry_bytes = tree_entry_bytes::<[u64; K], usize>();
+        self.leaves.values().map(|leaf| entry_bytes + leaf.memory_bytes()).sum()
     }
 }
 

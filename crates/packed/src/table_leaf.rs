@@ -3,7 +3,7 @@
 use std::array;
 use std::cmp::Ordering;
 
-use crate::arrays::{resize_range, search};
+use crate::arrays::{block_bytes, resize_range, search, vector_bytes};
 
 /// Zeros follow the last row, so that every field can be loaded as a whole word.
 const PADDING_BYTES: usize = size_of::<u64>();
@@ -48,6 +48,11 @@ impl<const N: usize> Leaf<N> {
 
     pub fn len(&self) -> usize {
         self.count
+    }
+
+    /// What it takes in a box.
+    pub fn memory_bytes(&self) -> usize {
+        block_bytes(size_of::<Self>()) + vector_bytes(&self.rows)
     }
 
     #[inline]

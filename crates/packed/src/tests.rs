@@ -42,6 +42,7 @@ fn a_table_behaves_like_an_ordered_map() {
             let rest = model.split_off(&key);
             let removed = table.remove_before(key);
             assert_eq!(removed.len(), model.len());
+            assert_eq!(removed.memory_bytes(), removed.recounted_bytes());
             assert!(removed.iter().eq(std::mem::replace(&mut model, rest).into_values()));
         } else if grows(random, step) {
             assert_eq!(table.insert(record), model.insert(key, record));
@@ -50,6 +51,7 @@ fn a_table_behaves_like_an_ordered_map() {
             assert_eq!(table.remove(key), model.remove(&key));
         }
         assert_eq!(table.len(), model.len());
+        assert_eq!(table.memory_bytes(), table.recounted_bytes());
         assert!(table.leaf_count() <= 2 + table.len() / 2);
     }
 }
@@ -98,6 +100,7 @@ fn a_prefix_map_behaves_like_an_ordered_map() {
             model.remove(&key);
         }
         if step % 50 == 0 {
+            assert_eq!(map.memory_bytes(), map.recounted_bytes());
             assert_eq!(map.live_count(), model.values().filter(|it| it.is_empty()).count());
         }
     }
@@ -133,6 +136,7 @@ fn an_interner_keeps_each_string_once_and_only_while_it_is_referenced() {
             interner.release(id);
         }
         if step % 333 == 0 {
+            assert_eq!(interner.miscounted_bytes(), 0);
             assert_eq!(interner.count(), BTreeMap::from_iter(held.clone()).len());
         }
     }

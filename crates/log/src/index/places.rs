@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, btree_map};
 use std::ops::{Bound, RangeBounds};
 
-use packed::{Interner, Table};
+use packed::{Interner, Table, tree_entry_bytes};
 
 use super::packed_key::{
     FIELDS, HEAD_FIELDS, Head, PackedKey, Record, SEGMENT, head_of, key_length, key_of, name_id,
@@ -26,7 +26,14 @@ pub type Entry<'a> = (Cow<'a, [u8]>, Place);
 #[derive(Default)]
 pub struct Places {
     whole: BTreeMap<IndexKey, Place>,
+    /// The sum of [`whole_bytes`].
+    whole_bytes: usize,
     packed: Table<HEAD_FIELDS, FIELDS>,
+}
+
+/// What a key of this length takes if it is held whole.
+fn whole_bytes(length: usize) -> usize {
+    tree_entry_bytes::<IndexKey, Place>() + IndexKey::heap_bytes(length)
 }
 
 /// Where the search for the keys of a segment continues.
@@ -44,9 +51,19 @@ impl Places {
         self.whole.len() + self.packed.len()
     }
 
-    /// Roughly what it takes, apart from the names.
+    /// What it has allocated, apart from the names.
     pub fn memory_bytes(&self) -> usize {
-        self.whole.len() * 128 + self.packed.len() * 16
+        self.whole_bytes + self.packed.memory_bytes()
+    }
+
+    /// What a key that is held whole allocates for itself, on average.
+    pub fn mean_name_bytes(&self) -> usize {
+        (self.whole_bytes / self.whole.len().max(1)).saturating_sub(whole_bytes(0))
+    }
+
+    /// How many keys are packed, and what those have allocated.
+    pub fn packed_memory(&self) -> (usize, usize) {
+        (self.packed.len(), self.packed.memory_bytes())
     }
 
     pub fn get(&self, key: &[u8], names: &Interner) -> Option<Place> {
@@ -98,6 +115,7 @@ impl Places {
             btree_map::Entry::Occupied(mut it) => Some(it.insert(change(Some(*it.get())))),
             btree_map::Entry::Vacant(it) => {
                 it.insert(change(None));
+                self.whole_bytes += whole_bytes(key.len());
                 None
             }
         }
@@ -105,16 +123,27 @@ impl Places {
 
     /// Adds keys that are in order and cannot be packed.
     pub fn extend_whole(&mut self, entries: impl Iterator<Item = (IndexKey, Place)>, count: usize) {
-        match count > self.whole.len() / 8 {
-            true => self.whole.append(&mut entries.collect()),
-            false => self.whole.extend(entries),
+        if count > self.whole.len() / 8 {
+            self.whole.append(&mut entries.collect());
+            self.whole_bytes = self.whole.keys().map(|key| whole_bytes(key.len())).sum();
+            return;
+        }
+        for (key, place) in entries {
+            let bytes = whole_bytes(key.len());
+            if self.whole.insert(key, place).is_none() {
+                self.whole_bytes += bytes;
+            }
         }
     }
 
     pub fn remove(&mut self, key: &[u8], names: &mut Interner) -> Option<Place> {
         let record = PackedKey::new(key)
             .and_then(|key| self.packed.remove_if(key.head, |it| key.matches(it, names)));
-        let Some(record) = record else { return self.whole.remove(key) };
+        let Some(record) = record else {
+            let place = self.whole.remove(key)?;
+            self.whole_bytes -= whole_bytes(key.len());
+            return Some(place);
+        };
         name_id(&record).into_iter().for_each(|id| names.release(id));
         Some(place_of(&record))
     }
@@ -127,7 +156,10 @@ impl Places {
             packed.insert(record);
         }
         let rest = self.whole.split_off(key);
-        Places { whole: std::mem::replace(&mut self.whole, rest), packed }
+        let whole = std::mem::replace(&mut self.whole, rest);
+        let removed_bytes = whole.keys().map(|key| whole_bytes(key.len())).sum();
+        self.whole_bytes -= removed_bytes;
+        Places { whole, whole_bytes: removed_bytes, packed }
     }
 
     /// The keys in a range, in order.
