@@ -1,6 +1,39 @@
-//! Whether a member has room for more. It is internal to gryadka.
+//! Whether a member has room for more. The crate is pure, and internal to gryadka.
+//!
+//! One value, the `Account`, holds the use and the limit of a member's memory, disk and quota. Each
+//! command states its `Cost`, and `Account::admit` decides for clients, leaders and followers.
+//!
+//! Memory is *counted*: the indexes know how much they have allocated, and messages in transit
+//! reserve their size before they are built. So the account tells live data from history and from
+//! traffic, and knows what an accepted request will take. The *measured* memory of the process is
+//! only a backstop for what the counts miss. It may delay or reject, but never discards history.
+//!
+//! | file | job |
+//! |---|---|
+//! | `cost` | what a command does to the stored data |
+//! | `memory` | the parts of the memory, and the pool that they leave for responses |
+//! | `stage` | how close the memory is to its limit |
+//! | `account` | the whole value, and the stage that follows from it |
+//! | `admission` | whether a command may go on |
+//! | `limit`, `history` | how much history fits under one limit, and under all of a cluster's |
 
+mod account;
+mod admission;
+mod cost;
+mod history;
 mod limit;
+mod memory;
+mod stage;
+#[cfg(test)]
+mod tests;
 
 #[doc(hidden)]
-pub use limit::{Limit, kept_bytes};
+pub use {
+    account::{Account, Usage},
+    admission::{Role, Shortage, Source},
+    cost::{Cost, Effect, SET_ASIDE_BYTES},
+    history::{Budget, Excess},
+    limit::{Limit, Resource, kept_bytes},
+    memory::{Cause, Holdings, Measurement, Memory, Traffic},
+    stage::Stage,
+};

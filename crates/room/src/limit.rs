@@ -1,5 +1,38 @@
 //! How much history fits under one limit.
 
+use crate::stage::Stage;
+
+const QUOTA_TARGET_PERCENT: u64 = 85;
+/// The garbage between the records needs the rest.
+const DISK_TARGET_PERCENT: u64 = 70;
+/// The most that unpacking a snapshot adds to the two copies of the data.
+const UNPACKING_BYTES: u64 = 128 << 20;
+
+/// Something that stored data needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource {
+    /// The limit that an operator has put on the v3 data.
+    Quota,
+    /// The memory of the process.
+    Memory,
+    /// The file system of the store.
+    Disk,
+}
+
+impl Resource {
+    /// All of them.
+    pub const ALL: [Resource; 3] = [Resource::Quota, Resource::Memory, Resource::Disk];
+
+    /// Its name in metrics and messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Resource::Quota => "quota",
+            Resource::Memory => "memory",
+            Resource::Disk => "disk",
+        }
+    }
+}
+
 /// A limit on the sum of live data and history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
@@ -26,6 +59,43 @@ impl Limit {
 /// the next writes, which would otherwise each need a compaction.
 pub fn kept_bytes(budget_bytes: u64) -> u64 {
     budget_bytes - budget_bytes / 16
+}
+
+/// The limit on the history of a member that has this much of a resource.
+pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Limit {
+    let between = |target_percent, wall_percent| Limit {
+        target_bytes: percent_of(capacity_bytes, target_percent),
+        wall_bytes: percent_of(capacity_bytes, wall_percent),
+    };
+    match resource {
+        Resource::Quota => between(QUOTA_TARGET_PERCENT, 100),
+        Resource::Memory => {
+            let writable = between(Stage::Low.percent(), Stage::Full.percent());
+            // A voter that its live data fills can still follow the others for one more stage.
+            let following = between(0, Stage::Exhausted.percent());
+            if live_bytes < writable.wall_bytes { writable } else { following }
+        }
+        Resource::Disk => {
+            // A member that needs a snapshot cannot compact, so the room must be there beforehand.
+            // History does not make way for one if that would leave hardly any history.
+            let bytes = largest_snapshot_bytes(capacity_bytes);
+            if live_bytes < bytes / 8 * 7 {
+                Limit { target_bytes: bytes, wall_bytes: bytes }
+            } else {
+                between(DISK_TARGET_PERCENT, 100)
+            }
+        }
+    }
+}
+
+fn percent_of(bytes: u64, percent: u64) -> u64 {
+    (u128::from(bytes) * u128::from(percent) / 100) as u64
+}
+
+/// The most data beside which a disk can install a snapshot of the same size. That takes the data
+/// with three tenths of garbage, the snapshot, and as much again for unpacking it, up to a bound.
+fn largest_snapshot_bytes(disk_bytes: u64) -> u64 {
+    (disk_bytes / 33 * 10).max(disk_bytes.saturating_sub(UNPACKING_BYTES) / 23 * 10)
 }
 
 #[cfg(test)]

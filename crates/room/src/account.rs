@@ -1,0 +1,116 @@
+//! The use and the limits of one member.
+
+use crate::limit::{Limit, Resource, limit_of};
+use crate::memory::{Cause, Memory};
+use crate::stage::{HYSTERESIS_PERCENT, Stage};
+
+/// The use and the limit of one resource.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// The member's own limit, if it has one.
+    pub limit_bytes: Option<u64>,
+    /// What is taken of it by anything but the member's keyspaces.
+    pub others_bytes: u64,
+    /// What only deletes can free.
+    pub live_bytes: u64,
+    /// What a compaction can free.
+    pub history_bytes: u64,
+}
+
+/// The account of one member. The default has no limits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Account {
+    /// Its memory.
+    pub memory: Memory,
+    /// Its disk.
+    pub disk: Usage,
+    /// Whether the store has reached the reserve of its disk.
+    pub is_disk_full: bool,
+    /// Its quota.
+    pub quota: Usage,
+    /// Whether it runs the compaction mode `fit`, which takes history back as room is needed.
+    pub fits_history: bool,
+    /// The stage as of the latest [`Account::update_stage`].
+    pub stage: Stage,
+    /// The lowest stage that some majority of the members is within, if that is known.
+    pub quorum_stage: Option<Stage>,
+}
+
+impl Account {
+    /// The use and the limit of a resource. The traffic is left out.
+    pub fn usage(&self, resource: Resource) -> Usage {
+        let Memory { measurement, holdings, .. } = self.memory;
+        match resource {
+            Resource::Quota => self.quota,
+            Resource::Disk => self.disk,
+            Resource::Memory => Usage {
+                limit_bytes: self.memory.available_bytes().map(|_| measurement.limit_bytes),
+                others_bytes: measurement.others_bytes,
+                live_bytes: measurement.base_bytes + holdings.live_bytes(),
+                history_bytes: holdings.history_bytes,
+            },
+        }
+    }
+
+    /// The limit that applies to the history while other programs take what they do now.
+    pub fn present_limit(&self, resource: Resource) -> Option<Limit> {
+        let Usage { limit_bytes, others_bytes, live_bytes, .. } = self.usage(resource);
+        Some(limit_of(resource, limit_bytes?.saturating_sub(others_bytes), live_bytes))
+    }
+
+    /// Derives the stage from the memory.
+    ///
+    /// The stages that only slow a flood judge what the data claims for good. The later ones stop
+    /// everybody, so they judge what the data holds now.
+    pub fn update_stage(&mut self) {
+        let is_reached = |stage: &Stage| {
+            let margin = if *stage <= self.stage { HYSTERESIS_PERCENT } else { 0 };
+            let reaches =
+                |bytes, percent: u64| bytes >= self.memory.bytes_at(percent.saturating_sub(margin));
+            let data_bytes =
+                if *stage < Stage::Full { self.claimed_bytes() } else { self.memory.held_bytes() };
+            // Data must not grow into memory that responses have reserved already.
+            let is_overcommitted = *stage == Stage::Full
+                && reaches(self.memory.counted_bytes(), Stage::Exhausted.backstop_percent());
+            reaches(data_bytes, stage.percent())
+                || reaches(self.memory.unpooled_bytes(), stage.backstop_percent())
+                || is_overcommitted
+        };
+        self.stage = Stage::ALL.into_iter().rfind(is_reached).unwrap_or_default();
+    }
+
+    /// The data with the room for deleting it, and without the history that `fit` takes back.
+    fn claimed_bytes(&self) -> u64 {
+        let live_bytes = self.usage(Resource::Memory).live_bytes;
+        live_bytes + self.memory.holdings.set_aside_bytes + self.lasting_history_bytes()
+    }
+
+    fn lasting_history_bytes(&self) -> u64 {
+        if self.history_yields() { 0 } else { self.memory.holdings.history_bytes }
+    }
+
+    /// Whether `fit` keeps the history's memory near its budget. If the history is halfway from
+    /// there to the wall, compaction is not keeping up, and the busiest writers must wait.
+    pub(crate) fn history_yields(&self) -> bool {
+        if !self.fits_history {
+            return false;
+        }
+        let Some(limit) = self.present_limit(Resource::Memory) else { return true };
+        let Usage { live_bytes, history_bytes, .. } = self.usage(Resource::Memory);
+        let Some(budget_bytes) = limit.history_budget(live_bytes) else { return false };
+        history_bytes <= budget_bytes.midpoint(limit.wall_bytes - live_bytes)
+    }
+
+    /// What clients can add to the memory until the first of them are rejected.
+    pub fn memory_room_bytes(&self) -> Option<u64> {
+        self.memory.available_bytes()?;
+        let room = |percent, used_bytes| self.memory.bytes_at(percent).saturating_sub(used_bytes);
+        let counted = room(Stage::Tight.percent(), self.claimed_bytes());
+        Some(counted.min(room(Stage::Tight.backstop_percent(), self.memory.unpooled_bytes())))
+    }
+
+    /// What takes the most memory.
+    pub fn cause(&self) -> Cause {
+        self.memory.cause(self.lasting_history_bytes())
+    }
+}

@@ -1,0 +1,163 @@
+//! Whether a command may go on. The decisions are all made before a command is applied, so replicas
+//! never differ in what they apply.
+
+use crate::account::Account;
+use crate::cost::{Cost, Effect};
+use crate::stage::{HYSTERESIS_PERCENT, Stage};
+
+/// In which capacity a member decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// It has received the command from a client.
+    Entry {
+        /// Whether the client is among those that add the most.
+        is_heavy: bool,
+    },
+    /// It appends the command to the Raft log, or accepts it on CASPaxos.
+    Leader {
+        /// Whether the members that have room are too few for a quorum.
+        is_quorum_full: bool,
+    },
+    /// It has received the command from its leader.
+    Follower {
+        /// As for a leader.
+        is_quorum_full: bool,
+        /// Whether the others have committed the command without this member.
+        is_committed: bool,
+    },
+}
+
+/// Where the room for an admitted command comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// The member is not full.
+    Free,
+    /// The reserve that a full member keeps. The store must still have space for the command.
+    Reserve,
+}
+
+/// Why a command may not go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shortage {
+    /// It would exceed the quota.
+    Quota,
+    /// The memory is left to the clients that add little.
+    Allowance,
+    /// It is a delete, and the memory that earlier ones have taken must be freed first.
+    History,
+    /// This member's disk is full.
+    Disk,
+    /// This member's memory is full.
+    Memory,
+    /// The disks or the memory of other members are full, and no quorum is without them.
+    Quorum,
+}
+
+impl Account {
+    /// Decides whether a command may go on.
+    pub fn admit(&self, role: Role, cost: Cost) -> Result<Source, Shortage> {
+        match role {
+            Role::Entry { is_heavy } => self.admit_at_entry(is_heavy, cost).map(|()| Source::Free),
+            Role::Leader { is_quorum_full } => self.admit_at_leader(is_quorum_full, cost),
+            Role::Follower { is_quorum_full, is_committed } => {
+                self.admit_at_follower(is_quorum_full, is_committed, cost)
+            }
+        }
+    }
+
+    fn admit_at_entry(&self, is_heavy: bool, cost: Cost) -> Result<(), Shortage> {
+        if cost.effect == Effect::Frees && cost.history_bytes > 0 && self.holds_back_deletes() {
+            return Err(Shortage::History);
+        }
+        if cost.adds_data() && is_heavy && self.limits_clients() && self.lasting_bytes(cost) > 0 {
+            return Err(Shortage::Allowance);
+        }
+        let wanted_bytes = self.quota.live_bytes + self.quota.history_bytes + cost.quota_bytes;
+        if cost.quota_bytes > 0 && self.quota.limit_bytes.is_some_and(|it| wanted_bytes > it) {
+            return Err(Shortage::Quota);
+        }
+        Ok(())
+    }
+
+    fn admit_at_leader(&self, is_quorum_full: bool, cost: Cost) -> Result<Source, Shortage> {
+        let shortage = match self.shortage() {
+            Some(shortage) => shortage,
+            None if is_quorum_full => Shortage::Quorum,
+            None => return Ok(Source::Free),
+        };
+        match cost.effect {
+            Effect::Frees | Effect::FreesMany | Effect::Rewrites => Ok(Source::Reserve),
+            Effect::Unblocks if shortage != Shortage::Disk => Ok(Source::Reserve),
+            Effect::Unblocks | Effect::Adds => Err(shortage),
+        }
+    }
+
+    /// A follower goes on for one stage longer than a leader, because a follower that falls behind
+    /// also misses the deletes that would free its memory.
+    ///
+    /// If no quorum has room, it also takes the data that earlier leaders have left, because a new
+    /// leader serves reads only after committing that (Raft, §8). No leader appends more of it.
+    fn admit_at_follower(
+        &self,
+        is_quorum_full: bool,
+        is_committed: bool,
+        cost: Cost,
+    ) -> Result<Source, Shortage> {
+        let is_left_over = is_quorum_full && !is_committed;
+        if cost.adds_data() && self.stage == Stage::Exhausted && !is_left_over {
+            return Err(Shortage::Memory);
+        }
+        // Larger members go on deleting. To fall behind them is better than to be killed.
+        if cost.history_bytes > 0 && self.is_overflowing() && !is_quorum_full {
+            return Err(Shortage::Memory);
+        }
+        if !self.is_disk_full {
+            return Ok(Source::Free);
+        }
+        if is_quorum_full || cost.effect <= Effect::FreesMany {
+            return Ok(Source::Reserve);
+        }
+        Err(Shortage::Disk)
+    }
+
+    /// Why the member itself takes no new data, if it takes none.
+    pub fn shortage(&self) -> Option<Shortage> {
+        if self.is_disk_full {
+            Some(Shortage::Disk)
+        } else if self.stage >= Stage::Full {
+            Some(Shortage::Memory)
+        } else {
+            None
+        }
+    }
+
+    /// Whether it rejects the clients that add the most. A small member does not, while a majority
+    /// has ample room. Reports arrive late, so it does not wait for a majority that is close behind.
+    pub fn limits_clients(&self) -> bool {
+        let majority = self.quorum_stage.unwrap_or(self.stage);
+        majority >= Stage::Tight || self.stage >= Stage::Tight && majority >= Stage::Low
+    }
+
+    /// Whether deletes have used up the room that was set aside, and freeing the history would help.
+    pub fn holds_back_deletes(&self) -> bool {
+        self.stage == Stage::Exhausted
+            && self.memory.holdings.history_bytes >= self.memory.bytes_at(HYSTERESIS_PERCENT)
+    }
+
+    fn is_overflowing(&self) -> bool {
+        self.stage == Stage::Exhausted
+            && self.memory.unpooled_bytes()
+                >= self.memory.bytes_at(Stage::Exhausted.backstop_percent())
+    }
+
+    /// The memory that counts against the client of a command.
+    pub fn lasting_bytes(&self, cost: Cost) -> u64 {
+        match cost.effect {
+            Effect::Adds if cost.history_bytes > 0 && !self.history_yields() => {
+                cost.live_bytes + cost.history_bytes
+            }
+            Effect::Adds => cost.live_bytes,
+            Effect::Frees | Effect::FreesMany | Effect::Rewrites | Effect::Unblocks => 0,
+        }
+    }
+}

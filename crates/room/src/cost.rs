@@ -1,0 +1,101 @@
+//! What a command does to the stored data.
+//!
+//! The sizes are estimates of what the indexes will allocate. They rank clients and foresee a
+//! shortage. Once a command is applied, the account counts what it has really taken.
+
+use std::ops::Add;
+
+/// What a key takes besides the copies of its name. Values stay on the disk.
+const KEY_BYTES: u64 = 128;
+/// What one more version of a v3 key takes.
+const VERSION_BYTES: u64 = 40;
+const LEASE_BYTES: u64 = 160;
+/// What a v3 range deletion takes besides its tombstones and the copies of its bounds.
+const RANGE_BYTES: u64 = 400;
+/// Each live v3 key sets this much aside for its tombstone, so that a full member can delete it.
+pub const SET_ASIDE_BYTES: u64 = 32;
+
+/// How a command changes the amount of data. Each effect needs more room than those before it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Effect {
+    /// It adds no data, and writes at most a few rows: a read, a delete or a v3 renewal.
+    #[default]
+    Frees,
+    /// It may remove every row, and each removal is written before any space is freed.
+    FreesMany,
+    /// It restarts a TTL by writing its key again. The previous copy is reclaimed later.
+    Rewrites,
+    /// It is the small write that a compaction needs in order to free the names of deleted keys.
+    Unblocks,
+    /// It may add keys, values or leases.
+    Adds,
+}
+
+/// What a command needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Cost {
+    /// Its kind.
+    pub effect: Effect,
+    /// The memory that it takes until its data is deleted.
+    pub live_bytes: u64,
+    /// The memory that it takes until a compaction or a garbage collection.
+    pub history_bytes: u64,
+    /// What it takes of the quota.
+    pub quota_bytes: u64,
+}
+
+impl Cost {
+    /// A command that takes no further memory.
+    pub const fn of(effect: Effect) -> Cost {
+        Cost { effect, live_bytes: 0, history_bytes: 0, quota_bytes: 0 }
+    }
+
+    /// A new key in any keyspace.
+    pub fn key(name_bytes: usize) -> Cost {
+        Cost { live_bytes: KEY_BYTES + 2 * name_bytes as u64, ..Cost::of(Effect::Adds) }
+    }
+
+    /// A further version of a v3 key.
+    pub fn version() -> Cost {
+        Cost { history_bytes: VERSION_BYTES, ..Cost::of(Effect::Adds) }
+    }
+
+    /// A new v3 lease.
+    pub fn lease() -> Cost {
+        Cost { live_bytes: LEASE_BYTES, ..Cost::of(Effect::Adds) }
+    }
+
+    /// The deletion of a v3 key by its name.
+    pub fn tombstone() -> Cost {
+        Cost { history_bytes: SET_ASIDE_BYTES, ..Cost::of(Effect::Frees) }
+    }
+
+    /// The deletion of a v3 range whose two bounds have this length together.
+    pub fn range_deletion(bound_bytes: usize) -> Cost {
+        Cost { history_bytes: RANGE_BYTES + 2 * bound_bytes as u64, ..Cost::of(Effect::Frees) }
+    }
+
+    /// The deletion of a CASPaxos key, whose name is then also listed for garbage collection.
+    pub fn dead_register(name_bytes: usize) -> Cost {
+        Cost { history_bytes: KEY_BYTES + name_bytes as u64, ..Cost::of(Effect::Frees) }
+    }
+
+    /// Whether a full member rejects it.
+    pub fn adds_data(self) -> bool {
+        self.effect == Effect::Adds
+    }
+}
+
+/// The cost of two commands together.
+impl Add for Cost {
+    type Output = Cost;
+
+    fn add(self, other: Cost) -> Cost {
+        Cost {
+            effect: self.effect.max(other.effect),
+            live_bytes: self.live_bytes + other.live_bytes,
+            history_bytes: self.history_bytes + other.history_bytes,
+            quota_bytes: self.quota_bytes + other.quota_bytes,
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! How much history the compaction mode `fit` keeps.
+//!
+//! A voter has two budgets. Its *own* follows from its limits and its live data alone, and it acts
+//! on that by itself, because it could not follow the leader once it is full. Its *present* budget
+//! also leaves what other programs take. That one counts only as far as a majority shares it.
+//! Neither depends on the traffic or on the measured memory.
+
+use crate::account::{Account, Usage};
+use crate::limit::{Resource, kept_bytes, limit_of};
+
+/// The history that fits, for each of [`Resource::ALL`]. It is `None` where even no history would.
+pub type Budget = [Option<u64>; 3];
+
+/// How much of the oldest history must go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Excess {
+    /// What is short.
+    pub resource: Resource,
+    /// What must be freed of it.
+    pub bytes: u64,
+}
+
+impl Account {
+    /// What the member tells the other voters.
+    pub fn present_budget(&self) -> Budget {
+        Resource::ALL.map(|resource| match self.present_limit(resource) {
+            Some(limit) => limit.history_budget(self.usage(resource).live_bytes),
+            None => Some(u64::MAX),
+        })
+    }
+
+    /// Whether the other voters' budgets could make it discard history.
+    pub fn needs_budgets(&self) -> bool {
+        self.fits_history && self.excess(&[Some(self.present_budget())]) != self.excess(&[])
+    }
+
+    /// What a voter must discard, given the present budget of each voter. One that has not
+    /// reported may have any amount of room.
+    pub fn excess(&self, voters: &[Option<Budget>]) -> Option<Excess> {
+        for (at, resource) in Resource::ALL.into_iter().enumerate() {
+            let Usage { limit_bytes, live_bytes, history_bytes, .. } = self.usage(resource);
+            let Some(limit_bytes) = limit_bytes else { continue };
+            let own = limit_of(resource, limit_bytes, live_bytes).history_budget(live_bytes);
+            let reported = voters.iter().map(|it| it.map_or(Some(u64::MAX), |budget| budget[at]));
+            let budget_bytes = own.into_iter().chain(of_majority(reported)).min();
+            if let Some(budget_bytes) = budget_bytes.filter(|bytes| history_bytes > *bytes) {
+                return Some(Excess { resource, bytes: history_bytes - kept_bytes(budget_bytes) });
+            }
+        }
+        None
+    }
+}
+
+/// The largest budget that a majority has.
+fn of_majority(budgets: impl Iterator<Item = Option<u64>>) -> Option<u64> {
+    let mut budgets = Vec::from_iter(budgets);
+    budgets.sort_unstable_by(|one, other| other.cmp(one));
+    *budgets.get(budgets.len() / 2)?
+}

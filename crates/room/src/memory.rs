@@ -1,0 +1,157 @@
+//! The parts of a member's memory, and the pool that they leave for responses.
+
+use crate::stage::Stage;
+
+/// However full a member is, its pool has this size, or a sixteenth of its limit if that is less.
+const MIN_POOL_BYTES: u64 = 16 << 20;
+
+/// What the environment says about the memory of the process.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Measurement {
+    /// The limit of its container or machine. It is 0 while that is unknown.
+    pub limit_bytes: u64,
+    /// What other processes hold under the same limit.
+    pub others_bytes: u64,
+    /// What a process under this limit needs without data or clients, with its caches full.
+    pub base_bytes: u64,
+    /// What the process holds.
+    pub used_bytes: u64,
+}
+
+/// What the stored data takes, as the indexes count it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Holdings {
+    /// The live keys of all keyspaces.
+    pub key_bytes: u64,
+    /// The v3 leases.
+    pub lease_bytes: u64,
+    /// The countdowns of v2 and Redis keys.
+    pub ttl_bytes: u64,
+    /// Old versions and deleted keys, which a compaction or a garbage collection frees.
+    pub history_bytes: u64,
+    /// What deleting all live keys would add. It is not allocated.
+    pub set_aside_bytes: u64,
+}
+
+impl Holdings {
+    /// What only deletes can free.
+    pub fn live_bytes(self) -> u64 {
+        self.key_bytes + self.lease_bytes + self.ttl_bytes
+    }
+}
+
+/// What clients and peers hold.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// The buffers of open connections.
+    pub connection_bytes: u64,
+    /// Requests that have arrived, and events that are queued. They do not wait for the pool.
+    pub queued_bytes: u64,
+    /// What is reserved from the pool.
+    pub pooled_bytes: u64,
+}
+
+impl Traffic {
+    /// All of it.
+    pub fn bytes(self) -> u64 {
+        self.connection_bytes + self.queued_bytes + self.pooled_bytes
+    }
+}
+
+/// What takes the most memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// [`Holdings::key_bytes`].
+    Keys,
+    /// [`Holdings::lease_bytes`].
+    Leases,
+    /// [`Holdings::ttl_bytes`].
+    Ttls,
+    /// [`Holdings::history_bytes`].
+    History,
+    /// The [`Traffic`].
+    Clients,
+    /// [`Measurement::others_bytes`].
+    OtherProcesses,
+    /// What is measured but not counted, such as the gaps that scattered deletes leave.
+    Uncounted,
+}
+
+/// The use and the limit of a member's memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// The limit, and the backstop.
+    pub measurement: Measurement,
+    /// The data.
+    pub holdings: Holdings,
+    /// The traffic when the measurement was taken.
+    pub traffic: Traffic,
+}
+
+impl Memory {
+    /// What the process may use beside the other processes, if that is known.
+    pub fn available_bytes(&self) -> Option<u64> {
+        let Measurement { limit_bytes, others_bytes, .. } = self.measurement;
+        if limit_bytes == 0 { None } else { Some(limit_bytes.saturating_sub(others_bytes).max(1)) }
+    }
+
+    /// A percentage of that. Without a limit, nothing reaches it.
+    pub(crate) fn bytes_at(&self, percent: u64) -> u64 {
+        self.available_bytes().map_or(u64::MAX, |bytes| bytes / 100 * percent)
+    }
+
+    /// What the process holds for its data, by the counts.
+    pub fn held_bytes(&self) -> u64 {
+        self.measurement.base_bytes + self.holdings.live_bytes() + self.holdings.history_bytes
+    }
+
+    /// The same with the traffic. This is the figure to compare with the measurement.
+    pub fn counted_bytes(&self) -> u64 {
+        self.held_bytes() + self.traffic.bytes()
+    }
+
+    /// What the process holds apart from the pool: as measured, or as counted if that is more.
+    /// The pool bounds itself, and a large response must not get writes rejected.
+    pub(crate) fn unpooled_bytes(&self) -> u64 {
+        let whole_bytes = self.measurement.used_bytes.max(self.counted_bytes());
+        whole_bytes - self.traffic.pooled_bytes
+    }
+
+    /// The size of the pool while no request is in transit. Only a response that exceeds this is
+    /// refused. The pool leaves the room that is set aside for deletes.
+    pub fn idle_pool_bytes(&self) -> u64 {
+        let beside_deletes = self.bytes_at(100).saturating_sub(self.holdings.set_aside_bytes);
+        let ceiling = self.bytes_at(Stage::Exhausted.percent()).min(beside_deletes);
+        let taken_bytes = self.held_bytes() + self.traffic.connection_bytes;
+        ceiling.saturating_sub(taken_bytes).max(self.min_pool_bytes())
+    }
+
+    /// The size of the pool now. Requests in transit and the backstop make responses wait.
+    pub fn pool_bytes(&self) -> u64 {
+        let counted = self.idle_pool_bytes().saturating_sub(self.traffic.queued_bytes);
+        let backstop = self.bytes_at(Stage::Exhausted.backstop_percent());
+        counted.min(backstop.saturating_sub(self.unpooled_bytes())).max(self.min_pool_bytes())
+    }
+
+    fn min_pool_bytes(&self) -> u64 {
+        MIN_POOL_BYTES.min(self.measurement.limit_bytes / 16)
+    }
+
+    /// What takes the most, apart from history that `fit` takes back.
+    pub(crate) fn cause(&self, lasting_history_bytes: u64) -> Cause {
+        let Holdings { key_bytes, lease_bytes, ttl_bytes, .. } = self.holdings;
+        // A key with a TTL also has the rows of an ordinary key, which are about as large.
+        let kinds =
+            [(key_bytes, Cause::Keys), (lease_bytes, Cause::Leases), (2 * ttl_bytes, Cause::Ttls)];
+        let (_, kind) = kinds.into_iter().max().expect("there are kinds");
+        let uncounted_bytes = self.measurement.used_bytes.saturating_sub(self.counted_bytes());
+        let parts = [
+            (self.holdings.live_bytes(), kind),
+            (lasting_history_bytes, Cause::History),
+            (self.traffic.bytes(), Cause::Clients),
+            (self.measurement.others_bytes, Cause::OtherProcesses),
+            (uncounted_bytes, Cause::Uncounted),
+        ];
+        parts.into_iter().max().expect("there are parts").1
+    }
+}

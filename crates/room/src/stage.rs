@@ -1,0 +1,60 @@
+//! How close a member's memory is to its limit.
+
+/// A stage ends this many percentage points below its start, so that it does not flap.
+pub const HYSTERESIS_PERCENT: u64 = 2;
+
+/// Each stage includes the ones before it. Members send them to each other by number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    /// Nothing is restricted.
+    #[default]
+    Ample,
+    /// The member warns.
+    Low,
+    /// The clients that add the most may not add more.
+    Tight,
+    /// The store counts as full.
+    Full,
+    /// A Raft follower stops taking entries that add data.
+    Exhausted,
+}
+
+impl Stage {
+    /// All stages, in order.
+    pub const ALL: [Self; 5] = [Self::Ample, Self::Low, Self::Tight, Self::Full, Self::Exhausted];
+
+    /// The percentage of the limit at which counted data begins it.
+    pub fn percent(self) -> u64 {
+        match self {
+            Self::Ample => 0,
+            Self::Low => 70,
+            Self::Tight => 80,
+            Self::Full => 88,
+            Self::Exhausted => 93,
+        }
+    }
+
+    /// The percentage at which the whole process begins it, whatever the counts say.
+    pub(crate) fn backstop_percent(self) -> u64 {
+        match self {
+            Self::Ample => 0,
+            Self::Low => 80,
+            Self::Tight => 88,
+            Self::Full => 95,
+            Self::Exhausted => 97,
+        }
+    }
+
+    /// The stage whose position in [`Stage::ALL`] is this number, or else the last.
+    pub fn from_number(number: u8) -> Self {
+        Self::ALL.get(usize::from(number)).copied().unwrap_or(Self::Exhausted)
+    }
+
+    /// The lowest stage that some majority is within; `None` unless a majority has reported.
+    pub fn of_majority(members: impl ExactSizeIterator<Item = Option<Stage>>) -> Option<Stage> {
+        let middle = members.len() / 2;
+        let mut known = Vec::from_iter(members.flatten());
+        known.sort_unstable();
+        known.get(middle).copied()
+    }
+}

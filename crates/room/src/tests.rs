@@ -1,0 +1,228 @@
+//! Each limit has a size of 1,000 units, so that the figures read as thousandths.
+
+use crate::Effect::{Adds, Frees, FreesMany, Rewrites, Unblocks};
+use crate::Stage::{Ample, Exhausted, Full, Low, Tight};
+use crate::*;
+
+const UNIT: u64 = 1 << 20;
+const HEAVY: Role = Role::Entry { is_heavy: true };
+const MODEST: Role = Role::Entry { is_heavy: false };
+
+fn account(change: impl FnOnce(&mut Account)) -> Account {
+    let mut account = Account::default();
+    account.memory.measurement.limit_bytes = 1000 * UNIT;
+    change(&mut account);
+    account.update_stage();
+    account
+}
+
+fn holding(keys: u64, history: u64, set_aside: u64) -> Account {
+    account(|it| {
+        it.memory.holdings.key_bytes = keys * UNIT;
+        it.memory.holdings.history_bytes = history * UNIT;
+        it.memory.holdings.set_aside_bytes = set_aside * UNIT;
+    })
+}
+
+fn changed(base: Account, change: impl FnOnce(&mut Account)) -> Account {
+    account(|it| {
+        *it = Account { stage: Ample, ..base };
+        change(it);
+    })
+}
+
+fn fitting(keys: u64, history: u64) -> Account {
+    changed(holding(keys, history, 0), |it| it.fits_history = true)
+}
+
+fn excess_units(account: &Account, voters: &[Option<Budget>]) -> Option<u64> {
+    account.excess(voters).map(|excess| (excess.bytes + UNIT / 2) / UNIT)
+}
+
+#[test]
+fn stages_follow_the_counted_data_and_end_below_their_start() {
+    let mut account = account(|_| ());
+    let stages = [690, 750, 800, 790, 880, 950, 750, 600].map(|keys| {
+        account.memory.holdings.key_bytes = keys * UNIT;
+        account.update_stage();
+        account.stage
+    });
+    assert_eq!(stages, [Ample, Low, Tight, Tight, Full, Exhausted, Low, Ample]);
+}
+
+#[test]
+fn the_room_for_deletes_stops_a_flood_but_nobody_else() {
+    assert_eq!(holding(650, 0, 160).stage, Tight);
+    let from_an_earlier_release = holding(800, 0, 250);
+    assert_eq!(from_an_earlier_release.stage, Tight);
+    assert_eq!(from_an_earlier_release.admit(HEAVY, Cost::key(9)), Err(Shortage::Allowance));
+    assert_eq!(from_an_earlier_release.admit(MODEST, Cost::key(9)), Ok(Source::Free));
+}
+
+#[test]
+fn the_measurement_is_a_backstop_that_leaves_out_the_pool() {
+    let measured = |used: u64, pooled: u64| {
+        changed(holding(100, 0, 0), |it| {
+            it.memory.measurement.used_bytes = used * UNIT;
+            it.memory.traffic.pooled_bytes = pooled * UNIT;
+        })
+    };
+    let stages = [790, 800, 880, 950, 970].map(|used| measured(used, 0).stage);
+    assert_eq!(stages, [Ample, Low, Tight, Full, Exhausted]);
+    assert_eq!(measured(930, 830).stage, Ample);
+    assert_eq!(measured(100, 880).stage, Full, "the data has grown beside the responses");
+    let pool = |account: Account| [account.memory.idle_pool_bytes(), account.memory.pool_bytes()];
+    assert_eq!(pool(measured(120, 0)).map(|it| it.div_ceil(UNIT)), [830, 830]);
+    assert_eq!(pool(measured(900, 0)).map(|it| it.div_ceil(UNIT)), [830, 70]);
+}
+
+#[test]
+fn the_pool_leaves_the_room_for_deletes_and_is_never_empty() {
+    let pool = |account: Account| account.memory.pool_bytes().div_ceil(UNIT);
+    assert_eq!(pool(holding(600, 0, 70)), 330);
+    assert_eq!(pool(holding(600, 0, 200)), 200);
+    assert_eq!(pool(holding(990, 0, 200)), 16);
+    assert!(Account::default().memory.pool_bytes() > u64::MAX / 2);
+}
+
+#[test]
+fn deletes_wait_only_at_the_last_stage_and_only_for_a_compaction_that_helps() {
+    for (keys, history, expected) in [
+        (400, 520, Ok(Source::Free)),
+        (990, 10, Ok(Source::Free)),
+        (900, 40, Err(Shortage::History)),
+    ] {
+        let account = holding(keys, history, 0);
+        assert_eq!(account.admit(MODEST, Cost::tombstone()), expected);
+        assert_eq!(account.admit(HEAVY, Cost::of(Frees)), Ok(Source::Free));
+    }
+}
+
+#[test]
+fn clients_are_limited_only_if_no_majority_has_room() {
+    for (members, expected) in [
+        ([Some(Full), Some(Ample), Some(Ample)], false),
+        ([Some(Low), Some(Full), Some(Low)], false),
+        ([Some(Ample), None, None], false),
+        ([Some(Tight), Some(Low), Some(Low)], true),
+        ([Some(Ample), Some(Tight), None], true),
+        ([Some(Tight), None, None], true),
+    ] {
+        let quorum_stage = Stage::of_majority(members.into_iter());
+        let account = Account { stage: members[0].unwrap(), quorum_stage, ..Account::default() };
+        assert_eq!(account.admit(HEAVY, Cost::key(9)).is_err(), expected, "{members:?}");
+    }
+}
+
+#[test]
+fn the_quota_rejects_only_what_exceeds_it() {
+    let quota =
+        Usage { limit_bytes: Some(100), live_bytes: 60, history_bytes: 30, others_bytes: 0 };
+    let account = Account { quota, ..Account::default() };
+    let admit = |quota_bytes| account.admit(MODEST, Cost { quota_bytes, ..Cost::of(Adds) });
+    assert_eq!([10, 11].map(admit), [Ok(Source::Free), Err(Shortage::Quota)]);
+}
+
+#[test]
+fn a_full_leader_takes_only_what_leads_out() {
+    let effects = [Frees, FreesMany, Rewrites, Unblocks, Adds];
+    let taken = |account: Account, is_quorum_full| {
+        let admit = |effect| account.admit(Role::Leader { is_quorum_full }, Cost::of(effect));
+        effects.into_iter().filter(|effect| admit(*effect).is_ok()).count()
+    };
+    assert_eq!(taken(holding(870, 0, 0), false), 5);
+    assert_eq!(taken(holding(870, 0, 0), true), 4);
+    assert_eq!(taken(holding(880, 0, 0), false), 4);
+    assert_eq!(taken(account(|it| it.is_disk_full = true), false), 3);
+}
+
+#[test]
+fn a_follower_falls_behind_only_if_the_others_can_do_without_it() {
+    let takes = |account: Account, cost, is_quorum_full, is_committed| {
+        account.admit(Role::Follower { is_quorum_full, is_committed }, cost).is_ok()
+    };
+    let (key, delete, renewal) = (Cost::key(9), Cost::tombstone(), Cost::of(Frees));
+    assert!(takes(holding(920, 0, 0), key, false, true));
+    assert!(!takes(holding(930, 0, 0), key, false, false));
+    assert!(!takes(holding(930, 0, 0), key, true, true));
+    assert!(takes(holding(930, 0, 0), key, true, false));
+    assert!(takes(holding(960, 0, 0), delete, false, true));
+    assert!(!takes(holding(970, 0, 0), delete, false, true));
+    assert!(takes(holding(970, 0, 0), delete, true, true));
+    assert!(takes(holding(970, 0, 0), renewal, false, true));
+    let full_disk = account(|it| it.is_disk_full = true);
+    assert!(takes(full_disk, delete, false, true) && takes(full_disk, key, true, true));
+    assert!(!takes(full_disk, Cost::of(Rewrites), false, true));
+}
+
+#[test]
+fn the_cause_is_the_largest_part() {
+    assert_eq!(holding(500, 300, 0).cause(), Cause::Keys);
+    assert_eq!(holding(300, 500, 0).cause(), Cause::History);
+    let small = holding(1, 0, 0);
+    let watched = changed(small, |it| {
+        it.memory.traffic.connection_bytes = 700 * UNIT;
+        it.memory.measurement.used_bytes = 850 * UNIT;
+    });
+    assert_eq!((watched.stage, watched.cause()), (Low, Cause::Clients));
+    let crowded = changed(small, |it| it.memory.measurement.others_bytes = 999 * UNIT);
+    assert_eq!((crowded.stage, crowded.cause()), (Exhausted, Cause::OtherProcesses));
+    let gaps = changed(small, |it| it.memory.measurement.used_bytes = 850 * UNIT);
+    assert_eq!(gaps.cause(), Cause::Uncounted);
+}
+
+#[test]
+fn history_that_fit_takes_back_neither_warns_nor_counts_against_its_writer() {
+    assert_eq!(fitting(600, 140).stage, Ample);
+    let beside_a_leak = fitting(800, 50);
+    assert_eq!(beside_a_leak.admit(HEAVY, Cost::key(9)), Err(Shortage::Allowance));
+    assert_eq!(beside_a_leak.admit(HEAVY, Cost::version()), Ok(Source::Free));
+    assert_eq!(fitting(800, 70).admit(HEAVY, Cost::version()), Err(Shortage::Allowance));
+    assert_eq!(holding(800, 50, 0).admit(HEAVY, Cost::version()), Err(Shortage::Allowance));
+}
+
+#[test]
+fn a_voter_discards_what_exceeds_its_own_budget_whatever_its_clients_hold() {
+    assert_eq!(excess_units(&fitting(60, 630), &[]), None);
+    assert_eq!(excess_units(&fitting(60, 650), &[]), Some(50));
+    assert_eq!(excess_units(&fitting(898, 20), &[]), Some(5));
+    assert_eq!(excess_units(&fitting(940, 20), &[]), None, "it would not help");
+    let watched = changed(fitting(60, 100), |it| {
+        it.memory.traffic.connection_bytes = 800 * UNIT;
+        it.memory.measurement.used_bytes = 990 * UNIT;
+    });
+    assert_eq!(watched.excess(&[Some(watched.present_budget())]), None);
+}
+
+#[test]
+fn other_programs_cost_history_only_on_a_majority_and_only_if_that_helps() {
+    let beside = |others: u64| {
+        changed(fitting(30, 400), |it| it.memory.measurement.others_bytes = others * UNIT)
+    };
+    let short = beside(500);
+    let [roomy, tight, hopeless] = [0, 500, 980].map(|it| Some(beside(it).present_budget()));
+    assert!(short.needs_budgets() && !beside(0).needs_budgets());
+    for (voters, expected) in [
+        ([tight, roomy, roomy], None),
+        ([tight, roomy, None], None),
+        ([tight, None, None], None),
+        ([tight, tight, roomy], Some(100)),
+        ([tight, hopeless, roomy], Some(100)),
+        ([tight, hopeless, hopeless], None),
+    ] {
+        assert_eq!(excess_units(&short, &voters), expected, "{voters:?}");
+    }
+}
+
+#[test]
+fn history_leaves_room_for_a_snapshot_unless_the_keys_take_it() {
+    let budget = |live: u64| {
+        let disk =
+            Usage { limit_bytes: Some(1000 * UNIT), live_bytes: live * UNIT, ..Usage::default() };
+        Account { disk, ..Account::default() }.present_budget()[2].map(|it| it / UNIT)
+    };
+    assert_eq!(
+        [10, 300, 340, 800, 1000].map(budget),
+        [Some(369), Some(79), Some(360), Some(100), None]
+    );
+}
