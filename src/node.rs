@@ -95,7 +95,10 @@ pub(crate) fn start_and_run(
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);
     log::info!("{node}: starting in cluster {cluster}, release {release}, wire version {wire}");
     context().memory_within(options.memory_budget).announce(node, options.memory_budget);
-    let measuring = context().headroom.start_measuring();
+    if let Err(error) = system::disable_huge_pages() {
+        log::warn!("{node}: cannot turn huge pages off, so it may need more memory: {error}");
+    }
+    let measuring = context().start_measuring();
     measuring.map_err(|error| StartError::Thread { of: "the memory gauge".into(), error })?;
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
@@ -272,7 +275,7 @@ impl Node {
         };
         watch.start();
         for arbiter in &arbiters {
-            arbiter.spawn(context().headroom.clone().keep_releasing());
+            arbiter.spawn(context().keep_releasing());
         }
         let pool = match clients {
             Some(_) => Pool::start(&deployment.node, options.threads, threads)?,

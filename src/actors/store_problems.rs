@@ -42,8 +42,10 @@ impl StoreProblems {
 
     /// What is full, if anything.
     fn of_disk(disk: &Disk) -> Option<&'static str> {
-        let memory = disk.memory().is_full().then_some(Self::FULL_MEMORY);
-        disk.is_full().then_some(Self::FULL_DISK).or(memory)
+        match disk.account().shortage()? {
+            room::Shortage::Disk => Some(Self::FULL_DISK),
+            _ => Some(Self::FULL_MEMORY),
+        }
     }
 
     /// Registers the acceptor that is embedded in this node.

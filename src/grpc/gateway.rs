@@ -170,8 +170,8 @@ fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
     Box::pin(stream::try_unfold((lines, None), |(mut lines, previous)| async move {
         drop(previous);
         let Some(line) = lines.try_next().await? else { return Ok(None) };
-        let memory =
-            unsent::reserve(context().memory().read_responses.nothing(), line.len()).await?;
+        let memory = context().memory().read_responses.nothing_unpooled();
+        let memory = unsent::reserve(memory, line.len()).await?;
         Ok(Some((line, (lines, memory))))
     }))
 }

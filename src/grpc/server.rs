@@ -13,7 +13,7 @@ use futures::{StreamExt, stream};
 use requests::V3;
 use requests::clients::{self, Limit};
 use requests::context::context;
-use requests::memory::Reservation;
+use requests::memory::{Encoding, Reservation};
 use requests::v3::Login;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -148,7 +148,7 @@ pub(super) struct Endpoint {
     node: Rc<Node>,
     interrupts: Interrupts,
     metrics: Rc<MethodMetrics>,
-    /// Acts for all callers without credentials.
+    /// Acts for all gRPC callers without credentials.
     anonymous: Rc<V3>,
     is_audited: bool,
     /// Whether its gRPC calls are turned away until the member has caught up with a leader.
@@ -268,11 +268,13 @@ impl Endpoint {
             .or(certified)
             .into_iter()
             .for_each(clients::identify);
-        let v3 = match (credentials, common_name) {
-            (None, None) => self.anonymous.clone(),
+        let v3 = match (credentials, common_name, format) {
+            (None, None, Format::Protobuf) => self.anonymous.clone(),
             _ => {
                 let login = Login::new(self.method.requirement, credentials, common_name);
-                Rc::new(self.node.v3.acting_for(login))
+                let is_protobuf = format == Format::Protobuf;
+                let encoding = if is_protobuf { Encoding::Protobuf } else { Encoding::Json };
+                Rc::new(self.node.v3.acting_for(login).with_encoding(encoding))
             }
         };
         let call = Call { node: self.node.clone(), grant, v3, format };

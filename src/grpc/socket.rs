@@ -39,7 +39,8 @@ struct State {
     read_at: Instant,
 }
 
-/// The bytes that wait for the end of the turn.
+/// The bytes that wait for the end of the turn. An idle connection has no buffer.
+#[derive(Default)]
 struct Output {
     buffer: Vec<u8>,
     /// How many of them the socket has taken.
@@ -48,8 +49,10 @@ struct Output {
 }
 
 impl Output {
-    fn new() -> Output {
-        Output { buffer: Vec::with_capacity(WRITE_BUFFER_BYTES), written_bytes: 0, large: None }
+    fn allocate(&mut self) {
+        if self.buffer.capacity() == 0 {
+            self.buffer.reserve_exact(WRITE_BUFFER_BYTES);
+        }
     }
 
     fn room_bytes(&self) -> usize {
@@ -82,16 +85,14 @@ impl State {
 
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(self.poll_drain(cx))?;
-        if self.output.large.is_some() {
-            self.output = Output::new();
-        }
+        self.output = Output::default();
         Pin::new(&mut self.stream).poll_flush(cx)
     }
 }
 
 impl Socket {
     pub fn new(stream: Stream) -> Socket {
-        let (output, frames) = (Output::new(), Frames::before_preface());
+        let (output, frames) = (Output::default(), Frames::before_preface());
         Socket(Rc::new(
             State { stream, output, frames, read_bytes: 0, read_at: Instant::now() }.into(),
         ))
@@ -145,6 +146,7 @@ impl AsyncWrite for Socket {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let mut state = self.0.borrow_mut();
+        state.output.allocate();
         if bytes.len() > state.output.room_bytes() {
             state.output.try_enlarge();
         }

@@ -32,8 +32,8 @@ impl NodeDisk {
         match &self.disk {
             Some(disk) => Ok(disk.clone()),
             None => {
-                let disk =
-                    Disk::open(&self.directory)?.with_memory(context().headroom.gauge.clone());
+                let ledger = context().accountant.ledger.clone();
+                let disk = Disk::open(&self.directory)?.with_ledger(ledger);
                 disk.on_failure(|error| end_with_broken_disk("store", error));
                 Ok(self.disk.insert(disk).clone())
             }

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use requests::Service;
+use requests::accountant::RoomReport;
 use requests::context::context;
-use requests::headroom::census::Counts;
-use requests::headroom::{MemoryReport, release_freed_memory};
+use system::release_freed_memory;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
@@ -17,8 +17,9 @@ use crate::config::Deployment;
 use crate::operations::{AcceptorAdmin, Location};
 use crate::raft::Replica;
 use crate::rpc::InquiryClient;
-use crate::store::{Disk, Space};
+use crate::store::Disk;
 
+/// How often it asks the other members, and looks at its own account at least.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How often an unchanged warning is repeated, and how long memory must be ample to end it.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(600);
@@ -47,29 +48,43 @@ enum Voter {
 impl MemoryWatch {
     /// Starts the tasks on the current event loop.
     pub fn start(self) {
-        actix::spawn(context().headroom.clone().keep_releasing());
+        actix::spawn(context().keep_releasing());
         if let Some(replica) = self.replica() {
             actix::spawn(release_promptly(replica.clone()));
             actix::spawn(async move {
                 loop {
-                    sleep(context().headroom.release_interval()).await;
+                    sleep(context().release_interval()).await;
                     replica.run_on_storage_thread(release_freed_memory).await;
                 }
             });
         }
-        actix::spawn(self.run());
+        let watch = Rc::new(self);
+        actix::spawn(watch.clone().keep_counting());
+        actix::spawn(watch.run());
     }
 
-    async fn run(self) {
+    async fn keep_counting(self: Rc<Self>) {
+        loop {
+            match self.services.iter().find_map(Service::v3) {
+                Some(v3) => v3.count_data(),
+                None => {
+                    let ttls = self.services.iter().map(|it| it.ttl_counts().tracked).sum();
+                    context().count_registers(self.disk.as_ref(), ttls)
+                }
+            };
+            sleep(context().survey_interval().min(INTERVAL)).await;
+        }
+    }
+
+    async fn run(self: Rc<Self>) {
         let context = context();
         let mut peers = BTreeMap::new();
         let mut warned = None;
         loop {
-            context.headroom.survey(self.count(), &context.clients);
-            // A write is copied several times on its way to the disk and to the other members.
-            context.memory().requests.set_throttled(context.headroom.is_low());
-            if context.headroom.needs_reports() {
-                context.headroom.note_reports(&self.gather(&mut peers));
+            if context.accountant.needs_reports() {
+                context.accountant.note_reports(&self.gather(&mut peers));
+            } else {
+                peers.values_mut().for_each(Peer::forget);
             }
             self.warn(&mut warned);
             self.disk.iter().for_each(requests::clients::audit::note_store);
@@ -79,21 +94,6 @@ impl MemoryWatch {
 
     fn replica(&self) -> Option<Replica> {
         self.services.iter().find_map(Service::v3).map(|v3| v3.replica().clone())
-    }
-
-    fn count(&self) -> Counts {
-        let rows = |space| self.disk.as_ref().map_or(0, |disk| disk.key_count(space) as u64);
-        let ttls = self.services.iter().map(|service| service.ttl_counts().tracked).sum();
-        let mut counts = Counts { keys: rows(Space::Registers), ttls, ..Counts::default() };
-        if let Some(replica) = self.replica() {
-            let v3 = replica.state().v3_status();
-            // Nearly all other rows are raw and v2 keys.
-            let all_rows = rows(Space::State(replica.state().summary().state_number));
-            counts.keys += v3.keys + all_rows.saturating_sub(v3.versions + v3.leases + ttls);
-            counts.old_versions = v3.versions.saturating_sub(v3.keys);
-            counts.leases = v3.leases;
-        }
-        counts
     }
 
     fn voters(&self) -> Vec<Voter> {
@@ -117,10 +117,10 @@ impl MemoryWatch {
     }
 
     /// The latest report of each voter. It waits for none, so a hung member delays nothing.
-    fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<MemoryReport>> {
+    fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<RoomReport>> {
         let mut known = std::mem::take(peers);
         let reports = self.voters().into_iter().map(|voter| match voter {
-            Voter::Own => Some(context().headroom.report()),
+            Voter::Own => Some(context().accountant.report()),
             Voter::External => None,
             Voter::Peer(url) => {
                 let peer = known.remove(&url).unwrap_or_else(|| {
@@ -136,7 +136,7 @@ impl MemoryWatch {
 
     fn warn(&self, warned: &mut Option<Warned>) {
         let node = &self.deployment.node;
-        let Some(memory) = context().headroom.describe() else { return };
+        let Some(memory) = context().accountant.describe() else { return };
         let keeps_history =
             self.services.iter().filter_map(Service::v3).any(|v3| !v3.fits_history());
         let Some(warning) = memory.warning(keeps_history) else {
@@ -181,18 +181,23 @@ struct Warned {
 
 struct Peer {
     client: Rc<InquiryClient>,
-    request: Option<JoinHandle<Option<MemoryReport>>>,
-    report: Option<MemoryReport>,
+    request: Option<JoinHandle<Option<RoomReport>>>,
+    report: Option<RoomReport>,
 }
 
 impl Peer {
     /// Returns its latest report, and keeps one request in flight.
-    fn refresh(&mut self) -> Option<MemoryReport> {
+    fn refresh(&mut self) -> Option<RoomReport> {
         if let Some(finished) = self.request.take_if(|request| request.is_finished()) {
             self.report = finished.now_or_never().and_then(Result::ok).flatten();
         }
         let client = self.client.clone();
-        self.request.get_or_insert_with(|| actix::spawn(async move { client.memory().await }));
+        self.request.get_or_insert_with(|| actix::spawn(async move { client.room().await }));
         self.report
+    }
+
+    /// A report must not outlast the shortage for which it was requested.
+    fn forget(&mut self) {
+        (self.request, self.report) = (None, None);
     }
 }

@@ -136,7 +136,7 @@ fn start_thread(
     let thread = std::thread::Builder::new().name(name.to_owned()).stack_size(STACK_BYTES);
     let context = context();
     let handle = thread.spawn(move || {
-        let headroom = context.headroom.clone();
+        let releasing = context.clone().keep_releasing();
         context.enter();
         let runtime = match new_runtime() {
             Ok(runtime) => runtime,
@@ -145,7 +145,7 @@ fn start_thread(
         drop(report.send(Ok(runtime.metrics())));
         actix::System::with_tokio_rt(|| runtime).block_on(async {
             handoff::attach();
-            actix::spawn(headroom.keep_releasing());
+            actix::spawn(releasing);
             while let Some(job) = jobs.recv().await {
                 job();
             }

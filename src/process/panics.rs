@@ -16,7 +16,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Parts of the paths of that code. A panic is judged by its place, so that no assertion, `expect`
 /// or index there is overlooked, openraft's included.
-const GUARDED_SOURCES: [&str; 8] = [
+const GUARDED_SOURCES: [&str; 9] = [
     "crates/caspaxos/src/",
     "crates/raft/src/",
     "/openraft-",
@@ -25,15 +25,13 @@ const GUARDED_SOURCES: [&str; 8] = [
     "crates/store/src/",
     "crates/disk/src/",
     "crates/log/src/",
+    "crates/packed/src/",
 ];
 
 /// Makes a panic on any thread end the process. Each program of this package calls this first.
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        if crate::client::is_panic_expected() {
-            return;
-        }
         let file = panic.location().map_or("", |location| location.file());
         let is_guarded = GUARDED_SOURCES.iter().any(|source| file.contains(source));
         let end = move || if is_guarded { exit(BROKEN_STATUS) } else { abort() };
@@ -120,9 +118,17 @@ mod tests {
     }
 
     #[test]
-    fn the_guarded_crates_exist() {
-        for source in GUARDED_SOURCES.iter().filter(|it| it.starts_with("crates/")) {
-            assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join(source).is_dir(), "{source}");
-        }
+    fn every_crate_is_listed_as_guarded_or_not() {
+        let unguarded = "address backup chaos charts client config ctl etcd-bootstrap etcd-files \
+                         etcd-proto files identity kv linearizability load migrate node-status \
+                         perseus requests resolver resp room system tls";
+        let guarded = GUARDED_SOURCES.iter().filter_map(|it| it.strip_prefix("crates/"));
+        let guarded = guarded.map(|it| it.trim_end_matches("/src/"));
+        let mut listed = Vec::from_iter(guarded.chain(unguarded.split(' ')));
+        let crates = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("crates"));
+        let mut found = Vec::from_iter(crates.unwrap().map(|it| it.unwrap().file_name()));
+        listed.sort();
+        found.sort();
+        assert_eq!(found, listed);
     }
 }

@@ -1,12 +1,12 @@
-//! What a node asks the others outside its protocol: how full their memory is, and after the start
+//! What a node asks the others outside its protocol: how much room they have, and after the start
 //! of a CASPaxos node, their running countdowns and whether they reach its acceptor. A node of a
 //! release that lacks a route responds with 404.
 
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
+use requests::accountant::{MemoryReport, RoomReport};
 use requests::context::context;
-use requests::headroom::MemoryReport;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -27,6 +27,9 @@ pub const REACH_PATH: &str = "/peer/v1/reach";
 
 /// Where it returns a [`MemoryReport`].
 pub const MEMORY_PATH: &str = "/peer/v1/memory";
+
+/// Where it returns a [`RoomReport`].
+pub const ROOM_PATH: &str = "/peer/v1/room";
 
 /// The peer may wait for the acceptor in vain.
 const REACH_TIMEOUT: Duration = Duration::from_secs(4);
@@ -60,9 +63,13 @@ impl InquiryClient {
         self.ask(REACH_PATH, request, REACH_TIMEOUT).await == Ok(Some(false))
     }
 
-    /// How full the peer's memory is, if it says.
-    pub async fn memory(&self) -> Option<MemoryReport> {
-        self.ask(MEMORY_PATH, (), TIMEOUT).await.ok()?
+    /// How much room the peer has, if it says.
+    pub async fn room(&self) -> Option<RoomReport> {
+        if let Some(report) = self.ask(ROOM_PATH, (), TIMEOUT).await.ok()? {
+            return Some(report);
+        }
+        let memory: MemoryReport = self.ask(MEMORY_PATH, (), TIMEOUT).await.ok()??;
+        Some(RoomReport { memory, budget: None })
     }
 
     pub fn url(&self) -> &str {

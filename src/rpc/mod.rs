@@ -52,7 +52,7 @@ pub use client::PeerClient;
 #[doc(hidden)]
 pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
 pub(crate) use inquiries::{
-    COUNTDOWNS_PATH, CountdownPage, InquiryClient, MEMORY_PATH, REACH_PATH,
+    COUNTDOWNS_PATH, CountdownPage, InquiryClient, MEMORY_PATH, REACH_PATH, ROOM_PATH,
 };
 pub(crate) use large_values::LargeValueLink;
 pub use link::{Link, LinkLoad};

@@ -11,6 +11,7 @@ use requests::admission::Admitter;
 use requests::context::Context;
 use requests::environment::Environment;
 use resp::pipeline::Pause;
+use room::Measurement;
 
 /// The true time since 1970 when a run begins.
 pub const EPOCH: Duration = Duration::from_secs(1_800_000_000);
@@ -23,6 +24,8 @@ pub struct Simulated {
     paused_until_us: AtomicU64,
     random: Mutex<SmallRng>,
     pub blocking_jobs: AtomicU64,
+    /// `None` for a node without a limit.
+    pub memory: Mutex<Option<Measurement>>,
 }
 
 impl Simulated {
@@ -32,6 +35,7 @@ impl Simulated {
             paused_until_us: 0.into(),
             random: SmallRng::seed_from_u64(seed).into(),
             blocking_jobs: 0.into(),
+            memory: None.into(),
         })
     }
 
@@ -66,6 +70,10 @@ impl Environment for Simulated {
     fn thread_clock(&self) -> fn() -> Instant {
         static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
         || *ORIGIN
+    }
+
+    fn memory(&self) -> Option<Measurement> {
+        *self.memory.lock().unwrap()
     }
 
     fn fill_random(&self, bytes: &mut [u8]) {

@@ -55,7 +55,6 @@ pub use {
     destination::Destination,
     progress::Progress,
     security::{http_client_to, keep_peer_schemes, unix_client},
-    tcp_info::is_panic_expected,
 };
 
 /// The longest answer that is read, in bytes. One to a change shows a value of a megabyte

@@ -25,7 +25,7 @@ pub use durable_log::{Durability, Usage, Work};
 use super::error::StoreError;
 use super::files::{create_directory, lock_file};
 use super::format::{FORMAT, allows_upgraded_log};
-use super::memory_gauge::MemoryGauge;
+use super::ledger::Ledger;
 use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::writes::{STATES, Space, Writes};
 
@@ -44,7 +44,7 @@ pub type Pair = (Bytes, Bytes);
 /// call fails, also those of views: nobody knows then what is on the disk, and
 /// the process must end.
 #[derive(Clone)]
-pub struct Disk(Log, Arc<MemoryGauge>);
+pub struct Disk(Log, Arc<Ledger>);
 
 impl Disk {
     /// Opens what a node has stored in a directory, which is created if it is missing.
@@ -167,28 +167,16 @@ impl Disk {
         self.0.is_full()
     }
 
-    /// Lets the store know how full the memory of its node is.
+    /// Gives the store the account of its node.
     #[doc(hidden)]
-    pub fn with_memory(self, gauge: Arc<MemoryGauge>) -> Disk {
-        Disk(self.0, gauge)
+    pub fn with_ledger(self, ledger: Arc<Ledger>) -> Disk {
+        Disk(self.0, ledger)
     }
 
-    /// The memory of its node.
+    /// Where the account of its node is kept.
     #[doc(hidden)]
-    pub fn memory(&self) -> &MemoryGauge {
+    pub fn ledger(&self) -> &Ledger {
         &self.1
-    }
-
-    /// Whether the disk or the memory is full.
-    #[doc(hidden)]
-    pub fn rejects_growth(&self) -> bool {
-        self.is_full() || self.memory().is_full()
-    }
-
-    /// Why it [rejects growth](Disk::rejects_growth).
-    #[doc(hidden)]
-    pub fn why_full(&self) -> &'static str {
-        if self.is_full() { "no space is left on its disk" } else { "its memory is full" }
     }
 
     /// Its log, for upkeep that does not concern the contents.

@@ -11,7 +11,8 @@ pub mod encoding;
 mod error;
 mod files;
 mod format;
-mod memory_gauge;
+mod ledger;
+mod occupancy;
 mod open_error;
 mod owner;
 mod sharing;
@@ -31,8 +32,6 @@ pub use durable_log::{Contents, RESERVE_BYTES, SimulatedDirectory, TornTail};
 pub use encoding::{decode, encode, encode_at, encode_behind, encoded_level};
 pub use error::StoreError;
 pub use files::{create_directory, replace_json, sync_directory};
-#[doc(hidden)]
-pub use memory_gauge::{MemoryGauge, MemoryStage};
 pub use open_error::{OpenError, STORE_FORMAT};
 pub use owner::{Owner, ReplicaIdentity, claim};
 pub use snapshot_content::{SnapshotReader, SnapshotWriter};
@@ -42,6 +41,8 @@ pub use snapshot_file::{
 pub use snapshot_receiver::{Received, SnapshotReceiver};
 pub use stopped::StoppedStore;
 pub use writes::{Space, Writes};
+#[doc(hidden)]
+pub use {durable_log::IndexMemory, ledger::Ledger};
 #[doc(hidden)]
 pub use {
     durable_log::without_waiting, snapshot_sink::SnapshotSink, snapshot_source::SnapshotSource,

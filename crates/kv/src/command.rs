@@ -1,6 +1,7 @@
 //! What a client may ask of one key.
 
 use bytes::Bytes;
+use room::{Cost, Effect};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -37,6 +38,19 @@ impl Command {
     /// True when the command never changes the record.
     pub fn is_read(&self) -> bool {
         matches!(self, Command::Get)
+    }
+
+    /// What it needs on a key whose name has this length.
+    #[doc(hidden)]
+    pub fn cost(&self, name_bytes: usize) -> Cost {
+        match self {
+            Command::Get => Cost::of(Effect::Frees),
+            Command::Delete | Command::CompareAndDelete(_) => Cost::dead_register(name_bytes),
+            Command::Update(_) | Command::CompareAndSwap(..) => Cost::of(Effect::Adds),
+            Command::Set(_) | Command::Create(_) | Command::Add(_) | Command::WriteVersion(_) => {
+                Cost::key(name_bytes)
+            }
+        }
     }
 
     /// How many bytes of value the command carries, those to compare with too.

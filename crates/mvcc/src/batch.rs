@@ -100,7 +100,7 @@ impl<'a, R: Rows> Batch<'a, R> {
     }
 
     fn query(&self, budget_bytes: usize) -> Query<'_> {
-        Query { index: &self.machine.index, rows: &self.rows, budget_bytes }
+        Query { index: &self.machine.index, rows: &self.rows, budget_bytes, spare_work_bytes: 0 }
     }
 
     /// Adds the row of the change at the next position.

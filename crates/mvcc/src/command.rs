@@ -7,10 +7,12 @@ use etcd_proto::{
     TxnRequest,
 };
 use prost::{Message, Oneof};
+use room::{Cost, Effect};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use crate::auth::{AuthChange, AuthCommand, Principal};
+use crate::cost::{self, LeaseOf};
 use crate::validation::{
     MAX_REQUEST_BYTES, RequestLimits, any_operation, check_key, check_put, require,
 };
@@ -192,6 +194,29 @@ impl Command {
         )
     }
 
+    /// What it needs of the memory. The lookups can only lower that.
+    #[doc(hidden)]
+    pub fn cost(&self, lease_of: LeaseOf) -> Cost {
+        match self {
+            Command::Put(put) => cost::of_put(put, lease_of),
+            Command::DeleteRange(delete) => cost::of_delete(delete, lease_of),
+            Command::Txn(txn) => cost::of_txn(txn, lease_of),
+            Command::Grant(_) => Cost::lease(),
+            // A restore is no flood: it goes on until the members are full.
+            Command::Import(_) => Cost::of(Effect::Adds),
+            Command::Auth(command) if command.may_grow() => Cost::of(Effect::Adds),
+            Command::Auth(_)
+            | Command::Compact(_)
+            | Command::Revoke(_)
+            | Command::Renew(_)
+            | Command::CountDown(_)
+            | Command::Skip(_)
+            | Command::Alarm(_)
+            | Command::Time(_)
+            | Command::Floor(_) => Cost::of(Effect::Frees),
+        }
+    }
+
     fn check(&self, size_bytes: usize, limits: RequestLimits) -> Result<(), Error> {
         let max_bytes = match self {
             Command::Txn(_) | Command::Put(_) | Command::DeleteRange(_) => limits.bytes,
@@ -245,14 +270,13 @@ impl Proposal {
             encoded.extend(OVERSIZED);
         }
         command.encode(&mut encoded);
-        let (may_grow, rewrites_value) = match command {
-            Command::Put(put) => (true, put.ignore_value),
-            Command::Txn(txn) => (
-                any_operation(txn, |it| matches!(it, Request::RequestPut(_))),
-                any_operation(txn, |it| matches!(it, Request::RequestPut(it) if it.ignore_value)),
-            ),
-            Command::Auth(command) => (command.may_grow(), false),
-            other => (matches!(other, Command::Grant(_) | Command::Import(_)), false),
+        let may_grow = command.cost(&mut |_| None).adds_data();
+        let rewrites_value = match command {
+            Command::Put(put) => put.ignore_value,
+            Command::Txn(txn) => {
+                any_operation(txn, |it| matches!(it, Request::RequestPut(it) if it.ignore_value))
+            }
+            _ => false,
         };
         Ok(Proposal { may_grow, rewrites_value, encoded: encoded.into() })
     }
@@ -333,6 +357,16 @@ impl Proposal {
     /// Whether it may add keys, values or leases, so that a full disk must reject it.
     pub fn may_grow(&self) -> bool {
         self.may_grow
+    }
+
+    /// Its effect, and what it needs of the quota. Changes of users take none of that.
+    #[doc(hidden)]
+    pub fn cost(&self) -> Cost {
+        match self.may_grow {
+            true if self.needs_access_control() => Cost::of(Effect::Adds),
+            true => Cost { quota_bytes: self.size_bytes() as u64, ..Cost::of(Effect::Adds) },
+            false => Cost::of(Effect::Frees),
+        }
     }
 
     /// Whether it may store values that it does not carry.

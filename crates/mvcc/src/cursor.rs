@@ -109,7 +109,8 @@ fn find_part(
         });
         let Some(scanned) = scanned else { break };
         let item_bytes: usize = found[known..].iter().map(|(key, _)| ITEM_BYTES + key.len()).sum();
-        query.charge(scanned * SCAN_BYTES + item_bytes)?;
+        query.charge(item_bytes)?;
+        query.charge_work(scanned * SCAN_BYTES)?;
     }
     Ok((found, next))
 }

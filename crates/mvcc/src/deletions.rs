@@ -96,7 +96,7 @@ impl SharedIndex {
             parts.extend((!span.end.is_empty()).then(|| Part::new(&chunk, &index)));
         }
         if !parts.is_empty() {
-            self.write().range_deletions.insert(position, parts.into());
+            self.write().add_range_deletion(position, parts.into());
         }
         count
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use packed::{KeyList, PrefixMap};
+use packed::{KeyList, PrefixMap, block_bytes, tree_entry_bytes};
 use smallvec::SmallVec;
 
 use crate::command::Lease;
@@ -32,6 +32,18 @@ pub struct Part {
     pub is_dense: bool,
 }
 
+/// What the parts of one deletion take, with their entry in the index.
+fn deletion_bytes(parts: &[Part]) -> usize {
+    let key_bytes: usize = parts.iter().map(|part| part.keys.memory_bytes()).sum();
+    let shared_bytes = block_bytes(2 * size_of::<usize>() + size_of_val(parts));
+    tree_entry_bytes::<Position, Arc<[Part]>>() + shared_bytes + key_bytes
+}
+
+/// A key's share of the memory of all keys.
+fn weight(key: &[u8]) -> u64 {
+    key.len() as u64 + 24
+}
+
 #[derive(Default)]
 pub struct Index {
     /// All keys, each with its [`Latest`].
@@ -43,6 +55,11 @@ pub struct Index {
     last_deletion: Position,
     /// The keys that each deletion of a range removed, in order. Its row does not list them.
     pub range_deletions: BTreeMap<Position, Arc<[Part]>>,
+    /// The sum of their [`deletion_bytes`].
+    pub range_deletion_bytes: usize,
+    /// The sum of the [`weight`] of all keys, and of the live ones.
+    pub key_weight: u64,
+    pub live_key_weight: u64,
     pub leases: Leases,
     pub times: Times,
     pub version_count: u64,
@@ -65,8 +82,10 @@ impl Index {
         let mut old = Version::default();
         let mut latest = Latest::default();
         let mut buffer = [0; LATEST_BYTES];
+        let mut is_known = false;
         self.keys.update(key, |stored| {
             let previous = stored.map(Latest::decode);
+            is_known = previous.is_some();
             old = previous.unwrap_or_default().version;
             latest = self
                 .older
@@ -76,11 +95,16 @@ impl Index {
         let new = latest.version;
         self.version_count += 1;
         self.size_bytes += new.size_bytes(key);
+        if !is_known {
+            self.key_weight += weight(key);
+        }
         if old.is_live() {
             self.live_bytes -= old.size_bytes(key);
+            self.live_key_weight -= weight(key);
         }
         if new.is_live() {
             self.live_bytes += new.size_bytes(key);
+            self.live_key_weight += weight(key);
         } else {
             self.last_deletion = position;
         }
@@ -106,10 +130,23 @@ impl Index {
         work::count(1);
         self.version_count -= 1;
         self.size_bytes -= oldest.size_bytes(key);
-        match oldest.position == latest.version.position {
-            true => self.keys.remove(key),
-            false => self.older.remove(latest, oldest.position),
+        if oldest.position == latest.version.position {
+            self.keys.remove(key);
+            self.key_weight -= weight(key);
+        } else {
+            self.older.remove(latest, oldest.position);
         }
+    }
+
+    pub fn add_range_deletion(&mut self, position: Position, parts: Arc<[Part]>) {
+        self.range_deletion_bytes += deletion_bytes(&parts);
+        self.range_deletions.insert(position, parts);
+    }
+
+    pub fn remove_range_deletion(&mut self, position: Position) -> Option<Arc<[Part]>> {
+        let parts = self.range_deletions.remove(&position)?;
+        self.range_deletion_bytes -= deletion_bytes(&parts);
+        Some(parts)
     }
 }
 

@@ -41,6 +41,11 @@ impl Leases {
         self.count() * LEASE_BYTES
     }
 
+    /// What the leases and their attachments have allocated.
+    pub fn memory_bytes(&self) -> (usize, usize) {
+        (self.table.memory_bytes(), self.attachments.memory_bytes())
+    }
+
     pub fn get(&self, id: i64) -> Option<Lease> {
         self.table.get([pack_id(id)]).map(unpack)
     }

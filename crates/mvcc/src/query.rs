@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use etcd_proto::event::EventType;
-use etcd_proto::range_request::{SortOrder, SortTarget};
+use etcd_proto::range_request::SortTarget;
 use etcd_proto::{Code, Error, Event, KeyValue, RangeRequest, RangeResponse};
 
 use crate::counts::Tally;
 use crate::index::{Key, SharedIndex};
 use crate::key_range::Span;
 use crate::rows::{self, Attributes, Position, Rows, Version};
+use crate::sorting::Order;
 use crate::validation::require;
 
 /// The default budget: the largest message that gRPC clients accept.
@@ -40,12 +41,21 @@ pub struct Query<'a> {
     pub rows: &'a dyn Rows,
     /// What is left. Work is counted in bytes too.
     pub budget_bytes: usize,
+    /// Work takes from this first, because it holds no memory.
+    pub spare_work_bytes: usize,
 }
 
 impl Query<'_> {
     pub fn charge(&mut self, bytes: usize) -> Result<(), Error> {
         self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or_else(over_budget)?;
         Ok(())
+    }
+
+    /// Charges for work that leaves nothing in memory.
+    pub fn charge_work(&mut self, bytes: usize) -> Result<(), Error> {
+        let spared_bytes = bytes.min(self.spare_work_bytes);
+        self.spare_work_bytes -= spared_bytes;
+        self.charge(bytes - spared_bytes)
     }
 
     pub fn read(&mut self, key: &[u8], version: Version) -> Result<KeyValue, Error> {
@@ -104,18 +114,16 @@ impl Query<'_> {
         before: Position,
     ) -> Result<RangeResponse, Error> {
         let limit = usize::try_from(range.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX);
-        let (target, descends) = (range.sort_target(), range.sort_order() == SortOrder::Descend);
-        let (wanted, returned) = match (range.count_only, target, descends) {
-            (true, ..) => (0, 0),
-            (false, SortTarget::Key, false) if range.keys_only => (limit.saturating_add(1), 0),
-            (false, SortTarget::Key, false) => (limit.saturating_add(1), limit),
-            (false, ..) => (usize::MAX, 0),
+        let order = Order::of(range);
+        // One more key shows whether there are more.
+        let wanted = limit.saturating_add(1);
+        let (mut found, count) = if range.count_only {
+            self.find(range, before, 0, 0)?
+        } else if order == Order::BY_KEY {
+            self.find(range, before, wanted, if range.keys_only { 0 } else { limit })?
+        } else {
+            self.find_sorted(range, before, order, wanted)?
         };
-        let (mut found, count) = self.find(range, before, wanted, returned)?;
-        self.sort(&mut found, target)?;
-        if descends {
-            found.reverse();
-        }
         let more = found.len() > limit;
         found.truncate(limit);
         if range.keys_only {
@@ -155,10 +163,9 @@ impl Query<'_> {
         let mut scan = self.index.scan(Span::new(&range.key, &range.range_end), before);
         while found.len() < wanted && !scan.is_done() {
             let mut bytes = 0;
-            scan.visit_while(|key, versions| {
+            let scanned = scan.visit_while(|key, versions| {
                 let version = versions.live_before(before);
                 count += usize::from(version.is_some());
-                bytes += SCAN_BYTES;
                 if let Some(version) = version.filter(|it| passes_filters(range, it.attributes)) {
                     bytes += ITEM_BYTES + key.len();
                     if found.len() < returned {
@@ -169,6 +176,7 @@ impl Query<'_> {
                 found.len() < wanted && bytes + value_bytes <= self.budget_bytes
             });
             self.charge(bytes)?;
+            self.charge_work(scanned.unwrap_or(0) * SCAN_BYTES)?;
             if value_bytes > self.budget_bytes {
                 return Err(over_budget());
             }
@@ -185,26 +193,57 @@ impl Query<'_> {
             while let Some(scanned) = scan.visit_chunk(|_, versions| {
                 count += usize::from(versions.live_before(before).is_some());
             }) {
-                self.charge(scanned * SCAN_BYTES)?;
+                self.charge_work(scanned * SCAN_BYTES)?;
             }
         }
         Ok(count)
     }
 
-    fn sort(&mut self, found: &mut Vec<(Key, Version)>, target: SortTarget) -> Result<(), Error> {
-        match target {
-            SortTarget::Key => {}
-            SortTarget::Version => found.sort_by_key(|(_, it)| it.attributes.version),
-            SortTarget::Create => found.sort_by_key(|(_, it)| it.attributes.create_revision),
-            SortTarget::Mod => found.sort_by_key(|(_, it)| it.attributes.mod_revision),
-            SortTarget::Value => {
-                let mut pairs =
-                    Vec::from_iter(self.values(found)?.into_iter().zip(found.drain(..)));
-                pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
-                found.extend(pairs.into_iter().map(|(_, item)| item));
+    /// The same in another order. It passes over the whole range, but keeps only the keys that may
+    /// still be among the first `wanted`.
+    fn find_sorted(
+        &mut self,
+        range: &RangeRequest,
+        before: Position,
+        order: Order,
+        wanted: usize,
+    ) -> Result<(Vec<(Key, Version)>, i64), Error> {
+        let reads_values = order.target == SortTarget::Value;
+        let value_bytes = |it: &Version| if reads_values { it.attributes.value_bytes } else { 0 };
+        let size = |(key, version): &(Key, Version)| ITEM_BYTES + key.len() + value_bytes(version);
+        let mut found = Vec::new();
+        let mut held_bytes = 0;
+        let mut count = 0;
+        let mut scan = self.index.scan(Span::new(&range.key, &range.range_end), before);
+        while !scan.is_done() {
+            let mut read_bytes = 0;
+            let scanned = scan.visit_while(|key, versions| {
+                let Some(version) = versions.live_before(before) else { return true };
+                count += 1;
+                if passes_filters(range, version.attributes) {
+                    let item = (Key::from_slice(key), version);
+                    held_bytes += size(&item);
+                    read_bytes += value_bytes(&version);
+                    found.push(item);
+                }
+                held_bytes <= self.budget_bytes
+            });
+            self.charge_work(scanned.unwrap_or(0) * SCAN_BYTES + read_bytes)?;
+            let is_over = held_bytes > self.budget_bytes;
+            // Sorting for only a few keys would take quadratic time.
+            let least_count = wanted.saturating_add(if is_over { wanted / 4 } else { wanted });
+            if found.len() > least_count {
+                order.keep_first(&mut found, wanted, self.rows)?;
+                held_bytes = found.iter().map(size).sum();
             }
+            require(held_bytes <= self.budget_bytes, over_budget())?;
         }
-        Ok(())
+        order.keep_first(&mut found, wanted, self.rows)?;
+        if order.descends {
+            found.reverse();
+        }
+        self.charge(found.iter().map(|(key, _)| ITEM_BYTES + key.len()).sum())?;
+        Ok((found, count))
     }
 
     /// Reads nothing unless all values fit the budget.

@@ -15,18 +15,31 @@ pub struct Reader {
     moment: Moment,
     rows: Box<dyn Rows + Send + Sync>,
     budget_bytes: usize,
+    spare_work_bytes: usize,
 }
 
 impl Reader {
     /// `rows` must not change, and must be no older than `moment`.
     pub fn new(moment: Moment, rows: impl Rows + Send + Sync + 'static) -> Self {
-        Reader { moment, rows: Box::new(rows), budget_bytes: MAX_BUDGET_BYTES }
+        Reader { moment, rows: Box::new(rows), budget_bytes: MAX_BUDGET_BYTES, spare_work_bytes: 0 }
     }
 
     /// Makes each read fail with [`over_budget`](crate::over_budget) rather than handle more than
     /// about this many bytes. The default and maximum is 2 GiB.
     pub fn set_budget(&mut self, bytes: usize) {
         self.budget_bytes = bytes.min(MAX_BUDGET_BYTES);
+    }
+
+    /// Makes the budget limit only what a read holds, and not the keys that it passes over.
+    #[doc(hidden)]
+    pub fn allow_long_scans(&mut self) {
+        self.spare_work_bytes = MAX_BUDGET_BYTES;
+    }
+
+    /// Fails as a read of this size would, if that exceeds the budget.
+    #[doc(hidden)]
+    pub fn check_budget(&self, bytes: usize) -> Result<(), Error> {
+        self.query().charge(bytes)
     }
 
     /// The newest readable revision.
@@ -84,6 +97,7 @@ impl Reader {
     }
 
     pub(crate) fn query(&self) -> Query<'_> {
-        Query { index: self.moment.index(), rows: &*self.rows, budget_bytes: self.budget_bytes }
+        let Reader { budget_bytes, spare_work_bytes, .. } = *self;
+        Query { index: self.moment.index(), rows: &*self.rows, budget_bytes, spare_work_bytes }
     }
 }

@@ -170,7 +170,7 @@ impl Step {
             if matches!(stored.change()?, Change::Delete { .. }) {
                 self.writes.push((stored.row, None));
                 // Freed outside the lock.
-                let parts = index.write().range_deletions.remove(&stored.position);
+                let parts = index.write().remove_range_deletion(stored.position);
                 self.examined += parts.map_or(0, |parts| parts.len());
             }
         }

@@ -51,6 +51,7 @@ impl Reader {
         let mut replay = self.replay(output);
         if count_reads(txn) > 1 {
             replay.query.budget_bytes = replay.query.budget_bytes.min(MAX_COMBINED_BYTES);
+            replay.query.spare_work_bytes = replay.query.spare_work_bytes.min(MAX_COMBINED_BYTES);
         }
         Ok(TxnResponse { header: header(output.revision), ..replay.txn(txn)? })
     }

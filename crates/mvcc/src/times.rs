@@ -34,6 +34,10 @@ impl Times {
         Ok(times)
     }
 
+    pub fn memory_bytes(&self) -> usize {
+        self.0.memory_bytes()
+    }
+
     /// Adds a mark for the next revision. It replaces one that no write has followed.
     pub fn push(&mut self, mark: TimeMark, writes: &mut Vec<RowWrite>) {
         writes.extend(self.0.insert(pack(mark)).map(|unused| (row(unpack(unused)), None)));

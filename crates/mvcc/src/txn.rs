@@ -62,7 +62,7 @@ impl<'a> Plan<'a> {
         while let Some(scanned) = scan.visit_chunk(|key, versions| {
             chunk.extend(versions.live_before(before).map(|it| (Key::from_slice(key), it)));
         }) {
-            query.charge(scanned * SCAN_BYTES)?;
+            query.charge_work(scanned * SCAN_BYTES)?;
             for (key, version) in chunk.drain(..) {
                 is_empty = false;
                 self.compared_bytes += COMPARED_KEY_BYTES;

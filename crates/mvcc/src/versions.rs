@@ -100,6 +100,10 @@ impl OlderVersions {
         Latest { version, ..latest }
     }
 
+    pub fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes()
+    }
+
     /// Stores an older version of a key.
     pub fn replace(&mut self, of: Latest, version: Version) {
         self.table.insert(pack(of.history, version));

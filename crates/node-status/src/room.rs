@@ -21,7 +21,8 @@ pub struct MemoryUse {
     /// Whether the clients that add the most are rejected.
     pub limits_clients: bool,
     pub is_full: bool,
-    /// While memory is low, the kind of data that has grown the most.
+    /// While memory is low, what takes the most of it: a kind of live data, or one of the
+    /// constants of this type.
     pub growing: Option<String>,
     /// While memory is low, the address of the client that adds the most, and its user.
     pub top_client: Option<String>,
@@ -29,6 +30,15 @@ pub struct MemoryUse {
 }
 
 impl MemoryUse {
+    /// Old versions and deleted keys.
+    pub const HISTORY: &str = "history";
+    /// Connections, and their requests and responses.
+    pub const CLIENTS: &str = "clients";
+    /// Other processes under the same limit.
+    pub const OTHER_PROCESSES: &str = "other processes";
+    /// Memory that the process holds, but no count explains.
+    pub const UNCOUNTED: &str = "uncounted";
+
     /// The line for the log and for `status`. `keeps_history` says that the node has v3 history,
     /// and does not discard it to make room.
     pub fn warning(&self, keeps_history: bool) -> Option<String> {
@@ -45,16 +55,40 @@ impl MemoryUse {
             self.used_bytes >> 20,
             self.limit_bytes >> 20
         );
-        line.extend(self.growing.iter().map(|kind| format!("; growing most: {kind}")));
+        let remedy = match self.growing.as_deref() {
+            Some(Self::CLIENTS) => {
+                "clients hold the most, with their connections and messages; `gryadkactl clients` \
+                 lists them; close connections or raise the limit"
+            }
+            Some(Self::OTHER_PROCESSES) => {
+                "other processes hold the most of its container or machine; stop them or raise \
+                 the limit"
+            }
+            Some(Self::UNCOUNTED) => {
+                "the most is neither data nor traffic; restart the node or raise the limit"
+            }
+            _ => return Some(line + &self.advice_on_data(keeps_history)),
+        };
+        line += "; ";
+        Some(line + remedy)
+    }
+
+    fn advice_on_data(&self, keeps_history: bool) -> String {
+        let mut text =
+            String::from_iter(self.growing.iter().map(|kind| format!("; growing most: {kind}")));
         if let Some(address) = &self.top_client {
             let user = self.top_user.as_ref().map(|user| format!("user {user:?} at "));
-            line += &format!("; adding most: {}{address}", user.unwrap_or_default());
+            text += &format!("; adding most: {}{address}", user.unwrap_or_default());
         }
-        line += "; raise the limit or delete data";
+        text += match self.growing.as_deref() {
+            // A delete only adds to the history.
+            Some(Self::HISTORY) => "; raise the limit",
+            _ => "; raise the limit or delete data",
+        };
         if keeps_history {
-            line += "; a compaction frees the v3 history but ends undo for it, and the \
+            text += "; a compaction frees the v3 history but ends undo for it, and the \
                      auto-compaction mode `fit` keeps as much as fits";
         }
-        Some(line)
+        text
     }
 }

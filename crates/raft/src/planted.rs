@@ -136,6 +136,15 @@ pub enum ShortcutBug {
     DeletesStaleStores,
     /// A stale member resumes from copies although that overwrites entries which only it holds.
     ResumesOverOwnEntries,
+    /// No room is set aside for deletes, and none is ever held back.
+    #[doc(hidden)]
+    DeletesAreFree,
+    /// A response takes its share, but nothing of the pool.
+    #[doc(hidden)]
+    SkipsPool,
+    /// The mode `fit` discards history for a shortage that other programs cause on one host.
+    #[doc(hidden)]
+    FitsAlone,
 }
 
 thread_local! {

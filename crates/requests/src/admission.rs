@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use disk::Ledger;
 use kv::Refusal;
 use tokio::time::Instant;
 
@@ -123,7 +124,10 @@ impl Admitter {
     /// Admits a scan of many keys that holds up to this many bytes.
     pub(crate) async fn scan_permit(&self, bytes: usize) -> Result<Permit, Refusal> {
         let deadline = Instant::now() + self.context.timeout();
-        let memory = self.context.memory().listings.reserve(bytes, deadline).await?;
+        let largest_bytes = self.context.accountant.ledger.largest_listing_bytes();
+        let pooled_bytes = Ledger::LISTING_COPIES * bytes.min(largest_bytes);
+        let listings = &self.context.memory().listings;
+        let memory = listings.reserve_with_pool(bytes, pooled_bytes, deadline).await?;
         let turn = self.queue.wait(deadline, self.listings.take(1)).await?;
         self.check_open()?;
         Ok(Permit::with_memory(turn, memory))

@@ -11,11 +11,11 @@ use config::{MemoryBudget, ReportedVersion};
 use kv::Refusal;
 use tokio::sync::oneshot;
 
+use crate::accountant::Accountant;
 use crate::clients::{Limit, Registry, SlowLog};
 use crate::clocks::Clocks;
 use crate::distances::Distances;
 use crate::environment::{Environment, System};
-use crate::headroom::Headroom;
 use crate::memory::{self, Memory};
 
 /// How long a command may take by default, and at most.
@@ -46,7 +46,7 @@ pub struct Context {
     pub clocks: Clocks,
     pub distances: Distances,
     memory: OnceLock<Memory>,
-    pub headroom: Arc<Headroom>,
+    pub accountant: Accountant,
     /// The watchers of all APIs.
     pub watchers: Limit,
     /// gRPC streams and waiting calls.
@@ -84,7 +84,7 @@ impl Context {
             slow_log: SlowLog::default(),
             distances: Distances::default(),
             memory: OnceLock::new(),
-            headroom: Arc::default(),
+            accountant: Accountant::default(),
             watchers: Limit::new(100_000),
             streams: Limit::new(65_536),
             codec_threads: Limit::with_unbounded_queue(4),

@@ -1,13 +1,16 @@
-//! The clocks, the randomness and the blocking threads of a node. A simulator supplies its own.
+//! The clocks, the randomness, the memory and the blocking threads of a node. A simulator supplies its own.
 //!
 //! Timeouts use tokio's clock instead, which a simulator pauses.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
+use raft::lock;
 use resp::pipeline::Pause;
+use room::Measurement;
 use rustix::time::{ClockId, clock_gettime};
 
+use crate::memory::meter::Meter;
 use crate::pauses;
 
 pub trait Environment: Send + Sync {
@@ -24,6 +27,9 @@ pub trait Environment: Send + Sync {
     fn thread_clock(&self) -> fn() -> Instant;
 
     fn fill_random(&self, bytes: &mut [u8]);
+
+    /// The limit of the memory and its use, if they are known.
+    fn memory(&self) -> Option<Measurement>;
 
     /// Starts work that may wait for a disk, or take long.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>);
@@ -55,6 +61,11 @@ impl Environment for System {
 
     fn fill_random(&self, bytes: &mut [u8]) {
         rand::fill(bytes);
+    }
+
+    fn memory(&self) -> Option<Measurement> {
+        static METER: LazyLock<Mutex<Meter>> = LazyLock::new(|| Meter::new().into());
+        lock(&METER).measure()
     }
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `context`, `environment` | what belongs to one node; its clocks, randomness and threads |
 //! | `clients`, `memory`, `admission` | who sends a request, and whether there is room for it |
-//! | `headroom` | how close the process is to its memory limit, and who may still add data |
+//! | `accountant`, `survey` | who may still add data; filling in the account of room |
 //! | `service`, `keyspace`, `subscription` | the raw and v2 keys on either protocol, and their watchers |
 //! | `v3` | etcd v3's keys, watches, leases, locks and logins |
 //! | `redis`, `registers` | the queues of Redis requests, and the CASPaxos commands that they become |
@@ -18,6 +18,8 @@
 //!
 //! Only the items that `gryadka` re-exports are a public API.
 
+#[doc(hidden)]
+pub mod accountant;
 #[doc(hidden)]
 pub mod admission;
 mod admission_limit;
@@ -34,8 +36,6 @@ pub mod environment;
 mod failed_proposals;
 #[doc(hidden)]
 pub mod handoff;
-#[doc(hidden)]
-pub mod headroom;
 #[doc(hidden)]
 pub mod keyspace;
 mod local_view;
@@ -58,6 +58,8 @@ pub mod registers;
 pub mod service;
 #[doc(hidden)]
 pub mod subscription;
+#[doc(hidden)]
+pub mod survey;
 #[doc(hidden)]
 pub mod v3;
 mod warning;

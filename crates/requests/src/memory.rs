@@ -1,13 +1,19 @@
 //! The memory that requests, responses and events in transit may hold.
 //!
-//! One total per node is divided into fixed shares, so that no kind of load can take another's
-//! memory. Work reserves its bytes in one step before it allocates them, and waits for its
-//! client's turn if its share is used up. Nothing waits for a share while holding part of it, and work
-//! that needs several takes them in the order requests, responses, listings. So waiting cannot
-//! deadlock.
+//! Work reserves its bytes before it allocates them, and waits for its client's turn if they are
+//! not free.
+//!
+//! All responses, listings and pages of history take from one *pool*, which is what the stored data
+//! leaves of the memory. The account of room sets its size. Requests only make the pool smaller, and
+//! never wait for it, because they wait for their responses.
+//!
+//! One total per node is also divided into fixed *shares*, so that no kind of load can take another's
+//! memory. Nothing waits for a share while holding part of it or of the pool, and work that needs
+//! several takes them in the order requests, responses, listings, pool. So waiting cannot deadlock.
 
 mod budget;
 pub(crate) mod machine;
+pub(crate) mod meter;
 mod outgoing;
 mod queue;
 mod read_steps;
@@ -15,16 +21,19 @@ mod spool;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use config::MemoryBudget;
 use kv::Refusal;
+use room::Traffic;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 pub use self::budget::{Budget, Reservation};
 pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
+pub use self::read_steps::Encoding;
 pub(crate) use self::read_steps::ReadSteps;
 pub use self::spool::Spool;
 use crate::clients::Registry;
@@ -35,10 +44,16 @@ pub const SMALL_BYTES: usize = 16 << 10;
 /// How long a v3 response may wait for memory. A client's own deadline ends the wait earlier.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_DEFAULT_BYTES: u64 = 1 << 30;
+/// Large reservations leave this much of the pool to small ones, or a sixteenth if that is more.
+const KEPT_FOR_SMALL_BYTES: usize = 2 << 20;
 
 /// The shares of a node.
 pub struct Memory {
     pub total_bytes: u64,
+    /// All responses, listings and pages of history, until they have been sent.
+    pub pool: Arc<Budget>,
+    /// What one reservation can get of the pool while nothing else is in transit.
+    largest_bytes: AtomicUsize,
     /// Large client requests, from their first bytes until they have been executed.
     pub requests: Arc<Budget>,
     /// Bytes that already exist and wait for another share, or for their stream's handler.
@@ -69,6 +84,7 @@ impl Memory {
             let bytes = (total_bytes / 32 * thirty_seconds).try_into().unwrap_or(usize::MAX);
             Budget::new(name, bytes, clients.clone())
         };
+        let pool = Arc::new(Budget::new("pool", usize::MAX, clients.clone()));
         Memory {
             total_bytes,
             requests: share("requests", 5).with_room_for_small().into(),
@@ -76,12 +92,14 @@ impl Memory {
             renewals: share("renewals", 1).into(),
             watch_requests: share("watch_requests", 1).into(),
             peers: share("peers", 4).into(),
-            read_responses: share("read_responses", 7).into(),
-            write_responses: share("write_responses", 2).into(),
-            listings: share("listings", 4).into(),
+            read_responses: share("read_responses", 7).within(&pool).into(),
+            write_responses: share("write_responses", 2).within(&pool).into(),
+            listings: share("listings", 4).within(&pool).into(),
             v2_watchers: share("v2_watchers", 4).into(),
-            v3_watchers: share("v3_watchers", 2).into(),
+            v3_watchers: share("v3_watchers", 2).within(&pool).into(),
             spool: Spool::new(),
+            pool,
+            largest_bytes: usize::MAX.into(),
         }
     }
 
@@ -100,9 +118,28 @@ impl Memory {
         ]
     }
 
-    /// What all shares hold now.
-    pub(crate) fn used_bytes(&self) -> u64 {
-        self.shares().map(|share| share.used_bytes() as u64).iter().sum()
+    /// What is reserved now.
+    pub(crate) fn traffic(&self) -> Traffic {
+        let Memory { requests, backlog, renewals, watch_requests, peers, v2_watchers, .. } = self;
+        let queued = [requests, backlog, renewals, watch_requests, peers, v2_watchers];
+        Traffic {
+            queued_bytes: queued.iter().map(|share| share.used_bytes() as u64).sum(),
+            pooled_bytes: self.pool.used_bytes() as u64,
+            connection_bytes: 0,
+        }
+    }
+
+    /// Gives the pool the size that the account leaves for it.
+    pub(crate) fn resize_pool(&self, memory: &room::Memory) {
+        let [bytes, idle_bytes] = [memory.pool_bytes(), memory.idle_pool_bytes()]
+            .map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        self.pool.resize(bytes, large_part(bytes));
+        self.largest_bytes.store(large_part(idle_bytes), Relaxed);
+    }
+
+    /// What one reservation can get of the pool while nothing else is in transit.
+    pub(crate) fn largest_bytes(&self) -> usize {
+        self.largest_bytes.load(Relaxed)
     }
 
     /// Logs the total, and warns if the machine has less.
@@ -125,7 +162,8 @@ impl Memory {
 
     /// The total and the state of each share, for the metrics.
     pub fn describe(&self) -> Value {
-        let shares = self.shares().map(|share| (share.name().to_owned(), share.describe()));
+        let shares = self.shares().into_iter().chain([&*self.pool]);
+        let shares = shares.map(|share| (share.name().to_owned(), share.describe()));
         json!({ "totalBytes": self.total_bytes, "shares": Map::from_iter(shares) })
     }
 
@@ -141,9 +179,13 @@ impl Memory {
             return Ok(memory);
         }
         let _waiting = self.backlog.try_reserve(bytes).ok_or_else(|| self.backlog.reject())?;
-        memory.shrink_to(0);
-        memory.budget().reserve(bytes, deadline).await
+        memory.replace(bytes, deadline).await
     }
+}
+
+/// The part of a pool of this size that large reservations may take.
+fn large_part(pool_bytes: usize) -> usize {
+    pool_bytes - (pool_bytes / 16).max(KEPT_FOR_SMALL_BYTES.min(pool_bytes / 3))
 }
 
 pub(crate) fn total_for(setting: Option<MemoryBudget>) -> u64 {

@@ -12,10 +12,10 @@ use identity::{FeatureLevel, RestoreMark};
 use kv::v2::Ttl;
 use kv::{Answer, Command, Key, MAX_VALUE_BYTES, Record, Refusal, Submission};
 use resp::{State, Swap, Write};
+use room::Cost;
 
 use self::translation::Translation;
 use crate::admission::{Admission, Admitter};
-use crate::headroom::census;
 
 /// Older proposers would restart a countdown at every write that keeps it.
 const NEEDED_LEVEL: FeatureLevel = FeatureLevel::new(3);
@@ -93,8 +93,11 @@ impl Registers {
         write: Write,
     ) -> Result<Swap, Refusal> {
         let bytes = value_bytes(&write)?;
-        if expected.is_none() && adds_data(&State::default(), &write) {
-            self.admitter.context.headroom.admit(census::of_key(key.as_str()))?;
+        let accountant = &self.admitter.context.accountant;
+        if expected.is_none() {
+            accountant.admit(cost_of(&key, &State::default(), &write))?;
+        } else if write == Write::Delete && accountant.account().holds_back_deletes() {
+            accountant.admit(cost_of(&key, &Box::pin(self.read(key.clone())).await?, &write))?;
         }
         let accepts_absent = write == Write::Delete && expected.is_none();
         let (command, lifetime) = self.translation().swap(write, expected);
@@ -116,16 +119,17 @@ impl Registers {
         size_bytes: usize,
         change: impl Fn(State, u64) -> Option<Write> + Send + Sync + 'static,
     ) -> Result<(State, State), Refusal> {
-        let headroom = &self.admitter.context.headroom;
-        let key_bytes = census::of_key(key.as_str());
-        let is_limited = headroom.limits_clients();
+        let accountant = &self.admitter.context.accountant;
+        let key_bytes = Cost::key(key.as_str().len()).live_bytes;
+        let account = accountant.account();
+        let is_limited = account.limits_clients() || account.holds_back_deletes();
         if is_limited {
             // A read decides, because even a round that changes nothing would create a register.
             let state = Box::pin(self.read(key.clone())).await?;
             if state.ttl_ms.is_none()
-                && change(state.clone(), 0).is_some_and(|write| adds_data(&state, &write))
+                && let Some(write) = change(state.clone(), 0)
             {
-                headroom.admit(key_bytes)?;
+                accountant.admit(cost_of(&key, &state, &write))?;
             }
         }
         let change = Arc::new(change);
@@ -147,7 +151,7 @@ impl Registers {
         let has_grown = before.value.is_none() && after.value.is_some()
             || before.ttl_ms.is_none() && after.ttl_ms.is_some();
         if has_grown && !is_limited {
-            headroom.count(key_bytes);
+            accountant.count(key_bytes);
         }
         if before.index == after.index
             && let Some(skipped) = change(before.clone(), 0)
@@ -226,13 +230,18 @@ fn to_state(record: Record, ttl: Option<Ttl>) -> State {
     State { value: record.value, index: record.modified_index, ttl_ms }
 }
 
-/// Whether a write to a key without a TTL creates the key or gives it a TTL.
-fn adds_data(state: &State, write: &Write) -> bool {
+/// What a write needs of the memory. A key with a TTL has all that it can need, and deleting it
+/// frees more than that takes.
+fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
+    let name_bytes = key.as_str().len();
+    let exists = state.value.is_some();
     match write {
-        Write::Set(_, resp::Lifetime::Millis(_)) => true,
-        Write::Set(..) => state.value.is_none(),
-        Write::Renew(_) => state.value.is_some(),
-        Write::Delete => false,
+        _ if state.ttl_ms.is_some() => Cost::default(),
+        Write::Set(_, resp::Lifetime::Millis(_)) => Cost::key(name_bytes),
+        Write::Set(..) if !exists => Cost::key(name_bytes),
+        Write::Renew(_) if exists => Cost::key(name_bytes),
+        Write::Delete if exists => Cost::dead_register(name_bytes),
+        Write::Set(..) | Write::Renew(_) | Write::Delete => Cost::default(),
     }
 }
 

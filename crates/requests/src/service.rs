@@ -27,7 +27,6 @@ use tokio::sync::oneshot;
 use crate::admission::{self, Admission, Admitter};
 use crate::context::{self, Context};
 use crate::handoff::Handoff;
-use crate::headroom::census;
 use crate::keyspace::Keyspace;
 use crate::local_view::{LocalView, MemberView};
 use crate::permit::Permit;
@@ -191,7 +190,7 @@ impl Service {
         timeout: Duration,
     ) -> Result<Answer, Refusal> {
         let submission = submission.into();
-        self.context().headroom.admit(census::of_command(&key, &submission.command))?;
+        self.admit_cost(key.as_str(), submission.command.cost(key.as_str().len())).await?;
         let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
         self.send(key, submission, admission).await
     }

@@ -1,5 +1,6 @@
 //! The etcd v3 keyspace of a Raft replica, as the services use it.
 
+mod accounting;
 mod auth;
 mod auto_compaction;
 mod contenders;
@@ -52,6 +53,7 @@ use crate::clients::Holder;
 use crate::context::Context;
 use crate::failed_proposals::FAILED_PROPOSALS;
 use crate::handoff::{self, Handoff, Inbox};
+use crate::memory::{Encoding, Reserved};
 use crate::permit::Permit;
 use crate::raft_loop::RaftLoop;
 
@@ -69,6 +71,8 @@ const MAX_TIMED_KEYS: u64 = 1_000_000;
 pub struct V3 {
     member: Arc<Member>,
     caller: Caller,
+    /// How its caller sends the responses.
+    encoding: Encoding,
 }
 
 /// Whose permissions apply.
@@ -160,7 +164,15 @@ impl V3 {
             awaited_bytes: AtomicU64::default(),
             etcd,
         };
-        (V3 { member: Arc::new(member), caller: Caller::Member }, inbox)
+        (
+            V3 { member: Arc::new(member), caller: Caller::Member, encoding: Encoding::Protobuf },
+            inbox,
+        )
+    }
+
+    /// The same handle for a caller that sends its responses in this form.
+    pub fn with_encoding(self, encoding: Encoding) -> V3 {
+        V3 { encoding, ..self }
     }
 
     pub fn raft(&self) -> &RaftLoop {
@@ -206,12 +218,22 @@ impl V3 {
         self.readmit_login().await
     }
 
-    /// Reads leases linearizably, on the blocking pool because their lists may be long.
-    pub async fn read_leases<T: Send + 'static>(
+    /// Reads one lease linearizably.
+    pub async fn read_lease<T: Send + 'static>(
         &self,
-        read: impl Fn(&Reader) -> T + Send + Sync + 'static,
-    ) -> Result<T, Error> {
-        self.read_blocking(self.prepare_read(false).await?, move |reader| Ok(read(reader))).await
+        read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Result<Reserved<T>, Error> {
+        self.read(self.prepare_read(false).await?, &self.context().memory().read_responses, read)
+            .await
+    }
+
+    /// The same for a list of leases or of their keys, which must check its reader's budget.
+    pub async fn list_leases<T: Send + 'static>(
+        &self,
+        read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Result<Reserved<T>, Error> {
+        drop(self.prepare_read(false).await?);
+        self.read_large(&self.context().memory().read_responses, Arc::new(read)).await
     }
 
     fn context(&self) -> &Context {
@@ -226,7 +248,7 @@ impl V3 {
     fn prepare(&self, command: &Command) -> Result<Proposal, Error> {
         let proposal = Proposal::within(command, self.request_limits())
             .map_err(|error| self.with_real_limit(command, error))?;
-        match self.admit_growth(command) {
+        match self.admit_cost(command) {
             Err(error) if !self.replica().unblocks_compaction(&proposal) => Err(error),
             _ => Ok(proposal),
         }
@@ -241,10 +263,6 @@ impl V3 {
             return error;
         }
         Error::new(error.code(), format!("{error}; --max-request-bytes is capped at {bytes}"))
-    }
-
-    fn admit_growth(&self, command: &Command) -> Result<(), Error> {
-        self.context().headroom.admit(self.growth_bytes(command)).map_err(v3_error)
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {

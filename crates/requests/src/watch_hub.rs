@@ -62,8 +62,7 @@ impl WatchHub {
     pub fn publish(&self, events: Vec<Event>) {
         let (mut shared, now) = (lock(&self.0), SystemTime::now());
         let batch = LazyCell::new(|| Notify::new(&events));
-        let max_bytes =
-            shared.context.headroom.gauge.largest_response_bytes().min(MAX_BACKLOG_BYTES);
+        let max_bytes = (shared.context.memory().largest_bytes() / 2).min(MAX_BACKLOG_BYTES);
         for (actor, status) in shared.actors.values() {
             if !status.has_watchers.load(Relaxed) || status.has_gap.load(Relaxed) {
                 continue;

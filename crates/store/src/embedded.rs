@@ -78,7 +78,7 @@ impl EmbeddedStore {
         membership.id = id;
         membership.open(drawn);
         let mut registers = DiskRegisters {
-            known: Cache::new(disk.memory().cache_bytes(KNOWN_BYTES)),
+            known: Cache::new(disk.ledger().cache_bytes(KNOWN_BYTES)),
             disk,
             directory: directory.into(),
             writes: Writes::default(),

@@ -156,7 +156,7 @@ impl Proposer {
         let deadline = self.now() + timeout;
         let (retries_until, retries_at) = (deadline, None);
         let under_way = ListingUnderWay {
-            listing: listing.with_limit(context().headroom.gauge.largest_listing_bytes()),
+            listing: listing.with_limit(context().accountant.ledger.largest_listing_bytes()),
             answer,
             timeout,
             deadline,

@@ -10,11 +10,12 @@ use futures::{StreamExt, stream};
 use mvcc::{Reader, Rights};
 use requests::clients;
 use requests::clients::audit::{self, Action};
-use requests::v3::v3_error;
+use requests::memory::Reserved;
+use requests::v3::{V3, v3_error};
 
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
-use crate::grpc::codec::offload;
+use crate::grpc::codec::{WithMemory, offload};
 
 /// Renewals that have arrived together are authorized and admitted in batches of up to this many.
 const BATCH_RENEWALS: usize = 256;
@@ -75,54 +76,49 @@ async fn renew(
 pub async fn time_to_live(
     call: Call,
     LeaseTimeToLiveRequest { id, keys: with_keys }: LeaseTimeToLiveRequest,
-) -> Result<LeaseTimeToLiveResponse, Error> {
-    let v3 = call.v3().clone();
-    let read = move |reader: &Reader| {
+) -> Result<WithMemory<LeaseTimeToLiveResponse>, Error> {
+    let read = move |v3: &V3, reader: &Reader| {
+        let mut keys = Vec::new();
         if with_keys {
-            check_room(
-                &v3,
-                reader.iter_lease_keys(id).map(|key| key.len() + size_of::<Bytes>()).sum(),
-            )?;
+            let sizes = reader.iter_lease_keys(id).map(|key| key.len() + size_of::<Bytes>());
+            reader.check_budget(sizes.sum())?;
+            keys = reader.lease_keys(id);
         }
-        let keys = if with_keys { reader.lease_keys(id) } else { Vec::new() };
         check_keys(v3.rights(reader.auth())?, &keys).map(|()| (reader.lease(id), keys))
     };
-    let (lease, keys) = call.v3().read_leases(read).await??;
+    let Reserved { value: (lease, keys), memory } = match with_keys {
+        true => call.v3().list_leases(read).await?,
+        false => call.v3().read_lease(read).await?,
+    };
     keys.iter().try_for_each(|key| call.authorize(Role::Read, key, &[]))?;
     let (ttl, granted_ttl) = match lease {
         Some(lease) => (call.v3().leases().timers.remaining(&lease).as_secs() as i64, lease.ttl),
         None => (-1, 0),
     };
-    Ok(LeaseTimeToLiveResponse { header: Some(call.header()), id, ttl, granted_ttl, keys })
+    let value = LeaseTimeToLiveResponse { header: Some(call.header()), id, ttl, granted_ttl, keys };
+    Ok(WithMemory(Reserved { value, memory }))
 }
 
-/// Rejects a response of this size if the free memory would not hold it.
-fn check_room(v3: &requests::v3::V3, bytes: usize) -> Result<(), Error> {
-    if bytes <= v3.replica().state().disk().memory().largest_response_bytes() {
-        return Ok(());
-    }
-    let why = "the response is too large for this member's free memory";
-    Err(Error::new(etcd_proto::Code::ResourceExhausted, why))
-}
-
-pub async fn leases(call: Call, _: LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Error> {
-    /// The memory that a lease takes while it is sorted.
-    const LISTED_LEASE_BYTES: usize = 40;
-    let v3 = call.v3().clone();
-    let read = move |reader: &Reader| {
+pub async fn leases(
+    call: Call,
+    _: LeaseLeasesRequest,
+) -> Result<WithMemory<LeaseLeasesResponse>, Error> {
+    /// Half of what a lease takes while it is sorted. The room for the encoding holds the rest.
+    const LISTED_LEASE_BYTES: usize = 20;
+    let read = |v3: &V3, reader: &Reader| {
         let rights = v3.rights(reader.auth())?;
-        check_room(&v3, v3.status().leases as usize * LISTED_LEASE_BYTES)?;
+        reader.check_budget(v3.status().leases as usize * LISTED_LEASE_BYTES)?;
         let mut leases = reader.leases();
         if !rights.is_root() {
             let mut keys = leases.iter().flat_map(|it| reader.iter_lease_keys(it.id));
             keys.try_for_each(|key| rights.check_read(&key, &[]))?;
         }
         v3.leases().timers.sort_by_expiry(&mut leases);
-        Ok::<_, Error>(leases)
+        Ok(Vec::from_iter(leases.iter().map(|lease| LeaseStatus { id: lease.id })))
     };
-    let leases = call.v3().read_leases(read).await??;
-    let leases = leases.iter().map(|lease| LeaseStatus { id: lease.id }).collect();
-    Ok(LeaseLeasesResponse { header: Some(call.header()), leases })
+    let Reserved { value: leases, memory } = call.v3().list_leases(read).await?;
+    let value = LeaseLeasesResponse { header: Some(call.header()), leases };
+    Ok(WithMemory(Reserved { value, memory }))
 }
 
 fn check_keys(rights: Rights, keys: &[Bytes]) -> Result<(), Error> {

@@ -10,7 +10,6 @@ use node_status::{
 };
 use requests::V3;
 use requests::context::context;
-use requests::headroom::disk_room_bytes;
 use serde_json::{Map, Value, json};
 
 use super::redundancy;
@@ -113,7 +112,7 @@ async fn status(state: &ClientState) -> NodeStatus {
         clock_lead_ms: context().clocks.leads(state.etcd().is_etcd),
         memory: context().memory().describe(),
         disk: describe_disk(state),
-        memory_use: context().headroom.describe(),
+        memory_use: context().accountant.describe(),
         room: describe_room(state),
         repair: health_checks::describe(state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
@@ -152,8 +151,8 @@ async fn status(state: &ClientState) -> NodeStatus {
 fn describe_room(state: &ClientState) -> Room {
     let in_quota = |v3: V3| Some(v3.quota_bytes()?.saturating_sub(v3.status().size_bytes));
     Room {
-        memory_bytes: context().headroom.room_bytes(),
-        disk_bytes: state.disk.as_ref().and_then(disk_room_bytes),
+        memory_bytes: context().accountant.account().memory_room_bytes(),
+        disk_bytes: state.disk.as_ref().and_then(|disk| disk.room_bytes()),
         quota_bytes: state.service.v3().and_then(in_quota),
     }
 }

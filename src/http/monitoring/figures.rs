@@ -14,6 +14,7 @@ use node_status::{NodeStatus, ProposerStatus, ReplicaStatus, read};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, GaugeVec, Opts, TextEncoder};
+use requests::context::context;
 use serde_json::{Value, json};
 
 use super::{debug, health};
@@ -72,6 +73,10 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     let protocol = status.protocol.as_str().unwrap_or_default();
     all["build"] = json!({ status.node: { status.release: { protocol: 1 } } });
     all["addressProblemCount"] = status.address_problems.len().into();
+    all["account"] = context().accountant.figures();
+    if let Some(start_ms) = status.v3.and_then(|v3| v3.history_start_ms) {
+        all["v3"]["historyAgeMs"] = (context().environment.unix_ms() - start_ms).max(0).into();
+    }
     // The fields of a foreign `LocalView` are in the JSON only.
     if let ReplicaStatus { id: Some(id), leader, .. } = read(&all) {
         all["hasLeader"] = leader.is_some().into();
@@ -179,6 +184,7 @@ const fn figure(
 }
 
 const SHARE: &[&str] = &["share"];
+const LIMIT: &[&str] = &["limit"];
 const SHARD: &[&str] = &["shard"];
 const ACCEPTOR: &[&str] = &["shard", "acceptor"];
 
@@ -212,10 +218,16 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_memory_low", "memoryUse/isLow", &[], "1 if the process is approaching its memory limit."),
     figure(Kind::Gauge, "gryadka_memory_limits_clients", "memoryUse/limitsClients", &[], "1 if memory is so low that the clients that add the most are rejected."),
     figure(Kind::Gauge, "gryadka_memory_full", "memoryUse/isFull", &[], "1 if the node takes no new data because its memory is full."),
-    figure(Kind::Gauge, "gryadka_memory_growing_info", "memoryUse/growing/*", &["kind"], "While memory is low, 1 for the kind of data that has grown the most."),
+    figure(Kind::Gauge, "gryadka_memory_growing_info", "memoryUse/growing/*", &["kind"], "While memory is low, 1 for what takes the most of it."),
     figure(Kind::Gauge, "gryadka_memory_top_client_info", "memoryUse/topClient/*", &["client"], "While memory is low, 1 for the address of the client that adds the most."),
     figure(Kind::Gauge, "gryadka_memory_room_bytes", "room/memoryBytes", &[], "Memory left until the first writes are rejected."),
     figure(Kind::Gauge, "gryadka_disk_room_bytes", "room/diskBytes", &[], "Disk space left until writes are rejected."),
+    figure(Kind::Gauge, "gryadka_memory_counted_bytes", "account/countedBytes", &[], "Memory of the process by its own account: data, history, caches and traffic."),
+    figure(Kind::Gauge, "gryadka_memory_traffic_bytes", "account/trafficBytes", &[], "The part of it that connections and messages in transit hold."),
+    figure(Kind::Gauge, "gryadka_room_live_bytes", "account/limits/*/liveBytes", LIMIT, "What live data takes of the quota, the memory or the disk."),
+    figure(Kind::Gauge, "gryadka_room_history_bytes", "account/limits/*/historyBytes", LIMIT, "What history takes of it."),
+    figure(Kind::Gauge, "gryadka_room_target_bytes", "account/limits/*/targetBytes", LIMIT, "In the compaction mode fit, the sum of both that compactions aim for."),
+    figure(Kind::Gauge, "gryadka_room_wall_bytes", "account/limits/*/wallBytes", LIMIT, "In the compaction mode fit, the sum of both that is never to be reached."),
     figure(Kind::Gauge, "gryadka_member_full", "redundancy/members/*/isFull", &["member"], "1 for an acceptor or voter whose disk or memory is known to be full."),
     figure(Kind::Gauge, "gryadka_log_segments", "disk/segments", &[], "Segment files in the store."),
     figure(Kind::Gauge, "gryadka_log_written_bytes", "disk/writtenBytes", &[], "Size of the store, including data that compaction will remove."),
@@ -288,6 +300,7 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_v3_keys", "v3/keys", &[], "Live v3 keys."),
     figure(Kind::Gauge, "gryadka_v3_versions", "v3/versions", &[], "Stored versions of v3 keys, including history and tombstones."),
     figure(Kind::Time, "gryadka_v3_history_start_timestamp_seconds", "v3/historyStartMs", &[], "The earliest time that undo can reach."),
+    figure(Kind::Time, "gryadka_v3_history_age_seconds", "v3/historyAgeMs", &[], "The age of the oldest revision, which is how far back undo can reach."),
     figure(Kind::Gauge, "gryadka_v3_fits_history", "v3/fitsHistory", &[], "1 if automatic compaction keeps as much history as fits."),
     figure(Kind::Gauge, "gryadka_v3_leases", "v3/leases", &[], "Active v3 leases."),
     figure(Kind::Counter, "etcd_debugging_server_lease_expired_total", "v3/expiredLeases", &[], "Expired v3 leases."),

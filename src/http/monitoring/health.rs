@@ -86,7 +86,7 @@ async fn checks(checked: Result<(), Refusal>, state: &ClientState) -> HttpRespon
         true => "[-]disk full: changes are refused".into(),
         false => "[+]disk ok".into(),
     });
-    if context().headroom.gauge.is_full() {
+    if context().accountant.is_memory_full() {
         lines.push("[-]memory full: new data is rejected".into());
     }
     if state.chaos.is_in_force() {
@@ -117,7 +117,7 @@ fn with_troubles(mut shown: Value, ClientState { disk, chaos, .. }: &ClientState
     if disk.as_ref().is_some_and(Disk::is_full) {
         shown["disk"] = "full".into();
     }
-    if context().headroom.gauge.is_full() {
+    if context().accountant.is_memory_full() {
         shown["memory"] = "full".into();
     }
     if chaos.is_in_force() {

@@ -9,17 +9,22 @@ use super::{NOT_A_NODE, PeerState};
 use crate::actors::Countdowns;
 use crate::http::resources::otherwise;
 use crate::operations::AcceptorAdmin;
-use crate::rpc::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, MEMORY_PATH, REACH_PATH, decode, encode};
+use crate::rpc::{
+    BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, MEMORY_PATH, REACH_PATH, ROOM_PATH, decode, encode,
+};
 use crate::serving::body;
 use crate::tls::Caller;
 
 /// Enough for a key and the name of a cluster.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// Adds the route that both protocols have.
-pub fn add_memory(config: &mut web::ServiceConfig) {
-    let resource = web::resource(MEMORY_PATH).route(web::post().to(memory));
-    config.service(resource.default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
+/// Adds the routes that both protocols have.
+pub fn add_room(config: &mut web::ServiceConfig) {
+    for (path, route) in [(MEMORY_PATH, web::post().to(memory)), (ROOM_PATH, web::post().to(room))]
+    {
+        let resource = web::resource(path).route(route);
+        config.service(resource.default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
+    }
 }
 
 /// Adds CASPaxos's routes to a peer listener.
@@ -58,7 +63,15 @@ async fn memory(
     payload: web::Payload,
     state: web::Data<PeerState>,
 ) -> HttpResponse {
-    respond(&request, payload, &state, async |()| Some(context().headroom.report())).await
+    respond(&request, payload, &state, async |()| Some(context().accountant.report().memory)).await
+}
+
+async fn room(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<PeerState>,
+) -> HttpResponse {
+    respond(&request, payload, &state, async |()| Some(context().accountant.report())).await
 }
 
 fn acceptors(request: &HttpRequest) -> &AcceptorAdmin {

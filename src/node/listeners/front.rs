@@ -196,7 +196,7 @@ fn site(
                 config.app_data(state.clone()).app_data(disk.clone()).app_data(replica.clone());
                 member_list::add(config, replica.clone(), cluster.clone(), charter.clone());
                 http::peer_routes(config);
-                http::inquiries::add_memory(config);
+                http::inquiries::add_room(config);
             }));
             // Any certificate of the peers' CA may speak for any member.
             Site { guard, names_callers: false, ..Site::new(address, is_tls, routes) }

@@ -28,6 +28,8 @@ pub async fn read<E: From<Refusal>>(
         let deadline = *deadline.get_or_insert_with(|| Instant::now() + Service::TIMEOUT);
         // The margin allows for data that grows meanwhile.
         memory = context().memory().read_responses.reserve(bytes + bytes / 8, deadline).await?;
+        // The read may wait for the pool itself.
+        memory.release_pool();
     }
 }
 

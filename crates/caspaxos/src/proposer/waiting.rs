@@ -134,8 +134,7 @@ impl Pending {
 
     fn adds_data(&self, current: &Version) -> bool {
         let adds = |command: &Command, lifetime: Lifetime| {
-            !lifetime.is_refresh()
-                && !matches!(command, Command::Get | Command::Delete | Command::CompareAndDelete(_))
+            !lifetime.is_refresh() && command.cost(0).adds_data()
         };
         match &self.intent {
             Intent::Computed(function) => {

@@ -1,6 +1,7 @@
 //! A write of the v2 API.
 
 use bytes::Bytes;
+use room::{Cost, Effect};
 use serde::{Deserialize, Serialize};
 
 use super::Action;
@@ -114,6 +115,18 @@ impl Write {
     pub fn only_refreshes(&self) -> bool {
         use Operation::{CompareAndSwap, Set, Update};
         self.refresh && matches!(self.operation, Set | Update | CompareAndSwap(_))
+    }
+
+    /// What it needs.
+    #[doc(hidden)]
+    pub fn cost(&self) -> Cost {
+        if self.only_refreshes() {
+            return Cost::of(Effect::Rewrites);
+        }
+        if self.recursive && self.operation == Operation::Delete {
+            return Cost::of(Effect::FreesMany);
+        }
+        self.operation.command(Bytes::new()).cost(self.name.len())
     }
 
     /// Whether it is a refresh that is small enough for the capacity reserved for renewals.

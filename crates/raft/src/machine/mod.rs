@@ -2,10 +2,10 @@
 
 pub mod application;
 pub mod applied;
+pub mod catch_up_limits;
 pub mod command;
 pub mod forwarded_writes;
 pub mod hashing;
-pub mod headroom;
 pub mod reading;
 pub mod receipts;
 pub mod request_tables;

@@ -143,7 +143,7 @@ impl<'a> Reader<'a> {
 
     fn list(&self, prefix: &str, recursive: bool) -> Result<Vec<Node>, Refusal> {
         let (mut nodes, mut bytes) = (Vec::new(), [0; 2]);
-        let max_bytes = self.state.disk().memory().largest_listing_bytes();
+        let max_bytes = self.state.disk().ledger().largest_listing_bytes();
         let mut push = |node: Result<Node, StoreError>| {
             let node = node.map_err(unreadable)?;
             // Directories have their own allowance, so that they do not lower the limit of keys.

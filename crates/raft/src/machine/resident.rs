@@ -35,7 +35,7 @@ impl Resident {
             rows.map(move |row| row.map(|(key, lease)| ((kind, key), lease)))
         });
         Ok(Resident {
-            records: Cache::new(disk.memory().cache_bytes(CACHE_BYTES)),
+            records: Cache::new(disk.ledger().cache_bytes(CACHE_BYTES)),
             directory_bytes: directories.keys().map(|name| directory_bytes(name)).sum(),
             directories,
             leases: leases.collect::<Result<_, _>>()?,

@@ -3,6 +3,7 @@
 //! Reads here are of this replica alone: they show what it has applied, which
 //! may be old. [`Replica`](crate::Replica) says when that is new enough.
 
+mod holdings;
 pub mod replacing;
 
 use std::path::Path;
@@ -11,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuar
 use std::time::Duration;
 
 pub use super::applied::{Applied, Members, position};
+use super::catch_up_limits::CatchUpLimits;
 use super::forwarded_writes::ForwardedWrites;
 use super::hashing::{Capture, StateHash};
-use super::headroom::Headroom;
 use super::rows::{AFTER_RECORDS, decode_row};
 use super::v3_rows::Viewed;
 use crate::support::clock::Clock;
@@ -69,7 +70,7 @@ struct Visible {
     /// readers may see records that are newer than the summary, and report their index.
     isolated: Option<Arc<DiskView>>,
     is_being_replaced: bool,
-    headroom: Headroom,
+    catch_up_limits: CatchUpLimits,
 }
 
 /// The applied state of a replica, readable from any thread.
@@ -100,7 +101,7 @@ impl State {
             expiry: Expiry::default(),
             isolated: None,
             is_being_replaced: false,
-            headroom: Headroom::UNLIMITED,
+            catch_up_limits: CatchUpLimits::UNLIMITED,
         };
         let (visible, clock) = (Arc::new(visible.into()), Clock::default());
         let (captured, capture_index) = (Arc::default(), watch::Sender::new(None));
@@ -319,7 +320,7 @@ impl State {
         let (view, summary) = self.isolated_view()?;
         let mut records = Vec::new();
         let mut bytes = 0;
-        let max_bytes = self.disk.memory().largest_listing_bytes();
+        let max_bytes = self.disk.ledger().largest_listing_bytes();
         for entry in self::records(&view, summary.state_number, prefix) {
             let (key, record) = entry.map_err(unreadable)?;
             bytes += Listed::entry_bytes(&key, &record);

@@ -54,12 +54,9 @@ impl Replica {
             }
         }
         let is_read = matches!(&command, Command::Submit(_, submission) if submission.is_read());
-        let _share = match (!is_read).then(|| self.why_full()).flatten() {
-            None => None,
-            Some(why) => match Box::pin(self.share_of_reserve(&command, deadline)).await {
-                None => return Ok(Err(Refusal::Full(why))),
-                share => share,
-            },
+        let _share = match self.share_for(&command, deadline).await {
+            Err(why) if !is_read => return Ok(Err(Refusal::Full(why))),
+            share => share,
         };
         let queue = if self.is_small_renewal(&command) {
             WriteQueue::Renewals
@@ -88,7 +85,8 @@ impl Replica {
         let level = self.state.feature_level();
         let is_plain =
             |command: &Command| command.feature_level() <= level && !command.is_renewal();
-        if level >= LEVEL_3 && commands.iter().all(is_plain) && self.why_full().is_none() {
+        if level >= LEVEL_3 && commands.iter().all(is_plain) && self.shortage_as_leader().is_none()
+        {
             return self.enqueue(WriteQueue::Commands, commands, ids, deadline).await;
         }
         let each = commands.into_iter().zip(ids.into_iter().chain(repeat(None)));
@@ -111,24 +109,6 @@ impl Replica {
             Err(_) => "no quorum of replicas confirmed the write in time; it may still take effect",
         };
         vec![Ok(Err(Refusal::Unknown(why.into()))); count]
-    }
-
-    /// Says who has no space for entries, if this replica leads and cannot do without them.
-    fn why_full(&self) -> Option<String> {
-        let me = self.settings.id;
-        match self.leader() == Some(me) {
-            false => None,
-            true if self.state.is_disk_full() => {
-                Some(format!("no space is left on the disk of the leader, replica {me}"))
-            }
-            true if self.state.disk().memory().is_full() => {
-                Some(format!("no space is left in the memory of the leader, replica {me}"))
-            }
-            // A probe does not say which of the two is full.
-            true => self.full_quorum().map(|full| {
-                format!("no space is left on the disk of replicas {full:?}, or in their memory")
-            }),
-        }
     }
 
     /// The replicas without space for entries, if the others are no quorum. No leader takes

@@ -1,17 +1,19 @@
-//! Which commands may use the reserve of a full disk or memory: those that free space, and
-//! renewals.
+//! Puts the commands of leaders and followers to the account of room, and shares the reserve of a
+//! full disk among those that it admits.
 
-use disk::MemoryStage;
+use std::collections::BTreeSet;
+
+use identity::ReplicaId;
+use room::{Account, Cost, Effect, Role, Shortage, Source, Stage};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::machine::command::Command;
-use crate::message::Call;
-use crate::planted::{Bug, is_planted};
+use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
-use crate::types::{Entry, Payload, Request};
-use kv::v2::{Operation, Write};
-use kv::{Key, MAX_VALUE_BYTES, RequestTable, Submission};
+use crate::types::{AppendRequest, Entry, Payload, Request};
+use kv::v2::Write;
+use kv::{Key, MAX_VALUE_BYTES, RequestTable};
 use tree::Kind;
 
 /// What the refreshes in flight may write to a full disk together. A larger one goes alone.
@@ -25,86 +27,122 @@ const OVERHEAD_BYTES: u64 = 256;
 /// A write with a request id rewrites its key's table, which may hold two values per request.
 const TABLE_BYTES: usize = 2 * RequestTable::MAX_REQUESTS * RequestTable::MAX_VALUE_BYTES;
 
-/// What a command does to the stored data.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Effect {
-    MayGrow,
-    /// It rewrites a node. The previous copy is reclaimed later.
-    Refreshes,
-    /// It removes at most a few rows.
-    Deletes,
-    /// It may remove every row, and each removal is written before any space is freed.
-    DeletesMany,
+/// What a command needs. A delete of a raw or v2 key leaves no history on Raft.
+fn cost_of(command: &Command) -> Cost {
+    match command {
+        Command::Submit(_, submission) => Cost::of(submission.command.cost(0).effect),
+        Command::Write(write) | Command::ImplicitWrite(write) => Cost::of(write.cost().effect),
+        Command::CountDown(due) if due.kind == Kind::Directory => Cost::of(Effect::FreesMany),
+        Command::CountDown(_) | Command::Receipts(_) => Cost::of(Effect::Frees),
+        Command::V3(proposal) if proposal.may_grow() => proposal.cost(),
+        Command::V3(_) if ShortcutBug::DeletesAreFree.is_planted() => Cost::of(Effect::Frees),
+        Command::V3(proposal) => {
+            proposal.command().map_or(proposal.cost(), |command| command.cost(&mut |_| None))
+        }
+        _ => Cost::of(Effect::Adds),
+    }
 }
 
-impl Effect {
-    fn of(command: &Command) -> Effect {
-        match command {
-            Command::Submit(_, submission) => Effect::of_submission(submission),
-            Command::Write(write) | Command::ImplicitWrite(write) => match write.operation {
-                Operation::Delete if write.recursive => Effect::DeletesMany,
-                Operation::Delete | Operation::CompareAndDelete(_) => Effect::Deletes,
-                _ if write.only_refreshes() => Effect::Refreshes,
-                _ => Effect::MayGrow,
-            },
-            Command::CountDown(due) if due.kind == Kind::Directory => Effect::DeletesMany,
-            Command::CountDown(_) | Command::Receipts(_) => Effect::Deletes,
-            // A range is deleted with one row, and reclaiming waits for space.
-            Command::V3(proposal) if !proposal.may_grow() => Effect::Deletes,
-            _ => Effect::MayGrow,
-        }
-    }
-
-    fn of_submission(submission: &Submission) -> Effect {
-        use kv::Command::{CompareAndDelete, Delete, Get};
-        match submission.command {
-            Get | Delete | CompareAndDelete(_) => Effect::Deletes,
-            _ => Effect::MayGrow,
-        }
-    }
-
-    fn is_in(self, entry: &Entry) -> bool {
+/// What each command of some entries needs.
+fn costs_of(entries: &[Entry]) -> Vec<Cost> {
+    let mut costs = Vec::new();
+    for entry in entries {
         match &entry.payload {
             Payload::Normal(Request::Submit(commands)) => {
-                commands.iter().any(|(_, submission)| Effect::of_submission(submission) == self)
+                costs.extend(commands.iter().map(|(_, it)| Cost::of(it.command.cost(0).effect)));
             }
             Payload::Normal(Request::Execute(commands)) => {
-                commands.iter().any(|command| Effect::of(command) == self)
+                costs.extend(commands.iter().map(cost_of))
             }
-            _ => false,
+            _ => {}
         }
     }
+    costs
 }
 
-/// Permission to write to the reserve.
+/// Permission to append a command, which may include a part of the reserve.
 pub struct Share<'a> {
     _permit: Option<SemaphorePermit<'a>>,
 }
 
+/// A leader's account, and the replicas without which it has no quorum although they are full.
+pub(super) struct LeaderRoom {
+    account: Account,
+    full_quorum: Option<BTreeSet<ReplicaId>>,
+}
+
+impl LeaderRoom {
+    fn admit(&self, cost: Cost) -> Result<Source, Shortage> {
+        self.account.admit(Role::Leader { is_quorum_full: self.full_quorum.is_some() }, cost)
+    }
+
+    fn explain(&self, shortage: Shortage, leader: ReplicaId) -> String {
+        match (shortage, &self.full_quorum) {
+            (Shortage::Disk, _) => {
+                format!("no space is left on the disk of the leader, replica {leader}")
+            }
+            // A probe does not say which of the two is full.
+            (Shortage::Quorum, Some(full)) => {
+                format!("no space is left on the disk of replicas {full:?}, or in their memory")
+            }
+            _ => format!("no space is left in the memory of the leader, replica {leader}"),
+        }
+    }
+}
+
 impl Replica {
-    /// Lets a leader append a command although its disk or those of a quorum are full, or returns
-    /// `None`. The caller holds the share until the command is applied.
-    pub(crate) async fn share_of_reserve(
+    /// The room of this replica and the shortage in it, if it leads and takes no new data.
+    pub(super) fn shortage_as_leader(&self) -> Option<(LeaderRoom, Shortage)> {
+        if self.leader() != Some(self.settings.id) {
+            return None;
+        }
+        let room =
+            LeaderRoom { account: self.state.disk().account(), full_quorum: self.full_quorum() };
+        let shortage = room.admit(Cost::of(Effect::Adds)).err()?;
+        Some((room, shortage))
+    }
+
+    /// Lets a leader append a command, or says who lacks the room. The caller holds the share until
+    /// the command is applied.
+    pub(super) async fn share_for(
         &self,
         command: &Command,
         deadline: Instant,
+    ) -> Result<Share<'_>, String> {
+        let Some((room, shortage)) = self.shortage_as_leader() else {
+            return Ok(Share { _permit: None });
+        };
+        let cost = match command {
+            Command::V3(proposal) if self.unblocks_compaction(proposal) => {
+                Cost::of(Effect::Unblocks)
+            }
+            _ => cost_of(command),
+        };
+        let share = match room.admit(cost) {
+            Ok(_) => Box::pin(self.share_of_reserve(command, cost, deadline)).await,
+            Err(_) => None,
+        };
+        share.ok_or_else(|| room.explain(shortage, self.settings.id))
+    }
+
+    /// Takes the disk space that an admitted command needs, if the reserve has that.
+    async fn share_of_reserve(
+        &self,
+        command: &Command,
+        cost: Cost,
+        deadline: Instant,
     ) -> Option<Share<'_>> {
         let (disk, mut permit) = (self.state.disk(), None);
-        let more_bytes = match (Effect::of(command), command) {
-            (Effect::Refreshes, Command::Write(write) | Command::ImplicitWrite(write)) => {
+        let more_bytes = match (cost.effect, command) {
+            (Effect::Rewrites, Command::Write(write) | Command::ImplicitWrite(write)) => {
                 let bytes = self.refresh_bytes(write);
                 let turn = self.refresh_bytes.acquire_many(bytes.min(REFRESH_BYTES.into()) as u32);
                 permit = Some(timeout_at(deadline, turn).await.ok()?.ok()?);
                 bytes.max(REFRESH_BYTES.into()) + KEPT_FOR_DELETES_BYTES
             }
-            (Effect::MayGrow, Command::V3(proposal))
-                if !disk.is_full() && self.unblocks_compaction(proposal) =>
-            {
-                0
-            }
-            (Effect::MayGrow | Effect::Refreshes, _) => return None,
-            (Effect::Deletes, _) => 0,
-            (Effect::DeletesMany, _) => disk.deletion_bytes(),
+            (Effect::FreesMany, _) => disk.deletion_bytes(),
+            // A v3 range is deleted with one row, and reclaiming waits for space.
+            _ => 0,
         };
         let has_space = disk.has_space_for_deletes(command.size_bytes() as u64 + more_bytes);
         has_space.then_some(Share { _permit: permit })
@@ -145,44 +183,35 @@ impl Replica {
     /// Whether this replica falls behind if the others go on adding data.
     #[doc(hidden)]
     pub fn rejects_entries(&self) -> bool {
-        self.state.is_disk_full() || self.state.disk().memory().stage() == MemoryStage::Exhausted
+        let role = Role::Follower { is_quorum_full: false, is_committed: true };
+        self.state.disk().account().admit(role, Cost::of(Effect::Adds)).is_err()
     }
 
-    /// Whether a follower has the memory for a call. It goes on for one stage longer than a leader,
-    /// because a follower that falls behind also misses the deletes that would free its memory.
-    pub(super) fn has_memory_for(&self, call: &Call) -> bool {
-        if self.state.disk().memory().stage() < MemoryStage::Exhausted {
-            return true;
-        }
-        match call {
-            Call::Append(rpc) if rpc.entries.iter().any(|entry| Effect::MayGrow.is_in(entry)) => {
-                // The few uncommitted entries would otherwise block every delete after them.
-                let last = rpc.entries.last().map(|entry| entry.log_id.index);
-                last > rpc.leader_commit.map(|id| id.index) && self.full_quorum().is_some()
-            }
-            // A clearly smaller state is the way back for a replica that has fallen behind.
-            Call::Snapshot(chunk) => chunk.total_bytes < self.state_sizes().1 / 4 * 3,
-            _ => true,
-        }
-    }
-
-    /// Whether a follower whose disk is full takes entries.
-    ///
-    /// A new leader serves reads only after it has committed what its predecessors left (§8). So
-    /// if no quorum has space, entries that add data are taken too. They are few, since no leader
-    /// appends more of them.
-    pub(crate) fn reserve_takes(&self, entries: &[Entry]) -> bool {
-        let has = |effect: Effect| entries.iter().any(|entry| effect.is_in(entry));
+    /// Whether a follower takes entries.
+    pub(super) fn has_room_for(&self, rpc: &AppendRequest) -> bool {
+        // Only a follower that rejects some entries needs to look at them.
+        let costs = if self.rejects_entries() { costs_of(&rpc.entries) } else { Vec::new() };
+        let Some(cost) = costs.iter().copied().reduce(|sum, cost| sum + cost) else { return true };
         let disk = self.state.disk();
-        let bytes = if has(Effect::DeletesMany) { disk.deletion_bytes() } else { 0 };
-        match self.full_quorum() {
-            Some(_) if is_planted(self.settings.bug, Bug::FullDisksEndReads) => false,
-            Some(_) => disk.has_space_for(bytes),
-            None => {
-                !has(Effect::MayGrow)
-                    && !has(Effect::Refreshes)
-                    && disk.has_space_for_deletes(bytes)
+        let is_quorum_full = self.full_quorum().is_some();
+        let last = rpc.entries.last().map(|entry| entry.log_id.index);
+        let is_committed = last <= rpc.leader_commit.map(|id| id.index);
+        let frees_many = costs.iter().any(|cost| cost.effect == Effect::FreesMany);
+        let bytes = if frees_many { disk.deletion_bytes() } else { 0 };
+        match disk.account().admit(Role::Follower { is_quorum_full, is_committed }, cost) {
+            Err(_) => false,
+            Ok(Source::Free) => true,
+            Ok(Source::Reserve) if is_quorum_full => {
+                !is_planted(self.settings.bug, Bug::FullDisksEndReads) && disk.has_space_for(bytes)
             }
+            Ok(Source::Reserve) => disk.has_space_for_deletes(bytes),
         }
+    }
+
+    /// Whether a follower takes a snapshot of this size. If its memory is exhausted, a clearly
+    /// smaller state is its way back.
+    pub(super) fn has_memory_for_snapshot(&self, total_bytes: u64) -> bool {
+        self.state.disk().account().stage < Stage::Exhausted
+            || total_bytes < self.state_sizes().1 / 4 * 3
     }
 }

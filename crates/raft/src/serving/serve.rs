@@ -15,7 +15,7 @@ use crate::support::levels::LEVEL_3;
 use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
 use crate::transport::reachability::Contact;
-use crate::types::{Entry, Payload, Publication, Published, Request};
+use crate::types::{Publication, Published};
 use identity::ReplicaId;
 use kv::v2::Indexed;
 use kv::{Answer, Refusal};
@@ -35,9 +35,7 @@ impl Replica {
     pub(super) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
         // It goes on following its leader, and catches up once there is space.
-        if self.state.is_disk_full() && !self.has_space_for(from, &call)
-            || !self.has_memory_for(&call)
-        {
+        if !self.has_space_for(from, &call) {
             let why = self.state.disk().why_full();
             if self.warnings.full_disk.is_due("") {
                 log::warn!("replica {}: rejecting new log entries: {why}", self.settings.id);
@@ -142,14 +140,13 @@ impl Replica {
         }
     }
 
-    /// Whether a replica whose disk is full takes a call. Of the marks that others make each
-    /// second it takes few notes: they would use the reserve up.
+    /// Whether a replica has the room for a call. If its disk is full, it takes few notes of the
+    /// marks that others make each second: they would use the reserve up.
     fn has_space_for(&self, from: ReplicaId, call: &Call) -> bool {
         match call {
-            Call::Append(rpc) if rpc.entries.iter().any(holds_commands) => {
-                self.reserve_takes(&rpc.entries)
-            }
-            Call::Announce(Announcement { generation, .. }) => {
+            Call::Append(rpc) => self.has_room_for(rpc),
+            Call::Snapshot(chunk) => self.has_memory_for_snapshot(chunk.total_bytes),
+            Call::Announce(Announcement { generation, .. }) if self.state.is_disk_full() => {
                 let generations = &lock(&self.log).generations;
                 let known = generations.of(from);
                 !generations.is_new(from, *generation)
@@ -241,11 +238,6 @@ impl Replica {
             other => Err(unexpected(&other)),
         }
     }
-}
-
-/// Whether an entry may take much space.
-fn holds_commands(entry: &Entry) -> bool {
-    matches!(entry.payload, Payload::Normal(Request::Submit(_) | Request::Execute(_)))
 }
 
 fn refused(why: impl ToString) -> Reply {

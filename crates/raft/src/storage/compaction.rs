@@ -165,7 +165,8 @@ impl Retention {
     /// the entries before that: they are more than is kept, and larger than it or too many.
     pub fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
         let rows = self.state.row_count() as u64;
-        let max_entries = self.keep_entries.max(self.state.headroom().max_kept_entries(rows));
+        let max_entries =
+            self.keep_entries.max(self.state.catch_up_limits().max_kept_entries(rows));
         self.newest().is_some_and(|newest| {
             let lacking = lock(&self.log).sizes.between(matched, Some(newest));
             let entries = newest.saturating_sub(matched.max(self.purged()).unwrap_or(0));

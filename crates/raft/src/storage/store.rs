@@ -228,7 +228,7 @@ impl Store {
                 }
                 Job::Read(range, max_bytes, answer) => {
                     self.finish(&mut group)?;
-                    let max_bytes = self.disk.memory().chunk_bytes(max_bytes);
+                    let max_bytes = self.disk.ledger().chunk_bytes(max_bytes);
                     tell(answer, self.read_log(range, max_bytes)?);
                 }
                 Job::Apply(entries, done) => {

@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
 use tokio::time::{Instant, sleep};
 
-use crate::machine::headroom::Headroom;
+use crate::machine::catch_up_limits::CatchUpLimits;
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{Call, Reply, SnapshotChunk, SnapshotReply};
@@ -128,10 +128,10 @@ pub async fn send_snapshot(
 /// Drops the source once its view takes too much memory. A transfer that has sent its last piece
 /// still succeeds.
 async fn limit_memory(state: &State, source: Arc<Mutex<Option<SnapshotSource>>>) -> ! {
-    let max_bytes = state.headroom().max_noted_bytes(state.row_count() as u64);
+    let max_bytes = state.catch_up_limits().max_noted_bytes(state.row_count() as u64);
     loop {
-        match state.headroom() {
-            Headroom::UNLIMITED => std::future::pending().await,
+        match state.catch_up_limits() {
+            CatchUpLimits::UNLIMITED => std::future::pending().await,
             _ => sleep(CHECK_INTERVAL).await,
         }
         // A read holds the lock while it waits for the disk.
@@ -160,7 +160,7 @@ impl<'a> Transfer<'a> {
     async fn send_rest(&mut self) -> Result<Vote, Interruption> {
         // Earlier releases drop a piece that overtakes another.
         let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };
-        let window_bytes = self.sender.state.disk().memory().buffer_bytes(max_window * CHUNK_BYTES);
+        let window_bytes = self.sender.state.disk().ledger().buffer_bytes(max_window * CHUNK_BYTES);
         let piece_bytes =
             self.total_bytes.div_ceil(MIN_PIECES).min((window_bytes / max_window) as u64);
         let (mut in_flight, mut window, mut next) = (FuturesOrdered::new(), 0, None);

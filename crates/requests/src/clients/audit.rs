@@ -15,7 +15,6 @@ use serde::Serialize;
 
 use super::registry::Account;
 use super::repeats::{Kind, Repeats};
-use crate::headroom::disk_room::disk_reserve_bytes;
 
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::clients::audit";
@@ -75,7 +74,7 @@ pub fn note_store(disk: &disk::Disk) {
     if let Some(log) = LOG.get()
         && *log.shares_disk.get_or_init(|| disk.log().shares_disk_with(&log.path))
     {
-        log.store_reserve_bytes.store(disk_reserve_bytes(disk), Relaxed);
+        log.store_reserve_bytes.store(disk.reserve_bytes(), Relaxed);
     }
 }
 

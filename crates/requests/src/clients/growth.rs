@@ -1,7 +1,7 @@
 //! How much data each client has tried to add lately, and whether it is one that adds the most.
 //!
 //! The amounts are rough estimates of memory. They only rank the clients: whether anybody is
-//! rejected depends on the measured memory.
+//! rejected depends on the account of room.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;

@@ -53,6 +53,11 @@ impl Limit {
         self.change(|scheduler| scheduler.set_throttled(is_throttled));
     }
 
+    /// See [`Scheduler::set_capacity`].
+    pub(crate) fn set_capacity(&self, capacity: usize) {
+        self.change(|scheduler| scheduler.set_capacity(capacity));
+    }
+
     pub(crate) fn held_by(&self, client: u64) -> usize {
         lock(&self.0).held_by(client)
     }

@@ -210,6 +210,10 @@ impl Registry {
         lock(&self.sessions).values().filter_map(Weak::upgrade).collect()
     }
 
+    pub(crate) fn connection_count(&self) -> usize {
+        lock(&self.sessions).len()
+    }
+
     pub(super) fn session(&self, id: u64) -> Option<Arc<Session>> {
         lock(&self.sessions).get(&id)?.upgrade()
     }

@@ -80,6 +80,16 @@ impl<W> Scheduler<W> {
         self.is_throttled = is_throttled;
     }
 
+    /// Changes the capacity. What is held stays, and no request waits for more than there is.
+    pub fn set_capacity(&mut self, capacity: usize) {
+        self.capacity = capacity;
+    }
+
+    /// What a waiting request gets.
+    fn amount_of(&self, ticket: &Ticket) -> usize {
+        self.waiting[ticket].0.min(self.capacity)
+    }
+
     /// How much must be released before an amount can be granted.
     fn lacking(&self, amount: usize) -> usize {
         let excess = self.used.saturating_sub(self.threshold());
@@ -141,7 +151,7 @@ impl<W> Scheduler<W> {
             share.turn = if share.waiting == 0 { now } else { share.turn };
             share.waiting += 1;
         });
-        self.waiting.insert((holder, now), (amount.min(self.capacity), waiter));
+        self.waiting.insert((holder, now), (amount, waiter));
         if self.waiting.len() <= self.max_waiting {
             return ((holder, now), None);
         }
@@ -159,8 +169,9 @@ impl<W> Scheduler<W> {
 
     /// Gives the next request its amount, if that is free.
     pub fn serve_next(&mut self) -> Option<(Holder, usize, W)> {
-        let ticket = self.first().filter(|it| self.lacking(self.waiting[it].0) == 0)?;
-        let (amount, waiter) = self.waiting.remove(&ticket)?;
+        let ticket = self.first().filter(|it| self.lacking(self.amount_of(it)) == 0)?;
+        let amount = self.amount_of(&ticket);
+        let (_, waiter) = self.waiting.remove(&ticket)?;
         self.clock += 1;
         let turn = self.clock;
         self.used += amount;
@@ -199,7 +210,7 @@ impl<W> Scheduler<W> {
         may_preempt: impl FnOnce(Holder) -> bool,
     ) -> Vec<Holder> {
         let Some(ticket @ (waiter, _)) = self.first() else { return Vec::new() };
-        let (amount, may_preempt) = (self.waiting[&ticket].0, may_preempt(waiter));
+        let (amount, may_preempt) = (self.amount_of(&ticket), may_preempt(waiter));
         let must_yield = |other: Holder| {
             let (own, held) = self.holdings(waiter, other);
             let is_huge = may_preempt && held > own && 4 * held > self.threshold();

@@ -1,4 +1,4 @@
-//! A share of the memory total, and reservations of it.
+//! An amount of memory that clients share, and reservations of it.
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kv::Refusal;
-use raft::lock;
+use raft::{ShortcutBug, lock};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
@@ -25,12 +25,16 @@ const OWN_PATIENCE: Duration = Duration::from_secs(2);
 
 /// An amount of memory that any thread may reserve parts of. Clients share it fairly.
 ///
-/// Large reservations first wait for one another, and together take at most three quarters.
-/// Otherwise one that waits for a slow client's response would hold up all smaller ones.
+/// Large reservations first wait for one another, and together take only a part, by default three
+/// quarters. Otherwise one that waits for a slow client's response would hold up all smaller ones.
 pub struct Budget {
     name: &'static str,
     clients: Arc<Registry>,
-    units: usize,
+    units: AtomicUsize,
+    /// The part of them that large reservations may take.
+    large_units: AtomicUsize,
+    /// The pool that each reservation also takes from, after it has got its part of this budget.
+    pool: Option<Arc<Budget>>,
     /// The part of them that only clients who hold little may use.
     kept_units: usize,
     all: Limit,
@@ -46,14 +50,16 @@ pub struct Budget {
 
 impl Budget {
     pub fn new(name: &'static str, limit_bytes: usize, clients: Arc<Registry>) -> Budget {
-        let units = (limit_bytes / UNIT_BYTES).min(u32::MAX as usize);
+        let units = to_units(limit_bytes);
         let (evicted_at, charged_bytes, peak_bytes) = Default::default();
         let (all, large) = (Limit::new(units), Limit::new(units / 4 * 3));
         let queue = Queue::new(format!("memory for {}", name.replace('_', " ")));
         Budget {
             name,
             clients,
-            units,
+            units: units.into(),
+            large_units: (units / 4 * 3).into(),
+            pool: None,
             kept_units: 0,
             all,
             large,
@@ -67,8 +73,27 @@ impl Budget {
 
     /// Keeps a sixteenth for small messages, so that they do not wait behind large ones.
     pub fn with_room_for_small(self) -> Budget {
-        let kept_units = self.units / 16;
-        Budget { kept_units, all: Limit::new(self.units - kept_units), ..self }
+        let kept_units = self.units() / 16;
+        Budget { kept_units, all: Limit::new(self.units() - kept_units), ..self }
+    }
+
+    /// Makes each reservation take from a pool as well.
+    pub(super) fn within(self, pool: &Arc<Budget>) -> Budget {
+        Budget { pool: Some(pool.clone()), ..self }
+    }
+
+    /// Changes its size, and the part that large reservations may take. What is held stays.
+    pub(super) fn resize(&self, limit_bytes: usize, large_bytes: usize) {
+        let [units, large_units] = [limit_bytes, large_bytes].map(to_units);
+        self.large_units.store(large_units, Relaxed);
+        if self.units.swap(units, Relaxed) != units {
+            self.all.set_capacity(units);
+            self.large.set_capacity(large_units);
+        }
+    }
+
+    fn units(&self) -> usize {
+        self.units.load(Relaxed)
     }
 
     pub fn name(&self) -> &'static str {
@@ -76,7 +101,7 @@ impl Budget {
     }
 
     pub fn limit_bytes(&self) -> usize {
-        self.units * UNIT_BYTES
+        self.units() * UNIT_BYTES
     }
 
     pub fn used_bytes(&self) -> usize {
@@ -89,19 +114,25 @@ impl Budget {
     }
 
     pub(super) fn has_waiters(&self) -> bool {
-        self.queue.waiting() > 0
+        self.queue.waiting() > 0 || self.pool.as_ref().is_some_and(|pool| pool.has_waiters())
     }
 
     /// Allows a holder to keep reserved bytes for any time. All holders share a quarter of the
     /// budget for that, so the largest reservation still fits.
     pub(super) fn try_keep(&self, holder: Holder, bytes: usize) -> Option<Grant> {
         let mut grant = self.lasting.nothing_for(holder);
-        grant.try_borrow_to(self.units_for(bytes), self.units / 4).then_some(grant)
+        grant.try_borrow_to(self.units_for(bytes), self.units() / 4).then_some(grant)
     }
 
     /// An empty reservation, which can grow.
     pub fn nothing(self: &Arc<Self>) -> Reservation {
-        Reservation { budget: self.clone(), all: None, large: None }
+        Reservation { budget: self.clone(), all: None, large: None, pooled: None, is_pooled: true }
+    }
+
+    /// The same for bytes that are made from others which the pool covers. Waiting for the pool
+    /// while holding those could deadlock.
+    pub fn nothing_unpooled(self: &Arc<Self>) -> Reservation {
+        Reservation { is_pooled: false, ..self.nothing() }
     }
 
     /// Reserves bytes if they are free, and nobody waits who would be served first.
@@ -117,8 +148,34 @@ impl Budget {
         bytes: usize,
         deadline: Instant,
     ) -> Result<Reservation, Refusal> {
+        self.reserve_with_pool(bytes, bytes, deadline).await
+    }
+
+    /// The same for a message that takes `pooled_bytes` until it is built and encoded.
+    pub(crate) async fn reserve_with_pool(
+        self: &Arc<Self>,
+        bytes: usize,
+        pooled_bytes: usize,
+        deadline: Instant,
+    ) -> Result<Reservation, Refusal> {
+        let mut reservation = self.reserve_own(bytes, deadline).await?;
+        if let Some(pool) = self.pool().filter(|_| pooled_bytes > 0) {
+            reservation.pooled = Some(pool.reserve_own(pooled_bytes, deadline).await?.into());
+        }
+        Ok(reservation)
+    }
+
+    fn pool(&self) -> Option<&Arc<Budget>> {
+        self.pool.as_ref().filter(|_| !ShortcutBug::SkipsPool.is_planted())
+    }
+
+    async fn reserve_own(
+        self: &Arc<Self>,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<Reservation, Refusal> {
         let mut reservation = self.nothing();
-        if reservation.try_resize_or_borrow(bytes) {
+        if reservation.try_resize_own(bytes) || reservation.try_borrow(bytes) {
             return Ok(reservation);
         }
         // Boxed to keep the futures of ordinary requests small.
@@ -126,8 +183,21 @@ impl Budget {
         Box::pin(self.queue.wait(deadline, self.wait_for(bytes, patience))).await
     }
 
-    /// Like [`Budget::reserve`], for work that has no deadline and bounds its own waiters.
-    pub async fn reserve_eventually(self: &Arc<Self>, bytes: usize) -> Reservation {
+    /// Like [`Budget::reserve_with_pool`], for work that has no deadline and bounds its own waiters.
+    pub(crate) async fn reserve_eventually(
+        self: &Arc<Self>,
+        bytes: usize,
+        pooled_bytes: usize,
+    ) -> Reservation {
+        let mut reservation = self.reserve_own_eventually(bytes).await;
+        if let Some(pool) = self.pool() {
+            reservation.pooled = Some(pool.reserve_own_eventually(pooled_bytes).await.into());
+        }
+        reservation
+    }
+
+    async fn reserve_own_eventually(self: &Arc<Self>, bytes: usize) -> Reservation {
+        let _counted = self.queue.enter();
         loop {
             match self.wait_for(bytes, OWN_PATIENCE).await {
                 Ok(reservation) => return reservation,
@@ -149,9 +219,10 @@ impl Budget {
         let units = self.units_for(bytes);
         let reserve = async {
             let large = take(&self.large, large_units(units)).await?;
-            let all = take(&self.all, units).await?;
+            // The budget may have shrunk meanwhile.
+            let all = take(&self.all, large.as_ref().map_or(units, Grant::amount)).await?;
             self.record_peak();
-            Ok(Reservation { budget: self.clone(), all, large })
+            Ok(Reservation { all, large, ..self.nothing() })
         };
         tokio::select! {
             biased;
@@ -203,10 +274,10 @@ impl Budget {
         })
     }
 
-    /// Anything larger counts as three quarters of the budget. So even a response that exceeds
-    /// the budget is served, one at a time, and leaves room for others.
+    /// Anything larger counts as all that large reservations may take. So even a response that
+    /// exceeds its share is served, one at a time, and leaves room for others.
     fn units_for(&self, bytes: usize) -> usize {
-        bytes.div_ceil(UNIT_BYTES).min(self.units / 4 * 3)
+        bytes.div_ceil(UNIT_BYTES).min(self.large_units.load(Relaxed))
     }
 
     fn record_peak(&self) {
@@ -220,6 +291,13 @@ pub struct Reservation {
     all: Option<Grant>,
     /// As many units again, if it is large.
     large: Option<Grant>,
+    /// Its part of the budget's pool.
+    pooled: Option<Box<Reservation>>,
+    is_pooled: bool,
+}
+
+fn to_units(bytes: usize) -> usize {
+    (bytes / UNIT_BYTES).min(u32::MAX as usize)
 }
 
 fn large_units(units: usize) -> usize {
@@ -244,11 +322,56 @@ impl Reservation {
     /// Changes its size without waiting. Shrinking always succeeds; a failure changes nothing.
     #[must_use]
     pub fn try_resize(&mut self, bytes: usize) -> bool {
+        let held_bytes = self.bytes();
+        if !self.try_resize_own(bytes) {
+            return false;
+        }
+        let Some(pool) = self.budget.pool().filter(|_| self.is_pooled) else { return true };
+        if bytes == 0 {
+            self.pooled = None;
+            return true;
+        }
+        let fits = self.pooled.get_or_insert_with(|| pool.nothing().into()).try_resize_own(bytes);
+        if !fits {
+            self.shrink_own(held_bytes);
+        }
+        fits
+    }
+
+    /// What it holds of its budget.
+    pub(crate) fn bytes(&self) -> usize {
+        self.all.as_ref().map_or(0, Grant::amount) * UNIT_BYTES
+    }
+
+    /// What it holds of the pool, if it takes from one.
+    pub(crate) fn pooled_bytes(&self) -> Option<usize> {
+        self.pooled.as_ref().map(|pooled| pooled.bytes())
+    }
+
+    /// Keeps only its part of the budget. It takes from the pool again when it is resized.
+    pub fn release_pool(&mut self) {
+        self.pooled = None;
+    }
+
+    /// Frees it, and waits until the deadline at most for these bytes instead.
+    pub(super) async fn replace(
+        mut self,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<Self, Refusal> {
+        self.shrink_to(0);
+        let is_pooled = self.is_pooled;
+        let pooled_bytes = if is_pooled { bytes } else { 0 };
+        let replaced = self.budget.reserve_with_pool(bytes, pooled_bytes, deadline).await?;
+        Ok(Reservation { is_pooled, ..replaced })
+    }
+
+    fn try_resize_own(&mut self, bytes: usize) -> bool {
         let budget = &self.budget;
         let held = self.all.as_ref().map_or(0, Grant::amount);
         let units = budget.units_for(bytes);
         if units <= held {
-            self.shrink_to(bytes);
+            self.shrink_own(bytes);
             return true;
         }
         let has_grown = try_grow(&mut self.large, &budget.large, large_units(units))
@@ -263,10 +386,14 @@ impl Reservation {
     /// The same, but a client that holds little may also use the room for small messages.
     #[must_use]
     pub fn try_resize_or_borrow(&mut self, bytes: usize) -> bool {
-        if self.try_resize(bytes) {
-            return true;
-        }
+        self.try_resize(bytes) || self.try_borrow(bytes)
+    }
+
+    fn try_borrow(&mut self, bytes: usize) -> bool {
         let budget = &self.budget;
+        if budget.kept_units == 0 {
+            return false;
+        }
         let units = budget.units_for(bytes);
         let grant = self.all.get_or_insert_with(|| budget.all.nothing());
         let has_grown = units <= LARGE_UNITS && grant.try_borrow_to(units, budget.kept_units);
@@ -276,7 +403,17 @@ impl Reservation {
 
     /// Frees what it holds beyond `bytes`.
     pub fn shrink_to(&mut self, bytes: usize) {
-        let units = self.budget.units_for(bytes);
+        self.shrink_with_pool(bytes, bytes);
+    }
+
+    /// The same for a message that will be copied before it is sent.
+    pub(crate) fn shrink_with_pool(&mut self, bytes: usize, pooled_bytes: usize) {
+        self.shrink_own(bytes);
+        self.pooled.iter_mut().for_each(|pooled| pooled.shrink_own(pooled_bytes));
+    }
+
+    fn shrink_own(&mut self, bytes: usize) {
+        let units = bytes.div_ceil(UNIT_BYTES);
         shrink(&mut self.all, units);
         shrink(&mut self.large, large_units(units));
     }
@@ -365,6 +502,26 @@ mod tests {
         assert_eq!(budget.used_bytes(), 78 * MIB);
         drop((list, small, slow_client));
         assert!(budget.try_reserve(usize::MAX).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn shares_wait_for_their_pool_and_get_no_more_than_it_has() {
+        const MIB: usize = 1 << 20;
+        let pool = budget(0);
+        pool.resize(100 * MIB, 90 * MIB);
+        let share = || Arc::new(Budget::new("test", 8 * MIB, Arc::default()).within(&pool));
+        let (reads, writes) = (share(), share());
+        let mut list = reads.reserve_with_pool(40 * MIB, 80 * MIB, soon()).await.unwrap();
+        assert_eq!((reads.used_bytes(), pool.used_bytes()), (6 * MIB, 80 * MIB));
+        assert!(writes.try_reserve(40 * MIB).is_none() && writes.used_bytes() == 0);
+        let mut deletion = Box::pin(writes.reserve_with_pool(40 * MIB, 80 * MIB, soon()));
+        assert!(poll!(&mut deletion).is_pending() && reads.has_waiters());
+        assert!(list.try_resize(40 * MIB) && reads.try_reserve(MIB).is_some());
+        pool.resize(50 * MIB, 45 * MIB);
+        assert!(poll!(&mut deletion).is_pending());
+        drop(list);
+        assert_eq!(deletion.await.unwrap().pooled_bytes(), Some(45 * MIB));
+        assert_eq!(pool.used_bytes(), 0);
     }
 
     #[test]

@@ -6,9 +6,14 @@ use std::path::{Path, PathBuf};
 /// The lowest of the physical memory and the limits of the process's cgroup and its ancestors.
 /// `root` is the root of the file system. `None` if nothing can be read.
 pub fn limit_bytes(root: &Path) -> Option<u64> {
+    lowest_limit(root, &groups(root))
+}
+
+/// The same, given the [`groups`].
+pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     let read = |path| read_to_string(root.join(path)).unwrap_or_default();
     let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
-    groups(root).iter().filter_map(|directory| group_limit(directory)).chain(physical).min()
+    groups.iter().filter_map(|directory| group_limit(directory)).chain(physical).min()
 }
 
 /// The anonymous memory of this process, in RAM or in swap. The kernel can take back all the rest.
@@ -21,8 +26,9 @@ pub fn used_bytes(root: &Path) -> Option<u64> {
 pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Option<u64> {
     let machine = read_to_string(root.join("proc/meminfo")).unwrap_or_default();
     let bytes = |name| field(&machine, name).map(|kib| kib.saturating_mul(1024));
-    let own_and_swap = used_bytes + bytes("SwapFree:").unwrap_or(0);
-    let reachable = bytes("MemAvailable:").map(|free| free.saturating_add(own_and_swap));
+    let more_bytes =
+        used_bytes + bytes("SwapFree:").unwrap_or(0) + zfs_cache_bytes(root).unwrap_or(0);
+    let reachable = bytes("MemAvailable:").map(|free| free.saturating_add(more_bytes));
     let in_groups = groups.iter().filter_map(|directory| {
         let limit = group_limit(directory)?;
         let stat = read_to_string(directory.join("memory.stat")).unwrap_or_default();
@@ -33,6 +39,17 @@ pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Opti
         Some(limit.saturating_sub(all.saturating_sub(own_bytes)))
     });
     in_groups.chain(bytes("MemTotal:")).chain(reachable).min()
+}
+
+/// What ZFS gives back of its cache when memory is short. `MemAvailable` omits that.
+fn zfs_cache_bytes(root: &Path) -> Option<u64> {
+    let statistics = read_to_string(root.join("proc/spl/kstat/zfs/arcstats")).ok()?;
+    // Each line has a name, a type and a value.
+    let value = |name: &str| -> Option<u64> {
+        let line = statistics.lines().find_map(|line| line.strip_prefix(name))?;
+        line.split_whitespace().nth(1)?.parse().ok()
+    };
+    Some(value("size ")?.saturating_sub(value("c_min ")?))
 }
 
 /// The directories of all cgroups that can limit the memory of this process.
@@ -136,6 +153,9 @@ mod tests {
         assert_eq!(available(), Some(8192));
         write("proc/meminfo", "MemTotal: 8 kB\nMemAvailable: 4 kB\n");
         assert_eq!(available(), Some(5096));
+        std::fs::create_dir_all(root.path().join("proc/spl/kstat/zfs")).unwrap();
+        write("proc/spl/kstat/zfs/arcstats", "name type data\nc_min 4 500\nsize 4 2500\n");
+        assert_eq!(available(), Some(7096));
         write("memory.max", "4000\n");
         write("memory.stat", "anon 1500\nfile 2500\nshmem 100\n");
         assert_eq!(available(), Some(3400));

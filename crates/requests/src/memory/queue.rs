@@ -27,9 +27,14 @@ impl Queue {
         deadline: Instant,
         turn: impl Future<Output = Result<T, Rejected>>,
     ) -> Result<T, Refusal> {
-        self.waiting.fetch_add(1, Relaxed);
-        let _place = Place(self);
+        let _place = self.enter();
         timeout_at(deadline, turn).await.unwrap_or(Err(Rejected)).map_err(|_| self.reject())
+    }
+
+    /// Counts a waiter until the result is dropped.
+    pub(super) fn enter(&self) -> impl Drop {
+        self.waiting.fetch_add(1, Relaxed);
+        Place(self)
     }
 
     /// Counts a request that is rejected for lack of the resource.

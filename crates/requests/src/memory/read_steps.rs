@@ -1,64 +1,98 @@
 //! The rising limits for a read of unknown size.
 //!
-//! The first ones are parts of a budget. A read that exceeds those runs alone in its budget, and is
-//! limited only by the memory that the process has left.
+//! Each attempt reserves memory for its limit, which doubles until the response fits or the pool
+//! has no more. A read that exceeds its share runs alone in that share.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use disk::MemoryGauge;
 use etcd_proto::{Code, Error};
-use tokio::time::sleep;
+use kv::Refusal;
+use tokio::time::{Instant, sleep};
 
-use super::Budget;
-use crate::headroom::release_freed_memory;
+use super::budget::{Budget, Reservation};
 
-/// Within this time, the memory is measured again.
-const MEASUREMENT_PAUSE: Duration = Duration::from_millis(1100);
+/// How long a read waits before it asks again for a pool that is smaller than usual.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// No gRPC client accepts a larger message.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 
-/// One attempt at a read.
+/// The form in which a response is sent.
+#[derive(Clone, Copy, Default)]
+pub enum Encoding {
+    #[default]
+    Protobuf,
+    /// Base64 makes it a third longer.
+    Json,
+}
+
+impl Encoding {
+    /// How many thirds of its size a response takes together with its encoding.
+    fn thirds(self) -> usize {
+        match self {
+            Encoding::Protobuf => 6,
+            Encoding::Json => 7,
+        }
+    }
+
+    /// What a response of this size takes of the pool until it is encoded.
+    pub(crate) fn pooled_bytes(self, bytes: usize) -> usize {
+        bytes.div_ceil(3).saturating_mul(self.thirds())
+    }
+
+    /// The size of the largest response that this much of the pool holds.
+    fn response_bytes(self, pooled_bytes: usize) -> usize {
+        pooled_bytes / self.thirds() * 3
+    }
+}
+
+/// The attempts at one read.
 pub struct ReadSteps<'a> {
-    budget: &'a Budget,
-    gauge: &'a MemoryGauge,
-    /// What to reserve for this attempt.
-    pub reserved_bytes: usize,
-    limit_bytes: usize,
+    share: &'a Arc<Budget>,
+    encoding: Encoding,
+    /// The limit that the current attempt asks for.
+    pub wanted_bytes: usize,
+    /// The limit that it has got.
+    pub limit_bytes: usize,
 }
 
 impl<'a> ReadSteps<'a> {
-    pub fn new(budget: &'a Budget, gauge: &'a MemoryGauge, first_bytes: usize) -> Self {
-        ReadSteps { budget, gauge, reserved_bytes: first_bytes, limit_bytes: first_bytes }
+    pub fn new(share: &'a Arc<Budget>, encoding: Encoding, first_bytes: usize) -> Self {
+        ReadSteps { share, encoding, wanted_bytes: first_bytes, limit_bytes: 0 }
     }
 
-    /// Whether this attempt may take more than it reserves.
-    pub fn exceeds_budget(&self) -> bool {
-        self.reserved_bytes == usize::MAX
+    /// Whether the reserved attempt takes most of its share, or all that the pool has.
+    pub fn is_huge(&self) -> bool {
+        self.wanted_bytes > self.share.limit_bytes() / 2 || self.limit_bytes < self.wanted_bytes
     }
 
-    /// The limit of this attempt. Ask for it after reserving, when earlier large reads have ended.
-    pub fn limit_bytes(&mut self) -> usize {
-        self.limit_bytes = match self.reserved_bytes {
-            usize::MAX => self.gauge.largest_response_bytes().max(self.limit_bytes),
-            bytes => bytes,
+    /// Reserves the memory for an attempt, and sets its limit. Without a deadline, it cannot fail.
+    pub async fn reserve(&mut self, deadline: Option<Instant>) -> Result<Reservation, Refusal> {
+        let (bytes, pooled_bytes) =
+            (self.wanted_bytes, self.encoding.pooled_bytes(self.wanted_bytes));
+        let memory = match deadline {
+            Some(deadline) => self.share.reserve_with_pool(bytes, pooled_bytes, deadline).await?,
+            None => self.share.reserve_eventually(bytes, pooled_bytes).await,
         };
-        self.limit_bytes
+        let granted_bytes = memory.pooled_bytes().unwrap_or(pooled_bytes);
+        self.limit_bytes = self.encoding.response_bytes(granted_bytes).min(bytes);
+        Ok(memory)
     }
 
-    /// Moves on to a higher limit, or returns the error for a read that can get none.
-    pub async fn advance(&mut self) -> Result<(), Error> {
-        if !self.exceeds_budget() {
-            let mut parts = [8, 4, 2].into_iter().map(|part| self.budget.limit_bytes() / part);
-            self.reserved_bytes = parts.find(|it| *it > self.reserved_bytes).unwrap_or(usize::MAX);
-            return Ok(());
-        }
+    /// Prepares another attempt, given what one reservation can get of the idle pool. Returns the
+    /// error for a read that can get no higher limit.
+    pub async fn advance(&mut self, largest_bytes: usize, deadline: Instant) -> Result<(), Error> {
         if self.limit_bytes >= MAX_RESPONSE_BYTES {
             return Err(mvcc::over_budget());
         }
-        // The measurement may have included an earlier response, which is gone by now.
-        release_freed_memory();
-        sleep(MEASUREMENT_PAUSE).await;
-        if self.gauge.largest_response_bytes() > self.limit_bytes + self.limit_bytes / 8 {
+        if self.limit_bytes == self.wanted_bytes {
+            self.wanted_bytes = (2 * self.wanted_bytes).max(self.share.limit_bytes() / 8);
+            return Ok(());
+        }
+        // Requests in transit, or memory that is measured but not counted, have shrunk the pool.
+        let is_shrunk = self.limit_bytes < self.encoding.response_bytes(largest_bytes) / 32 * 31;
+        if is_shrunk && Instant::now() + RETRY_PAUSE < deadline {
+            sleep(RETRY_PAUSE).await;
             return Ok(());
         }
         let message = format!(

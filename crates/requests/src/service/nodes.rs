@@ -1,6 +1,7 @@
 //! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits
 //! it; until then, plain ones run as commands on single keys.
 
+use std::pin::Pin;
 use std::time::Duration;
 
 use identity::RestoreMark;
@@ -8,11 +9,11 @@ use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, W
 use kv::{
     Consistency, Key, Listed, MAX_LISTING_BYTES, MAX_VALUE_BYTES, Refusal, Submission, Verdict,
 };
+use room::Cost;
 
 use super::Service;
 use crate::Permit;
 use crate::admission::Admission;
-use crate::headroom::census;
 use crate::keyspace::{Keyspace, TtlCounts};
 use crate::subscription::{Subscription, WatchCounts};
 
@@ -31,7 +32,7 @@ impl Service {
         wait: Option<Duration>,
     ) -> Result<Indexed<Event>, Failure> {
         if self.has_keyspace() || !write.is_plain() {
-            self.context().headroom.admit(census::of_write(&write))?;
+            self.admit_cost(&write.name, write.cost()).await?;
             let admission = match write.is_renewal() {
                 true => self.admitter.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
                 false => self.admitter.admit(write.size_bytes()).await?,
@@ -46,6 +47,30 @@ impl Service {
         }
         let event = Event::from_outcome(write.operation.action(), key, answer.outcome);
         Ok(Indexed::new(event, answer.index, answer.position))
+    }
+
+    /// Puts a command on the node of this name to the account of room.
+    pub(super) async fn admit_cost(&self, name: &str, cost: Cost) -> Result<(), Refusal> {
+        if cost.adds_data() {
+            return self.context().accountant.admit(cost);
+        }
+        // A delete leaves a dead register on CASPaxos, but nothing on Raft.
+        if cost.history_bytes == 0 || self.v3().is_some() {
+            return Ok(());
+        }
+        if self.context().accountant.account().holds_back_deletes() && self.has_ttl(name).await {
+            return Ok(());
+        }
+        self.context().accountant.admit(cost)
+    }
+
+    /// Deleting a key with a TTL frees more than it takes, so a lock can always be released.
+    fn has_ttl<'a>(&'a self, name: &'a str) -> Pin<Box<dyn Future<Output = bool> + 'a>> {
+        Box::pin(async move {
+            let Ok(key) = Key::try_from(name) else { return false };
+            let read = self.get_node(key, Consistency::Linearizable).await;
+            read.is_ok_and(|node| node.value.is_some_and(|node| node.ttl.is_some()))
+        })
     }
 
     /// See [`Keyspace::load`]. The caller has checked the feature level.
@@ -118,7 +143,7 @@ impl Service {
         render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
-        let max_bytes = self.context().headroom.gauge.largest_listing_bytes();
+        let max_bytes = self.context().accountant.ledger.largest_listing_bytes();
         // On Raft this normally makes it one page, and so a snapshot.
         request.max_bytes = max_bytes;
         let first = self.page_with(request.clone(), consistency, permit.clone()).await?;

@@ -25,12 +25,13 @@ static MEMBER: Principal = Principal { name: String::new(), epoch: 0, is_member:
 impl V3 {
     /// A handle whose requests have the permissions of a client.
     pub fn acting_for(&self, login: Login) -> V3 {
-        V3 { member: self.member.clone(), caller: Caller::Client(Arc::new(login)) }
+        let caller = Caller::Client(Arc::new(login));
+        V3 { member: self.member.clone(), caller, encoding: self.encoding }
     }
 
     /// A handle that may do everything.
     pub(super) fn as_member(&self) -> V3 {
-        V3 { member: self.member.clone(), caller: Caller::Member }
+        V3 { member: self.member.clone(), caller: Caller::Member, encoding: self.encoding }
     }
 
     /// The users and roles that this replica has applied.

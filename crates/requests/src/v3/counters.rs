@@ -36,6 +36,10 @@ pub static COUNTERS: LazyLock<Counters> = LazyLock::new(|| {
             "v3 watchers that are catching up from disk.",
         ),
         events: counter("etcd_debugging_mvcc_events_total", "Events sent to v3 watchers."),
+        fitting_compactions: counter(
+            "gryadka_v3_fit_compactions_total",
+            "Compactions that this member has made because the history exceeded its budget.",
+        ),
         granted: counter("etcd_debugging_lease_granted_total", "Granted v3 leases."),
         renewed: counter("etcd_debugging_lease_renewed_total", "Renewals of v3 leases."),
         revoked: counter("etcd_debugging_lease_revoked_total", "Revoked or expired v3 leases."),
@@ -52,6 +56,7 @@ pub struct Counters {
     pub watchers: IntGauge,
     pub lagging: IntGauge,
     pub events: IntCounter,
+    pub fitting_compactions: IntCounter,
     granted: IntCounter,
     renewed: IntCounter,
     revoked: IntCounter,

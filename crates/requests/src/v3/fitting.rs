@@ -1,34 +1,20 @@
 //! The mode of automatic compaction that keeps as much history as fits.
 
-use std::cell::Cell;
-use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use etcd_proto::{Error, PutRequest, RangeRequest};
-use mvcc::{Command, Proposal, Reader};
+use etcd_proto::Error;
+use mvcc::Proposal;
+use raft::ShortcutBug;
+use room::{Budget, Excess, Resource};
 use tokio::time::{Instant, sleep};
 
 use super::V3;
-use super::retention::{Fill, Fitter, History, bytes_with_snapshot};
-use crate::headroom::{census, disk_room_bytes};
+use super::counters::COUNTERS;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// How long a write waits for a compaction to make room in the quota.
 const QUOTA_PATIENCE: Duration = Duration::from_secs(2);
-/// While this much of the memory is in use, an overwrite does not count against its client, because
-/// compaction takes its memory back. Below, that is not worth a lookup. Above, compaction is not
-/// keeping up, and the busiest writers must wait before the memory is full for everybody.
-const FREE_OVERWRITES_PERCENT: Range<u64> = 50..86;
-/// The lookups run on an event loop. Any further puts of a transaction count as new keys.
-const MAX_LOOKUPS: usize = 256;
-
-/// Whether a put adds only a version. Attaching a key to its first lease also copies its name.
-fn is_overwrite(reader: &Reader, put: &PutRequest) -> bool {
-    let range = RangeRequest { key: put.key.clone(), keys_only: true, ..RangeRequest::default() };
-    let found = reader.range(&range).unwrap_or_default();
-    found.kvs.first().is_some_and(|old| old.lease != 0 || put.lease == 0)
-}
 
 impl V3 {
     /// Whether this member discards the oldest history when room is short.
@@ -37,53 +23,65 @@ impl V3 {
         self.member.fits_history.load(Relaxed)
     }
 
-    /// Roughly how much memory a command takes for good.
-    pub(super) fn growth_bytes(&self, command: &Command) -> u64 {
-        let gauge = &self.context().headroom.gauge;
-        let is_lenient =
-            |limit: u64| FREE_OVERWRITES_PERCENT.contains(&(gauge.used_bytes() * 100 / limit));
-        if self.fits_history()
-            && gauge.limit_bytes().is_some_and(is_lenient)
-            && let Ok(reader) = self.replica().state().try_v3()
-        {
-            let lookups = Cell::new(0);
-            return census::of_v3(command, &|put| {
-                lookups.replace(lookups.get() + 1) < MAX_LOOKUPS && is_overwrite(&reader, put)
-            });
-        }
-        census::of_v3(command, &|_| false)
-    }
-
-    /// Every voter acts on its own shortage, because it cannot follow the leader once it is full.
+    /// Discards the oldest history whenever it exceeds its budget.
     pub(super) async fn keep_what_fits(&self) {
         self.member.fits_history.store(true, Relaxed);
-        let started = Instant::now();
-        let mut fitter = Fitter::default();
         loop {
             sleep(INTERVAL).await;
-            let status = self.status();
-            let (_, state_bytes) = self.replica().state_sizes();
-            let history = History {
-                revision: status.revision,
-                compacted: status.compacted,
-                is_reclaiming: status.reclaimed < status.compacted,
-                old_versions: status.versions.saturating_sub(status.keys),
-                keys: status.keys,
-                old_bytes: status.history_bytes,
-                size_bytes: status.size_bytes.max(state_bytes),
-            };
-            let Some(step) = fitter.tick(started.elapsed(), history, self.fill(state_bytes)) else {
+            let budgets = self.context().accountant.take_budgets();
+            let awaited_bytes = self.member.awaited_bytes.swap(0, Relaxed);
+            if self.excess(&budgets, awaited_bytes).is_none() {
                 continue;
-            };
+            }
             // A member that lags may not have seen the compaction that ended the shortage.
-            let is_done = !self.replica().state().members().is_learner(self.member.id)
+            let is_voter = !self.replica().state().members().is_learner(self.member.id);
+            let is_done = is_voter
                 && self.catch_up().await.is_ok()
-                && self.status().compacted == history.compacted
-                && self.discard_before(step.revision, step.why).await;
+                && self.trim(&budgets, awaited_bytes).await;
             if !is_done {
                 sleep(5 * INTERVAL).await;
             }
         }
+    }
+
+    /// What must go, given the voters' budgets and the size of a write that waits for the quota.
+    fn excess(&self, budgets: &[Option<Budget>], awaited_bytes: u64) -> Option<Excess> {
+        let status = self.status();
+        // Until then, the counts include history that is discarded already.
+        if status.reclaimed < status.compacted || status.versions <= status.keys {
+            return None;
+        }
+        let mut account = self.count_data();
+        if account.quota.limit_bytes > Some(account.quota.live_bytes + awaited_bytes) {
+            account.quota.live_bytes += awaited_bytes;
+        }
+        match ShortcutBug::FitsAlone.is_planted() {
+            true => account.excess(&[Some(account.present_budget().map(|it| it.or(Some(0))))]),
+            false => account.excess(budgets),
+        }
+    }
+
+    /// Compacts as far as the excess needs. Returns whether it did.
+    async fn trim(&self, budgets: &[Option<Budget>], awaited_bytes: u64) -> bool {
+        let compacted = self.status().compacted;
+        let Some(excess) = self.excess(budgets, awaited_bytes) else { return false };
+        let v3 = self.clone();
+        let search = move || {
+            let reader = v3.reader(usize::MAX);
+            // Another member may have freed the same excess meanwhile.
+            if reader.compacted() == compacted { reader.revision_freeing(excess) } else { Ok(None) }
+        };
+        let Ok(Ok(Some(revision))) = self.context().blocking((), search).await else {
+            return false;
+        };
+        let why = match excess.resource {
+            Resource::Quota => "the quota is nearly reached",
+            Resource::Memory => "memory is short",
+            Resource::Disk => "disk space is short",
+        };
+        let is_done = self.discard_before(revision, why).await;
+        COUNTERS.fitting_compactions.inc_by(is_done.into());
+        is_done
     }
 
     /// Waits for room instead of raising the alarm, which only an operator could clear.
@@ -107,25 +105,5 @@ impl V3 {
             sleep(INTERVAL / 4).await;
         }
         Ok(())
-    }
-
-    fn fill(&self, state_bytes: u64) -> Fill {
-        let permille =
-            |bytes: u64, limit: Option<u64>| limit.map_or(0, |limit| bytes * 1000 / limit.max(1));
-        let disk = self.replica().state().disk();
-        let held_bytes =
-            disk.memory().used_bytes().saturating_sub(self.context().memory().used_bytes());
-        let disk_bytes =
-            disk_room_bytes(disk).map(|room| room.saturating_add(disk.log().allocated_bytes()));
-        let wanted_bytes = self.status().size_bytes + self.member.awaited_bytes.swap(0, Relaxed);
-        Fill {
-            memory: permille(held_bytes, disk.memory().limit_bytes()),
-            memory_stage: disk.memory().stage(),
-            disk: permille(disk.size_bytes(), disk_bytes),
-            disk_with_snapshot: permille(bytes_with_snapshot(state_bytes), disk_bytes),
-            raft_log: permille(disk.size_bytes().saturating_sub(state_bytes), disk_bytes),
-            is_disk_full: disk.is_full(),
-            quota: permille(wanted_bytes, self.quota_bytes()),
-        }
     }
 }

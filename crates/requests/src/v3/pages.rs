@@ -1,24 +1,55 @@
 //! Reads history for lagging watchers, in bounded memory.
 //!
-//! A page holds whole revisions and belongs to one watcher, so one large deletion may be copied
-//! many times. Large pages therefore wait until earlier ones have been sent. A revision that
-//! exceeds the budget is read in parts, if its watcher accepts fragments.
+//! A page holds whole revisions and belongs to one watcher, so one event may be copied many times.
+//! Each page therefore takes from the pool until it has been sent. A revision that exceeds the
+//! watchers' share is read in parts, if its watcher accepts fragments.
 
 use std::sync::Arc;
 
-use disk::MemoryGauge;
+use disk::Ledger;
 use etcd_proto::Error;
 use mvcc::over_budget;
 use mvcc::watch::{Fetch, Page};
 use raft::State;
+use tokio::time::Instant;
 
-use crate::clients::Limit;
+use crate::clients::{Limit, Transfer};
 use crate::context::Context;
-use crate::memory::ReadSteps;
+use crate::memory::{Encoding, RESPONSE_TIMEOUT, ReadSteps, Reservation};
+use crate::v3::errors::v3_error;
 
 /// How many small pages are read concurrently.
 const MAX_SMALL_READS: usize = 2;
 const SMALL_BYTES: usize = 512 << 10;
+
+/// What a page takes of the pool, given its size. The transport makes a copy as it sends it.
+fn pooled_bytes(page_bytes: usize) -> usize {
+    Encoding::Protobuf.pooled_bytes(page_bytes)
+}
+
+/// The memory of a page, until its last event has been sent. If others wait for the memory, a
+/// connection that takes its pages slowly is closed.
+struct Unsent {
+    _memory: Reservation,
+    transfer: Transfer,
+    bytes: usize,
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.transfer.advance(self.bytes);
+    }
+}
+
+fn with_memory(mut page: Page, memory: Reservation) -> Page {
+    let bytes = page.size_bytes();
+    page.attach(Unsent {
+        _memory: memory,
+        transfer: Transfer::pinning(pooled_bytes(bytes)),
+        bytes,
+    });
+    page
+}
 
 /// A member's reader of pages.
 #[derive(Clone)]
@@ -35,41 +66,60 @@ impl Pages {
         Pages { context, state, small_reads, large_read }
     }
 
-    pub fn memory(&self) -> &MemoryGauge {
-        &self.context.headroom.gauge
+    pub fn ledger(&self) -> &Ledger {
+        &self.context.accountant.ledger
     }
 
     /// Cancel-safe: a read that has begun keeps its turn until it ends.
-    pub async fn read(&self, mut fetch: Fetch) -> Result<Page, Error> {
-        let turn = self.small_reads.take(1).await;
-        let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
-        drop(turn);
-        match result {
-            Err(error) if error == over_budget() => {}
-            result => return result,
+    pub async fn read(&self, fetch: Fetch) -> Result<Page, Error> {
+        match self.read_small(&fetch).await {
+            Err(error) if error == over_budget() => self.read_large(fetch).await,
+            result => result,
         }
-        let budget = &self.context.memory().v3_watchers;
-        let mut steps = ReadSteps::new(budget, self.memory(), SMALL_BYTES);
+    }
+
+    /// Only the read can tell how large a page is. So a page that does not fit is dropped, and read
+    /// again once its memory is reserved. Waiting watchers therefore hold nothing.
+    async fn read_small(&self, fetch: &Fetch) -> Result<Page, Error> {
+        let pool = &self.context.memory().pool;
+        let mut memory = pool.nothing();
         loop {
-            if let Err(error) = steps.advance().await {
-                log::warn!("a v3 watcher is canceled: {error}");
-                return Ok(Page::refused(error.to_string()));
+            let turn = self.small_reads.take(1).await;
+            let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
+            let page = result?;
+            let bytes = pooled_bytes(page.size_bytes());
+            if memory.try_resize(bytes) {
+                return Ok(with_memory(page, memory));
             }
-            if steps.exceeds_budget() {
+            drop((page, memory, turn));
+            memory = pool.reserve_eventually(bytes, 0).await;
+        }
+    }
+
+    async fn read_large(&self, mut fetch: Fetch) -> Result<Page, Error> {
+        let shares = self.context.memory();
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let mut steps = ReadSteps::new(&shares.v3_watchers, Encoding::Protobuf, 2 * SMALL_BYTES);
+        loop {
+            let turn = self.large_read.take(1).await;
+            let memory = steps.reserve(None).await.map_err(v3_error)?;
+            if steps.is_huge() {
                 fetch = fetch.in_parts();
             }
-            let turn = self.large_read.take(1).await;
-            let memory = budget.reserve_eventually(steps.reserved_bytes).await;
-            let (result, (_turn, mut memory)) =
-                self.run(fetch.clone(), steps.limit_bytes(), (turn, memory)).await?;
+            let (result, (turn, mut memory)) =
+                self.run(fetch.clone(), steps.limit_bytes, (turn, memory)).await?;
+            drop(turn);
             match result {
-                Err(error) if error == over_budget() => {}
+                Err(error) if error == over_budget() => drop(memory),
                 result => {
-                    let mut page = result?;
-                    memory.shrink_to(page.size_bytes());
-                    page.attach(memory);
-                    return Ok(page);
+                    let page = result?;
+                    memory.shrink_with_pool(page.size_bytes(), pooled_bytes(page.size_bytes()));
+                    return Ok(with_memory(page, memory));
                 }
+            }
+            if let Err(error) = steps.advance(shares.largest_bytes(), deadline).await {
+                log::warn!("a v3 watcher is canceled: {error}");
+                return Ok(Page::refused(error.to_string()));
             }
         }
     }

@@ -34,14 +34,6 @@ impl V3 {
         (allocated_bytes, self.quota_bytes().map_or(used_bytes, |_| self.status().size_bytes))
     }
 
-    pub(super) fn exceeds_quota(&self, proposal: &Proposal) -> bool {
-        self.quota_bytes().is_some_and(|quota_bytes| {
-            proposal.may_grow()
-                && !proposal.needs_access_control()
-                && self.status().size_bytes + proposal.size_bytes() as u64 > quota_bytes
-        })
-    }
-
     /// Raises the alarm when puts through other members exceed this member's quota. Without a new
     /// put it stays disarmed, so that an operator can free space.
     pub async fn watch_quota(self) {

@@ -44,26 +44,34 @@ impl V3 {
         Box::pin(self.read_large(budget, Arc::new(read))).await
     }
 
-    async fn read_large<T: Send + 'static>(
+    /// Reads the applied state on the blocking pool.
+    pub(super) async fn read_large<T: Send + 'static>(
         &self,
         budget: &Arc<Budget>,
         read: Arc<impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static>,
     ) -> Result<Reserved<T>, Error> {
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let mut steps = ReadSteps::new(budget, &self.context().headroom.gauge, LARGE_BYTES);
+        let mut steps = ReadSteps::new(budget, self.encoding, LARGE_BYTES);
         loop {
-            let memory = budget.reserve(steps.reserved_bytes, deadline).await.map_err(v3_error)?;
-            let turn = match steps.reserved_bytes > LARGE_BYTES {
+            let memory = steps.reserve(Some(deadline)).await.map_err(v3_error)?;
+            // A pool that is smaller than the first limit must not keep a long scan from running.
+            let turn = match steps.wanted_bytes > LARGE_BYTES || steps.is_huge() {
                 true => Some(self.member.admitter.admit_large_read().await.map_err(v3_error)?),
                 false => None,
             };
-            let limit_bytes = steps.limit_bytes();
+            let (limit_bytes, has_turn) = (steps.limit_bytes, turn.is_some());
             let (v3, read) = (self.clone(), read.clone());
             let task = self.context().blocking(turn, move || {
-                read(&v3, &v3.reader(limit_bytes)).map(|value| Reserved { value, memory })
+                let mut reader = v3.reader(limit_bytes);
+                if has_turn {
+                    reader.allow_long_scans();
+                }
+                read(&v3, &reader).map(|value| Reserved { value, memory })
             });
             match task.await.map_err(|_| Error::Stopped)? {
-                Err(error) if error == over_budget() => steps.advance().await?,
+                Err(error) if error == over_budget() => {
+                    steps.advance(self.context().memory().largest_bytes(), deadline).await?;
+                }
                 result => return result,
             }
         }

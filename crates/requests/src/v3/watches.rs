@@ -50,7 +50,7 @@ struct Entry {
 
 impl Watches {
     pub(super) fn new(mut shared: Shared) -> Self {
-        shared.limits.recent_bytes = shared.pages.memory().cache_bytes(shared.limits.recent_bytes);
+        shared.limits.recent_bytes = shared.pages.ledger().cache_bytes(shared.limits.recent_bytes);
         Watches { shared: Arc::new(shared), hubs: Arc::default() }
     }
 
@@ -99,7 +99,7 @@ impl Watches {
 
     fn advance(&self, revision: i64, compacted: i64, changes: Option<Arc<Changes>>) {
         let bytes = changes.as_deref().map_or(0, size_bytes);
-        let max_bytes = self.shared.pages.memory().cache_bytes(MAX_BACKLOG_BYTES);
+        let max_bytes = self.shared.pages.ledger().cache_bytes(MAX_BACKLOG_BYTES);
         let mut hubs = lock(&self.hubs);
         (hubs.revision, hubs.compacted) = (revision, compacted);
         for hub in hubs.all.iter().filter(|it| it.streams > 0) {

@@ -66,7 +66,7 @@ impl Contender {
     /// is a transaction whose comparison has failed.
     pub async fn put(&mut self, command: Command) -> Result<Option<i64>, Error> {
         let proposal = Proposal::new(&command)?.tagged(self.registration.tag)?;
-        self.v3.admit_growth(&command)?;
+        self.v3.admit_cost(&command)?;
         let revision = self.v3.propose(proposal).await.map(|(output, _)| {
             (matches!(command, Command::Put(_)) || output.succeeded()).then_some(output.revision)
         });

@@ -6,7 +6,7 @@ use std::sync::RwLockReadGuard;
 use std::time::Duration;
 
 use super::{State, Visible};
-use crate::machine::headroom::Headroom;
+use crate::machine::catch_up_limits::CatchUpLimits;
 use crate::machine::v3_rows::Viewed;
 use crate::support::lock::lock;
 use disk::{SnapshotError, SnapshotSink};
@@ -21,17 +21,18 @@ impl State {
     /// Bounds the memory for catching up, given the node's budget for requests.
     #[doc(hidden)]
     pub fn set_memory_budget(&self, budget_bytes: u64) {
-        self.write().headroom = Headroom { budget_bytes };
+        self.write().catch_up_limits = CatchUpLimits { budget_bytes };
     }
 
-    pub(crate) fn headroom(&self) -> Headroom {
-        self.read().headroom
+    pub(crate) fn catch_up_limits(&self) -> CatchUpLimits {
+        self.read().catch_up_limits
     }
 
     /// Begins to receive a snapshot. It stays packed unless its rows fit beside the present ones.
     pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
-        let rows = self.row_count() as u64;
-        let fits = self.headroom().fits_second_state(rows, self.disk.deletion_bytes());
+        let holdings = self.holdings();
+        let state_bytes = holdings.live_bytes() + holdings.history_bytes;
+        let fits = self.catch_up_limits().fits_second_state(state_bytes);
         match fits && !self.is_being_replaced() {
             true => SnapshotSink::new(&self.disk, total_bytes),
             false => SnapshotSink::packed(&self.disk, total_bytes),

@@ -1,22 +1,20 @@
 //! Decides how much memory catching up may take beside the data, on both of its sides.
 
-/// What a row takes in all indexes and timers at most, apart from two copies of its key.
-const ROW_BYTES: u64 = 200;
 /// Roughly what an entry of the Raft log, or a row of the v3 history, takes in the store's index.
 const PLACE_BYTES: u64 = 16;
 
 /// The limits that follow from a node's memory budget for requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub struct Headroom {
+pub struct CatchUpLimits {
     pub budget_bytes: u64,
 }
 
-impl Headroom {
-    pub const UNLIMITED: Headroom = Headroom { budget_bytes: u64::MAX };
+impl CatchUpLimits {
+    pub const UNLIMITED: CatchUpLimits = CatchUpLimits { budget_bytes: u64::MAX };
 
-    /// Whether a state may stay in memory while the one that replaces it is loaded.
-    pub fn fits_second_state(self, rows: u64, key_bytes: u64) -> bool {
-        rows * ROW_BYTES + 2 * key_bytes <= self.budget_bytes / 8
+    /// Whether a state of this size may stay in memory while the one that replaces it is loaded.
+    pub fn fits_second_state(self, state_bytes: u64) -> bool {
+        state_bytes <= self.budget_bytes / 8
     }
 
     /// How many entries the log may keep for a member that is behind. A state with more rows takes

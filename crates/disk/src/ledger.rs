@@ -1,0 +1,75 @@
+//! A node's account of room, as all of its threads share it.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Mutex, MutexGuard};
+
+use room::{Account, Stage};
+
+/// Listings of this size are served however full the memory is.
+const MIN_LISTING_BYTES: usize = 4 << 20;
+
+/// Holds the latest account. Until somebody fills that in, there are no limits.
+#[derive(Default)]
+pub struct Ledger {
+    account: Mutex<Account>,
+    /// Copies for the sizes of buffers, which each commit asks for. 0 stands for no limit.
+    available_bytes: AtomicU64,
+    is_low: AtomicBool,
+}
+
+impl Ledger {
+    /// While a directory is listed, its nodes and its JSON take this many times its size.
+    pub const LISTING_COPIES: usize = 4;
+
+    fn lock(&self) -> MutexGuard<'_, Account> {
+        self.account.lock().expect("nothing panics while it holds the lock")
+    }
+
+    /// The account as of its latest update.
+    pub fn account(&self) -> Account {
+        *self.lock()
+    }
+
+    /// Changes the account, derives its stage again, and returns it.
+    pub fn update(&self, change: impl FnOnce(&mut Account)) -> Account {
+        let mut account = self.lock();
+        change(&mut account);
+        account.update_stage();
+        self.available_bytes.store(account.memory.available_bytes().unwrap_or(0), Relaxed);
+        self.is_low.store(account.stage > Stage::Ample, Relaxed);
+        *account
+    }
+
+    /// The size of the largest listing of a directory that the pool holds.
+    pub fn largest_listing_bytes(&self) -> usize {
+        let pool_bytes = self.account().memory.idle_pool_bytes();
+        let bytes = (pool_bytes / Self::LISTING_COPIES as u64).min(kv::MAX_LISTING_BYTES as u64);
+        (bytes as usize).max(MIN_LISTING_BYTES)
+    }
+
+    /// The size for the chunks of a bulk transfer. The allocator keeps several MiB for each size of
+    /// large buffer, which a node that is low on memory cannot spare.
+    pub fn chunk_bytes(&self, wanted_bytes: usize) -> usize {
+        if self.is_low.load(Relaxed) { wanted_bytes.min(64 << 10) } else { wanted_bytes }
+    }
+
+    /// The size for a cache. Under a low limit, caches must not crowd out the data.
+    pub fn cache_bytes(&self, wanted_bytes: usize) -> usize {
+        match self.available_bytes.load(Relaxed) {
+            0 => wanted_bytes,
+            bytes => Self::cache_bytes_within(bytes, wanted_bytes),
+        }
+    }
+
+    /// The same under this limit.
+    pub fn cache_bytes_within(limit_bytes: u64, wanted_bytes: usize) -> usize {
+        (limit_bytes / 64).min(wanted_bytes as u64) as usize
+    }
+
+    /// The same for data in passing, of which there may be several copies. Those must fit between two
+    /// stages, or a leader that sends a snapshot would count as full.
+    pub fn buffer_bytes(&self, usual_bytes: usize) -> usize {
+        (self.cache_bytes(4 * usual_bytes) / 4).max(usual_bytes.min(256 << 10))
+    }
+}

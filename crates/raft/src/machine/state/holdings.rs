@@ -1,0 +1,28 @@
+//! What the applied state takes in memory.
+
+use disk::Space;
+use mvcc::IndexSizes;
+use room::Holdings;
+
+use super::State;
+
+/// What a TTL takes among the resident leases and the timers, besides a copy of its name.
+const TTL_BYTES: u64 = 400;
+
+impl State {
+    /// What all keyspaces and the store's index hold now.
+    #[doc(hidden)]
+    pub fn holdings(&self) -> Holdings {
+        let summary = self.summary();
+        let index = self.disk.index_memory(Space::State(summary.state_number));
+        // Only the rows of the v3 keyspace are packed.
+        let mut holdings = summary.v3.holdings(IndexSizes {
+            rows: index.packed_keys,
+            row_bytes: index.packed_bytes,
+            name_bytes: index.name_bytes,
+        });
+        holdings.key_bytes += index.total_bytes - index.packed_bytes - index.name_bytes;
+        holdings.ttl_bytes = self.ttl_count() * (TTL_BYTES + index.mean_name_bytes);
+        holdings
+    }
+}

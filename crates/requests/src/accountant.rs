@@ -1,0 +1,218 @@
+//! Puts clients' commands to the node's account of room, and knows who adds the most data, here and
+//! on the other nodes.
+
+use std::net::IpAddr;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use disk::Ledger;
+use kv::Refusal;
+use node_status::MemoryUse;
+use raft::{ShortcutBug, lock};
+use room::{Account, Budget, Cause, Cost, Resource, Role, Shortage, Stage, Usage};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+
+use crate::clients::{self, Allowance, DECAY_INTERVAL, Registry};
+
+/// What a node tells its peers about its memory.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct MemoryReport {
+    stage: u8,
+    /// What its top client has added lately.
+    top_bytes: u64,
+}
+
+/// The same with its present budget for history, which release 0.7.0 does not tell.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct RoomReport {
+    pub memory: MemoryReport,
+    pub budget: Option<Budget>,
+}
+
+/// The account of one node.
+#[derive(Default)]
+pub struct Accountant {
+    pub ledger: Arc<Ledger>,
+    /// The amounts of the top client here, and of the top client of the other nodes.
+    top_bytes: AtomicU64,
+    peers_top_bytes: AtomicU64,
+    has_additions: AtomicBool,
+    ranking: Mutex<Ranking>,
+    /// The present budget of each voter.
+    budgets: Mutex<Vec<Option<Budget>>>,
+}
+
+#[derive(Default)]
+struct Ranking {
+    /// It is remembered after it has disconnected.
+    top_client: Option<(IpAddr, Option<String>)>,
+    decayed_at: Option<Duration>,
+}
+
+impl Accountant {
+    /// The account as of the latest survey.
+    pub fn account(&self) -> Account {
+        self.ledger.account()
+    }
+
+    /// Whether the node takes no new data for lack of memory.
+    pub fn is_memory_full(&self) -> bool {
+        self.account().stage >= Stage::Full
+    }
+
+    /// Counts what a command of the current client may add, and rejects it if need be.
+    pub fn admit(&self, cost: Cost) -> Result<(), Refusal> {
+        if cost.live_bytes + cost.history_bytes == 0 {
+            return Ok(());
+        }
+        let account = self.account();
+        let bytes = account.lasting_bytes(cost);
+        let is_heavy = bytes > 0
+            && account.limits_clients()
+            && !clients::may_grow(self.allowance(&account), bytes);
+        self.count(bytes);
+        let why = match account.admit(Role::Entry { is_heavy }, cost) {
+            Ok(_) => return Ok(()),
+            Err(Shortage::History) if ShortcutBug::DeletesAreFree.is_planted() => return Ok(()),
+            Err(Shortage::History) => {
+                clients::note_rejection(
+                    "memory for deleted keys, until they are compacted or collected,",
+                );
+                "no space is left in memory for more deleted keys until the earlier ones are collected"
+            }
+            Err(_) => {
+                clients::note_rejection("memory for stored data");
+                "no space is left in memory for the clients that add the most data"
+            }
+        };
+        Err(Refusal::Full(why.into()))
+    }
+
+    /// Counts what the current client has added.
+    pub(crate) fn count(&self, bytes: u64) {
+        if bytes == 0 {
+            return;
+        }
+        clients::note_growth(bytes);
+        // Reading first keeps the cache line shared between the threads.
+        if !self.has_additions.load(Relaxed) {
+            self.has_additions.store(true, Relaxed);
+        }
+    }
+
+    fn allowance(&self, account: &Account) -> Allowance {
+        Allowance {
+            top_bytes: self.top_bytes.load(Relaxed).max(self.peers_top_bytes.load(Relaxed)),
+            limit_bytes: account.memory.available_bytes().unwrap_or(u64::MAX),
+        }
+    }
+
+    /// Updates who adds the most.
+    pub(crate) fn rank(&self, now: Duration, registry: &Registry) {
+        let mut ranking = lock(&self.ranking);
+        if ranking.decayed_at.is_none_or(|at| now >= at + DECAY_INTERVAL) {
+            ranking.decayed_at = Some(now);
+            registry.decay_growth();
+            self.top_bytes.store(clients::decayed(self.top_bytes.load(Relaxed)), Relaxed);
+        }
+        if let Some(top) = registry.top_adder() {
+            let bytes = top.growth.total.bytes();
+            if self.top_bytes.fetch_max(bytes, Relaxed) < bytes {
+                ranking.top_client = Some((top.address, top.user.clone()));
+            }
+        }
+    }
+
+    pub fn report(&self) -> RoomReport {
+        let account = self.account();
+        let top_bytes = self.top_bytes.load(Relaxed);
+        RoomReport {
+            memory: MemoryReport { stage: account.stage as u8, top_bytes },
+            budget: Some(account.present_budget()),
+        }
+    }
+
+    /// Whether the peers' reports could change a decision. A quiet node with room asks for none.
+    pub fn needs_reports(&self) -> bool {
+        let account = self.account();
+        let has_flood = self.has_additions.swap(false, Relaxed)
+            && self.top_bytes.load(Relaxed) >= clients::MODEST_BYTES;
+        has_flood
+            || account.stage > Stage::Ample
+            || account.limits_clients()
+            || account.needs_budgets()
+    }
+
+    /// Takes the report of each voter or acceptor, including this node if it is one.
+    pub fn note_reports(&self, reports: &[Option<RoomReport>]) {
+        let stages = reports.iter().map(|it| it.map(|it| Stage::from_number(it.memory.stage)));
+        let quorum_stage = Stage::of_majority(stages);
+        self.ledger.update(|account| account.quorum_stage = quorum_stage);
+        let top_bytes = reports.iter().flatten().map(|it| it.memory.top_bytes).max();
+        self.peers_top_bytes.store(top_bytes.unwrap_or(0), Relaxed);
+        *lock(&self.budgets) = reports.iter().map(|it| it.and_then(|it| it.budget)).collect();
+    }
+
+    /// The budgets in the latest reports. Each call to [`Accountant::note_reports`] supplies them
+    /// once, so that history never goes for a shortage that has passed.
+    pub(crate) fn take_budgets(&self) -> Vec<Option<Budget>> {
+        std::mem::take(&mut lock(&self.budgets))
+    }
+
+    /// The account, for the metrics.
+    pub fn figures(&self) -> Value {
+        let account = self.account();
+        let limits = Resource::ALL.into_iter().filter_map(|resource| {
+            let Usage { live_bytes, history_bytes, .. } = account.usage(resource);
+            let limit = account.present_limit(resource)?;
+            let mut shown = json!({ "liveBytes": live_bytes, "historyBytes": history_bytes });
+            if account.fits_history {
+                shown["targetBytes"] = limit.target_bytes.into();
+                shown["wallBytes"] = limit.wall_bytes.into();
+            }
+            Some((resource.name().to_owned(), shown))
+        });
+        json!({
+            "limits": Map::from_iter(limits),
+            "countedBytes": account.memory.counted_bytes(),
+            "trafficBytes": account.memory.traffic.bytes(),
+        })
+    }
+
+    pub fn describe(&self) -> Option<MemoryUse> {
+        let account = self.account();
+        let is_low = account.stage >= Stage::Low;
+        let cause = account.cause();
+        // A modest client must not be blamed for what arrives through another node.
+        let is_top = self.top_bytes.load(Relaxed)
+            >= (self.allowance(&account).top_bytes / 2).max(clients::MODEST_BYTES);
+        let ranking = lock(&self.ranking);
+        let top_client =
+            ranking.top_client.as_ref().filter(|_| is_low && is_top && cause <= Cause::History);
+        Some(MemoryUse {
+            used_bytes: account.memory.measurement.used_bytes,
+            limit_bytes: account.memory.available_bytes()?,
+            is_low,
+            limits_clients: is_low && account.limits_clients(),
+            is_full: account.stage >= Stage::Full,
+            growing: is_low.then(|| name_of(cause).to_owned()),
+            top_client: top_client.map(|(address, _)| address.to_string()),
+            top_user: top_client.and_then(|(_, user)| user.clone()),
+        })
+    }
+}
+
+fn name_of(cause: Cause) -> &'static str {
+    match cause {
+        Cause::Keys => "keys",
+        Cause::Leases => "leases",
+        Cause::Ttls => "keys with TTLs",
+        Cause::History => MemoryUse::HISTORY,
+        Cause::Clients => MemoryUse::CLIENTS,
+        Cause::OtherProcesses => MemoryUse::OTHER_PROCESSES,
+        Cause::Uncounted => MemoryUse::UNCOUNTED,
+    }
+}

@@ -1,0 +1,78 @@
+//! Measures the memory of this process, as Linux reports it.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use disk::Ledger;
+use room::{Measurement, Stage};
+
+use super::machine;
+
+/// What a node takes without data, clients and caches: its threads, buffers and the allocator's spare pages.
+const PROCESS_BYTES: u64 = 8 << 20;
+/// A node has two caches of up to this size: for records or registers, and for the Raft log or
+/// cached promises.
+const CACHE_BYTES: usize = 32 << 20;
+/// The next measurement is taken before growth at this rate could use up the memory.
+const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
+const MIN_INTERVAL: Duration = Duration::from_millis(20);
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
+/// The limits take several files to read, so they are kept for this many intervals, within this time.
+const INTERVALS_PER_LIMIT: u32 = 8;
+const MAX_LIMIT_AGE: Duration = Duration::from_secs(2);
+
+/// The time from this measurement to the next.
+pub fn interval(measurement: &Measurement) -> Duration {
+    let Measurement { limit_bytes, others_bytes, used_bytes, .. } = *measurement;
+    if limit_bytes == 0 {
+        return MAX_INTERVAL;
+    }
+    let room_bytes = limit_bytes.saturating_sub(others_bytes + used_bytes);
+    Duration::from_millis(room_bytes / FASTEST_BYTES_PER_MS).clamp(MIN_INTERVAL, MAX_INTERVAL)
+}
+
+/// Remembers the limits between two measurements.
+pub struct Meter {
+    groups: Vec<PathBuf>,
+    /// The measurement with which the limits were read, and its time.
+    limits: Option<(Measurement, Instant)>,
+}
+
+impl Meter {
+    pub fn new() -> Meter {
+        Meter { groups: machine::groups(Path::new("/")), limits: None }
+    }
+
+    pub fn measure(&mut self) -> Option<Measurement> {
+        let measurement = self.read()?;
+        let available_bytes = measurement.limit_bytes - measurement.others_bytes;
+        if measurement.used_bytes < available_bytes / 100 * Stage::Low.percent() {
+            return Some(measurement);
+        }
+        // Memory that has been freed must not make a node look full.
+        system::release_freed_memory();
+        self.read()
+    }
+
+    fn read(&mut self) -> Option<Measurement> {
+        let root = Path::new("/");
+        let used_bytes = machine::used_bytes(root)?;
+        if let Some((limits, read_at)) = self.limits {
+            let measurement = Measurement { used_bytes, ..limits };
+            if read_at.elapsed() < MAX_LIMIT_AGE.min(INTERVALS_PER_LIMIT * interval(&measurement)) {
+                return Some(measurement);
+            }
+        }
+        let limit_bytes = machine::lowest_limit(root, &self.groups)?.max(1);
+        let available_bytes = machine::available_bytes(root, &self.groups, used_bytes)?;
+        let cache_bytes = Ledger::cache_bytes_within(limit_bytes, CACHE_BYTES) as u64;
+        let measurement = Measurement {
+            limit_bytes,
+            others_bytes: limit_bytes.saturating_sub(available_bytes),
+            base_bytes: PROCESS_BYTES + 2 * cache_bytes,
+            used_bytes,
+        };
+        self.limits = Some((measurement, Instant::now()));
+        Some(measurement)
+    }
+}

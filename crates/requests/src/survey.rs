@@ -1,0 +1,108 @@
+//! Fills in a node's account of room. The server and the simulators call these functions at
+//! intervals.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use std::{io, thread};
+
+use disk::{Disk, Space};
+use raft::ShortcutBug;
+use room::{Account, Holdings, Stage, Traffic};
+
+use crate::context::Context;
+use crate::memory::meter;
+
+/// What the buffers of an idle connection take.
+const CONNECTION_BYTES: u64 = 32 << 10;
+/// What the countdown of a CASPaxos key takes, besides a copy of its name.
+const TTL_BYTES: u64 = 400;
+
+impl Context {
+    /// Records the memory of the process and its traffic. If the environment does not know the
+    /// former, the previous measurement stays.
+    pub fn measure_memory(&self) -> Account {
+        let measurement = self.environment.memory();
+        let connection_bytes = self.clients.connection_count() as u64 * CONNECTION_BYTES;
+        let traffic = Traffic { connection_bytes, ..self.memory().traffic() };
+        self.update_account(|account| {
+            account.memory.measurement = measurement.unwrap_or(account.memory.measurement);
+            account.memory.traffic = traffic;
+        })
+    }
+
+    /// Records what the data of a CASPaxos node takes, given the number of TTLs that it counts down.
+    pub fn count_registers(&self, disk: Option<&Disk>, ttls: u64) -> Account {
+        let [registers, dead] = [Space::Registers, Space::Dead]
+            .map(|space| disk.map(|disk| disk.index_memory(space)).unwrap_or_default());
+        // A deleted key has a register, and an entry of the same size among the dead.
+        let history_bytes = (2 * dead.space_bytes).min(dead.total_bytes);
+        let holdings = Holdings {
+            key_bytes: dead.total_bytes - history_bytes,
+            ttl_bytes: ttls * (TTL_BYTES + registers.mean_name_bytes),
+            history_bytes,
+            ..Holdings::default()
+        };
+        let usage = disk.map(|disk| disk.occupancy(disk.size_bytes(), 0)).unwrap_or_default();
+        self.count_data(holdings, |account| account.disk = usage)
+    }
+
+    /// Records what the data takes, and who adds the most of it.
+    pub(crate) fn count_data(
+        &self,
+        mut holdings: Holdings,
+        change: impl FnOnce(&mut Account),
+    ) -> Account {
+        if ShortcutBug::DeletesAreFree.is_planted() {
+            holdings.set_aside_bytes = 0;
+        }
+        self.accountant.rank(self.environment.now(), &self.clients);
+        self.update_account(|account| {
+            account.memory.holdings = holdings;
+            change(account);
+        })
+    }
+
+    fn update_account(&self, change: impl FnOnce(&mut Account)) -> Account {
+        let account = self.accountant.ledger.update(change);
+        self.memory().resize_pool(&account.memory);
+        // A write is copied several times on its way to the disk and to the other members.
+        self.memory().requests.set_throttled(account.stage >= Stage::Low);
+        account
+    }
+
+    /// How soon the account must be filled in again.
+    pub fn survey_interval(&self) -> Duration {
+        meter::interval(&self.accountant.account().memory.measurement)
+    }
+
+    /// Measures the memory now, and then on a thread that no busy event loop can delay, until the
+    /// node is gone.
+    pub fn start_measuring(self: &Arc<Self>) -> io::Result<()> {
+        self.measure_memory();
+        let context = Arc::downgrade(self);
+        thread::Builder::new().name("memory".into()).spawn(|| keep_measuring(context)).map(drop)
+    }
+
+    /// How often each thread should return its freed memory to the system.
+    pub fn release_interval(&self) -> Duration {
+        match self.accountant.account().stage {
+            Stage::Ample => Duration::from_secs(3),
+            Stage::Low => Duration::from_secs(1),
+            _ => Duration::from_millis(200),
+        }
+    }
+
+    /// Keeps releasing the freed memory of the thread that polls it.
+    pub async fn keep_releasing(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(self.release_interval()).await;
+            system::release_freed_memory();
+        }
+    }
+}
+
+fn keep_measuring(context: Weak<Context>) {
+    while let Some(account) = context.upgrade().map(|context| context.measure_memory()) {
+        thread::sleep(meter::interval(&account.memory.measurement));
+    }
+}

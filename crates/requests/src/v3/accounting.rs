@@ -1,0 +1,59 @@
+//! What the keyspaces of a Raft member and their commands mean for its account of room.
+
+use etcd_proto::Error;
+use mvcc::{Command, Proposal, Status};
+use room::{Account, Cost, Role, Shortage, Stage, Usage};
+
+use super::{V3, v3_error};
+
+/// The lookups run on an event loop. Any further keys of a transaction count at their highest cost.
+const MAX_LOOKUPS: usize = 256;
+
+impl V3 {
+    /// Records in the node's account what the data takes now.
+    #[doc(hidden)]
+    pub fn count_data(&self) -> Account {
+        let state = self.replica().state();
+        let status = self.status();
+        let (_, data_bytes) = self.replica().state_sizes();
+        let disk = state.disk().occupancy(data_bytes, status.history_bytes);
+        self.context().count_data(state.holdings(), |account| {
+            account.disk = disk;
+            account.quota = self.quota_usage(status);
+            account.fits_history = self.fits_history();
+        })
+    }
+
+    fn quota_usage(&self, Status { size_bytes, history_bytes, .. }: Status) -> Usage {
+        let (limit_bytes, live_bytes) = (self.quota_bytes(), size_bytes - history_bytes);
+        Usage { limit_bytes, others_bytes: 0, live_bytes, history_bytes }
+    }
+
+    /// Puts a command of the current client to the account.
+    pub(super) fn admit_cost(&self, command: &Command) -> Result<(), Error> {
+        self.context().accountant.admit(self.cost_of(command)).map_err(v3_error)
+    }
+
+    /// What a command needs of the memory. Its keys are looked up only once that can matter.
+    fn cost_of(&self, command: &Command) -> Cost {
+        let account = self.context().accountant.account();
+        if account.stage == Stage::Ample && !account.limits_clients() {
+            return command.cost(&mut |_| None);
+        }
+        let moment = self.replica().state().pin_v3();
+        let mut lookups = 0;
+        command.cost(&mut |key| {
+            lookups += 1;
+            if lookups <= MAX_LOOKUPS { moment.lease_of(key) } else { None }
+        })
+    }
+
+    /// Whether the quota rejects a proposal, by its use at this moment.
+    pub(super) fn exceeds_quota(&self, proposal: &Proposal) -> bool {
+        if self.quota_bytes().is_none() {
+            return false;
+        }
+        let account = Account { quota: self.quota_usage(self.status()), ..Account::default() };
+        account.admit(Role::Entry { is_heavy: false }, proposal.cost()) == Err(Shortage::Quota)
+    }
+}
