@@ -69,7 +69,7 @@ impl InquiryClient {
             return Some(report);
         }
         let memory: MemoryReport = self.ask(MEMORY_PATH, (), TIMEOUT).await.ok()??;
-        Some(RoomReport { memory, budget: None })
+        Some(memory.into())
     }
 
     pub fn url(&self) -> &str {

@@ -11,7 +11,7 @@ use disk::Ledger;
 use kv::Refusal;
 use node_status::MemoryUse;
 use raft::{ShortcutBug, lock};
-use room::{Account, Budget, Cause, Cost, Resource, Role, Shortage, Stage, Usage};
+use room::{Account, Budget, Cause, Cost, Resource, Restraint, Role, Shortage, Stage, Usage};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -25,11 +25,19 @@ pub struct MemoryReport {
     top_bytes: u64,
 }
 
-/// The same with its present budget for history, which release 0.7.0 does not tell.
+/// The same with what release 0.7.0 does not tell.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct RoomReport {
     pub memory: MemoryReport,
-    pub budget: Option<Budget>,
+    /// Its present budget for history.
+    budget: Option<Budget>,
+    restraint: u8,
+}
+
+impl From<MemoryReport> for RoomReport {
+    fn from(memory: MemoryReport) -> RoomReport {
+        RoomReport { memory, budget: None, restraint: 0 }
+    }
 }
 
 /// The account of one node.
@@ -71,7 +79,7 @@ impl Accountant {
         let account = self.account();
         let bytes = account.lasting_bytes(cost);
         let is_heavy = bytes > 0
-            && account.limits_clients()
+            && (account.limits_clients() || account.holds_back_deletes())
             && !clients::may_grow(self.allowance(&account), bytes);
         self.count(bytes);
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
@@ -132,6 +140,7 @@ impl Accountant {
         RoomReport {
             memory: MemoryReport { stage: account.stage as u8, top_bytes },
             budget: Some(account.present_budget()),
+            restraint: account.asked_restraint() as u8,
         }
     }
 
@@ -141,6 +150,7 @@ impl Accountant {
         let has_flood = self.has_additions.swap(false, Relaxed)
             && self.top_bytes.load(Relaxed) >= clients::MODEST_BYTES;
         has_flood
+            || account.holds_back_deletes()
             || account.stage > Stage::Ample
             || account.limits_clients()
             || account.needs_budgets()
@@ -150,7 +160,11 @@ impl Accountant {
     pub fn note_reports(&self, reports: &[Option<RoomReport>]) {
         let stages = reports.iter().map(|it| it.map(|it| Stage::from_number(it.memory.stage)));
         let quorum_stage = Stage::of_majority(stages);
-        self.ledger.update(|account| account.quorum_stage = quorum_stage);
+        self.ledger.update(|account| {
+            account.quorum_stage = quorum_stage;
+            let restraint = reports.iter().flatten().map(|it| it.restraint).max();
+            account.peer_restraint = Restraint::from_number(restraint.unwrap_or(0));
+        });
         let top_bytes = reports.iter().flatten().map(|it| it.memory.top_bytes).max();
         self.peers_top_bytes.store(top_bytes.unwrap_or(0), Relaxed);
         *lock(&self.budgets) = reports.iter().map(|it| it.and_then(|it| it.budget)).collect();

@@ -121,6 +121,7 @@ impl Registers {
     ) -> Result<(State, State), Refusal> {
         let accountant = &self.admitter.context.accountant;
         let key_bytes = Cost::key(key.as_str().len()).live_bytes;
+        let dead_bytes = Cost::dead_register(key.as_str().len()).history_bytes;
         let account = accountant.account();
         let is_limited = account.limits_clients() || account.holds_back_deletes();
         if is_limited {
@@ -150,8 +151,11 @@ impl Registers {
         let (before, after) = self.run(key, Operation::Function(function), bytes).await?;
         let has_grown = before.value.is_none() && after.value.is_some()
             || before.ttl_ms.is_none() && after.ttl_ms.is_some();
+        let is_deleted = before.value.is_some() && after.value.is_none();
         if has_grown && !is_limited {
             accountant.count(key_bytes);
+        } else if is_deleted && !is_limited && before.ttl_ms.is_none() {
+            accountant.count(dead_bytes);
         }
         if before.index == after.index
             && let Some(skipped) = change(before.clone(), 0)

@@ -1,5 +1,6 @@
 //! The use and the limits of one member.
 
+use crate::admission::Restraint;
 use crate::limit::{Limit, Resource, limit_of};
 use crate::memory::{Cause, Memory};
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
@@ -30,6 +31,11 @@ pub struct Account {
     pub quota: Usage,
     /// Whether it runs the compaction mode `fit`, which takes history back as room is needed.
     pub fits_history: bool,
+    /// Whether it may fall behind the others when it is full, as a Raft follower does. An acceptor
+    /// may not, because a garbage collection needs each of them.
+    pub may_lag: bool,
+    /// The most that any member [asks for](Account::asked_restraint).
+    pub peer_restraint: Restraint,
     /// The stage as of the latest [`Account::update_stage`].
     pub stage: Stage,
     /// The lowest stage that some majority of the members is within, if that is known.
@@ -69,12 +75,9 @@ impl Account {
                 |bytes, percent: u64| bytes >= self.memory.bytes_at(percent.saturating_sub(margin));
             let data_bytes =
                 if *stage < Stage::Full { self.claimed_bytes() } else { self.memory.held_bytes() };
-            // Data must not grow into memory that responses have reserved already.
-            let is_overcommitted = *stage == Stage::Full
-                && reaches(self.memory.counted_bytes(), Stage::Exhausted.backstop_percent());
             reaches(data_bytes, stage.percent())
                 || reaches(self.memory.unpooled_bytes(), stage.backstop_percent())
-                || is_overcommitted
+                || *stage == Stage::Full && self.memory.is_overcommitted()
         };
         self.stage = Stage::ALL.into_iter().rfind(is_reached).unwrap_or_default();
     }
@@ -107,6 +110,12 @@ impl Account {
         let room = |percent, used_bytes| self.memory.bytes_at(percent).saturating_sub(used_bytes);
         let counted = room(Stage::Tight.percent(), self.claimed_bytes());
         Some(counted.min(room(Stage::Tight.backstop_percent(), self.memory.unpooled_bytes())))
+    }
+
+    /// Whether data of this size may stay in memory while the snapshot that replaces it is loaded.
+    pub fn fits_second_state(&self, state_bytes: u64) -> bool {
+        let spare_percent = Stage::Exhausted.backstop_percent() - Stage::Exhausted.percent();
+        state_bytes <= self.memory.bytes_at(spare_percent)
     }
 
     /// What takes the most memory.

@@ -53,6 +53,25 @@ pub enum Shortage {
     Quorum,
 }
 
+/// Whose deletes are rejected until the history is freed. Members send it to each other by number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Restraint {
+    /// Nobody's.
+    #[default]
+    None,
+    /// Those of the clients that add or delete the most.
+    Heavy,
+    /// Everybody's, except for the release of a lock.
+    All,
+}
+
+impl Restraint {
+    /// The one with this position, or else the last.
+    pub fn from_number(number: u8) -> Self {
+        [Self::None, Self::Heavy].get(usize::from(number)).copied().unwrap_or(Self::All)
+    }
+}
+
 impl Account {
     /// Decides whether a command may go on.
     pub fn admit(&self, role: Role, cost: Cost) -> Result<Source, Shortage> {
@@ -66,7 +85,8 @@ impl Account {
     }
 
     fn admit_at_entry(&self, is_heavy: bool, cost: Cost) -> Result<(), Shortage> {
-        if cost.effect == Effect::Frees && cost.history_bytes > 0 && self.holds_back_deletes() {
+        let least = if is_heavy { Restraint::Heavy } else { Restraint::All };
+        if cost.effect == Effect::Frees && cost.history_bytes > 0 && self.restraint() >= least {
             return Err(Shortage::History);
         }
         if cost.adds_data() && is_heavy && self.limits_clients() && self.lasting_bytes(cost) > 0 {
@@ -138,10 +158,34 @@ impl Account {
         majority >= Stage::Tight || self.stage >= Stage::Tight && majority >= Stage::Low
     }
 
-    /// Whether deletes have used up the room that was set aside, and freeing the history would help.
+    /// Whether it rejects any deletes of its own clients until the history is freed.
     pub fn holds_back_deletes(&self) -> bool {
-        self.stage == Stage::Exhausted
-            && self.memory.holdings.history_bytes >= self.memory.bytes_at(HYSTERESIS_PERCENT)
+        self.restraint() > Restraint::None
+    }
+
+    fn restraint(&self) -> Restraint {
+        self.own_restraint().max(self.peer_restraint)
+    }
+
+    /// Whose deletes the other members must hold back for its sake.
+    pub fn asked_restraint(&self) -> Restraint {
+        if self.may_lag { Restraint::None } else { self.own_restraint() }
+    }
+
+    fn own_restraint(&self) -> Restraint {
+        let memory = &self.memory;
+        let reaches = |percent| memory.held_bytes() >= memory.bytes_at(percent);
+        if memory.holdings.history_bytes < memory.bytes_at(HYSTERESIS_PERCENT) {
+            // Freeing the history would not help.
+            Restraint::None
+        } else if self.stage == Stage::Exhausted || memory.is_overcommitted() {
+            Restraint::All
+        } else if !self.may_lag && reaches(Stage::Full.percent() - HYSTERESIS_PERCENT) {
+            // An acceptor sets no room aside, and a flood of deletes must not make it full.
+            Restraint::Heavy
+        } else {
+            Restraint::None
+        }
     }
 
     fn is_overflowing(&self) -> bool {
@@ -157,6 +201,7 @@ impl Account {
                 cost.live_bytes + cost.history_bytes
             }
             Effect::Adds => cost.live_bytes,
+            Effect::Frees if !self.may_lag => cost.history_bytes,
             Effect::Frees | Effect::FreesMany | Effect::Rewrites | Effect::Unblocks => 0,
         }
     }

@@ -30,7 +30,7 @@ mod tests;
 #[doc(hidden)]
 pub use {
     account::{Account, Usage},
-    admission::{Role, Shortage, Source},
+    admission::{Restraint, Role, Shortage, Source},
     cost::{Cost, Effect, SET_ASIDE_BYTES},
     history::{Budget, Excess},
     limit::{Limit, Resource, kept_bytes},

@@ -110,6 +110,11 @@ impl Memory {
         self.held_bytes() + self.traffic.bytes()
     }
 
+    /// Whether the data has grown into memory that responses have reserved already.
+    pub(crate) fn is_overcommitted(&self) -> bool {
+        self.counted_bytes() >= self.bytes_at(Stage::Full.backstop_percent())
+    }
+
     /// What the process holds apart from the pool: as measured, or as counted if that is more.
     /// The pool bounds itself, and a large response must not get writes rejected.
     pub(crate) fn unpooled_bytes(&self) -> u64 {

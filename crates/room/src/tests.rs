@@ -96,6 +96,22 @@ fn deletes_wait_only_at_the_last_stage_and_only_for_a_compaction_that_helps() {
         assert_eq!(account.admit(MODEST, Cost::tombstone()), expected);
         assert_eq!(account.admit(HEAVY, Cost::of(Frees)), Ok(Source::Free));
     }
+    let beside_responses = |history| {
+        changed(holding(400, history, 0), |it| it.memory.traffic.pooled_bytes = 430 * UNIT)
+    };
+    assert_eq!([100, 120].map(|it| beside_responses(it).holds_back_deletes()), [false, true]);
+}
+
+#[test]
+fn only_a_member_that_cannot_lag_holds_back_the_deletes_of_others() {
+    let asked =
+        [(800, 50), (820, 40), (900, 40)].map(|it| holding(it.0, it.1, 0).asked_restraint());
+    assert_eq!(asked, [Restraint::None, Restraint::Heavy, Restraint::All]);
+    assert_eq!(Account { may_lag: true, ..holding(900, 40, 0) }.asked_restraint(), Restraint::None);
+    let peer = Account { peer_restraint: Restraint::Heavy, ..holding(1, 0, 0) };
+    assert_eq!(peer.admit(HEAVY, Cost::dead_register(9)), Err(Shortage::History));
+    assert_eq!(peer.admit(MODEST, Cost::dead_register(9)), Ok(Source::Free));
+    assert_eq!(peer.asked_restraint(), Restraint::None);
 }
 
 #[test]

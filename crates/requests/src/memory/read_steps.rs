@@ -96,9 +96,9 @@ impl<'a> ReadSteps<'a> {
             return Ok(());
         }
         let message = format!(
-            "the response is too large for this member's free memory, which allows about {} MiB; \
+            "the response is too large for this member's free memory, which allows about {:.1} MiB; \
              use a limit or a smaller range",
-            self.limit_bytes >> 20
+            self.limit_bytes as f64 / f64::from(1 << 20)
         );
         Err(Error::new(Code::ResourceExhausted, message))
     }

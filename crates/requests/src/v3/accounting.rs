@@ -19,6 +19,7 @@ impl V3 {
         let disk = state.disk().occupancy(data_bytes, status.history_bytes);
         self.context().count_data(state.holdings(), |account| {
             account.disk = disk;
+            account.may_lag = true;
             account.quota = self.quota_usage(status);
             account.fits_history = self.fits_history();
         })

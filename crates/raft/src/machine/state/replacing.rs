@@ -32,7 +32,8 @@ impl State {
     pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
         let holdings = self.holdings();
         let state_bytes = holdings.live_bytes() + holdings.history_bytes;
-        let fits = self.catch_up_limits().fits_second_state(state_bytes);
+        let fits = self.catch_up_limits().fits_second_state(state_bytes)
+            && self.disk.account().fits_second_state(state_bytes);
         match fits && !self.is_being_replaced() {
             true => SnapshotSink::new(&self.disk, total_bytes),
             false => SnapshotSink::packed(&self.disk, total_bytes),
