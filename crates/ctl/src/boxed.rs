@@ -99,4 +99,5 @@ boxed! {
         -> KeyDone = V3Keys::delete_prefix;
     v3_observe(keys: V3Keys, name: String) -> KeyDone = V3Keys::observe;
     v3_compact(keys: V3Keys, when: When) -> KeyDone = V3Keys::compact;
+    v3_compact_all(keys: V3Keys) -> KeyDone = V3Keys::compact_all;
 }

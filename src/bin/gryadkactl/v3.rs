@@ -98,14 +98,25 @@ pub enum Command {
     Compact {
         #[structopt(flatten)]
         options: Options,
-        /// The oldest revision or time to keep, or `current`
-        #[structopt(name = "REVISION")]
-        revision: When,
+        /// The oldest revision or time to keep, or `current`. `all` also frees the names of the
+        /// keys that were deleted last
+        #[structopt(name = "REVISION", parse(try_from_str = parse_extent))]
+        revision: Extent,
     },
     History(undo::History),
     #[structopt(usage = "gryadkactl v3 revert [FLAGS] [OPTIONS] --prefix <PREFIX>... --to <WHEN>
     gryadkactl v3 revert [FLAGS] [OPTIONS] <KEY> --to <WHEN>")]
     Revert(undo::Revert),
+}
+
+/// How much history a compaction discards.
+pub enum Extent {
+    Before(When),
+    All,
+}
+
+fn parse_extent(text: &str) -> Result<Extent, String> {
+    if text == "all" { Ok(Extent::All) } else { text.parse().map(Extent::Before) }
 }
 
 #[derive(StructOpt)]
@@ -187,7 +198,10 @@ pub fn run(command: Command) -> ! {
         }
         Command::Compact { options, revision } => {
             options.target.require_named();
-            options.run(WRITING, async |keys| boxed::v3_compact(keys, revision).await)
+            options.run(WRITING, |keys| match revision {
+                Extent::Before(when) => boxed::v3_compact(keys, when),
+                Extent::All => boxed::v3_compact_all(keys),
+            })
         }
         Command::History(arguments) => undo::history(arguments),
         Command::Revert(arguments) => undo::revert(arguments),

@@ -3,6 +3,7 @@
 mod archive;
 mod audit;
 mod campaign;
+mod compact;
 mod copies;
 mod histories;
 mod merge;

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, Error, LeaseGrantRequest,
-    PutRequest, RangeRequest, WatchCreateRequest,
+    DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, WatchCreateRequest,
 };
 use serde::Serialize;
 
+use super::compact;
 use super::format::{show_json, show_keys, text};
 use super::history::HistoryQuery;
 use super::revert::Revert;
 use super::watch::Watch;
 use crate::keys::directory::confirm;
 use crate::output::{is_output_closed, print, print_value, say};
-use crate::v3_data::nodes::{Nodes, etcd_error};
+use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
 use crate::{KeyError, KeyFormat};
@@ -172,20 +172,14 @@ impl V3Keys {
 
     /// Discards the history before a revision.
     pub async fn compact(mut self, when: When) -> Result<(), KeyError> {
-        let (lowest_key, _) = prefix_range("");
-        let revision = match self.resolve(Bytes::new(), when).await? {
-            0 => self.nodes.revision(&lowest_key).await?,
-            revision => revision,
-        };
-        let compact = CompactionRequest { revision, physical: false };
-        let is_explicit = matches!(when, When::Revision(_));
-        let response = match self.nodes.try_write(&lowest_key, compact).await? {
-            // A scheduled compaction finds no new history on an idle cluster.
-            Err(status) if !is_explicit && etcd_error(&status) == Error::Compacted => {
-                CompactionResponse { header: Some(self.nodes.header(&lowest_key).await?) }
-            }
-            outcome => outcome.map_err(|status| self.nodes.failure(&status))?,
-        };
+        let (revision, response) = compact::before(&mut self.nodes, when).await?;
+        self.report(&response, &format!("compacted to revision {revision}"));
+        Ok(())
+    }
+
+    /// Discards all history, including the names of the keys that were deleted last.
+    pub(crate) async fn compact_all(mut self) -> Result<(), KeyError> {
+        let (revision, response) = compact::all(&mut self.nodes).await?;
         self.report(&response, &format!("compacted to revision {revision}"));
         Ok(())
     }

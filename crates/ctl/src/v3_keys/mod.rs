@@ -1,6 +1,7 @@
 //! `gryadkactl v3`: reads, writes, watches, locks and reverts the etcd v3 keyspace.
 
 mod commands;
+mod compact;
 mod format;
 mod history;
 mod lock;

@@ -1,0 +1,81 @@
+//! `gryadkactl v3 compact`: discards history.
+
+use bytes::Bytes;
+use client::v3::prefix_range;
+use etcd_proto::request_op::Request;
+use etcd_proto::{
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, Error, PutRequest, RequestOp,
+    TxnRequest,
+};
+
+use crate::KeyError;
+use crate::output::warn;
+use crate::v3_data::nodes::{Nodes, etcd_error};
+use crate::v3_data::times::resolve;
+use crate::v3_data::when::When;
+
+/// A member with a full quota takes the write only once it has reclaimed the compacted versions.
+/// Each attempt waits for that at the member.
+const WRITE_ATTEMPTS: usize = 3;
+
+/// Discards the history before a point. Returns the oldest revision that stays.
+pub async fn before(nodes: &mut Nodes, when: When) -> Result<(i64, CompactionResponse), KeyError> {
+    let (lowest_key, _) = prefix_range("");
+    let revision = match resolve(nodes, &lowest_key, when, "").await? {
+        0 => nodes.revision(&lowest_key).await?,
+        revision => revision,
+    };
+    let compact = CompactionRequest { revision, physical: false };
+    let is_explicit = matches!(when, When::Revision(_));
+    let response = match nodes.try_write(&lowest_key, compact).await? {
+        // A scheduled compaction finds no new history on an idle cluster.
+        Err(status) if !is_explicit && etcd_error(&status) == Error::Compacted => {
+            CompactionResponse { header: Some(nodes.header(&lowest_key).await?) }
+        }
+        outcome => outcome.map_err(|status| nodes.failure(&status))?,
+    };
+    Ok((revision, response))
+}
+
+/// Also discards the names of the keys that the current revision has deleted. Watchers may ask for
+/// the events of the compacted revision, so that takes a later revision. A full cluster accepts
+/// one small write for this purpose, but only after a compaction at its current revision.
+pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyError> {
+    let (lowest_key, _) = prefix_range("");
+    let (first, _) = before(nodes, When::Current).await?;
+    for _ in 0..WRITE_ATTEMPTS {
+        match nodes.try_write(&lowest_key, passing_write()).await? {
+            Ok(_) => break,
+            Err(status) if etcd_error(&status) == Error::NoSpace => {}
+            Err(status) => {
+                return Err(KeyError::Silent(format!(
+                    "compacted to revision {first}, but the write that frees the names of deleted \
+                     keys has failed: {}",
+                    nodes.describe(&status)
+                )));
+            }
+        }
+    }
+    // Another client's write serves as well.
+    let (revision, response) = before(nodes, When::Current).await?;
+    if revision == first {
+        warn(
+            "note: the cluster accepts no write, so the names of any keys that its last revision \
+             deleted stay. If it has a full disk or an alarm, clear that and run the command again",
+        );
+    }
+    Ok((revision, response))
+}
+
+/// Creates a key and deletes it in the same revision. One transaction may do both only in nested
+/// transactions.
+fn passing_write() -> TxnRequest {
+    let key = Bytes::from(format!("gryadkactl-compact-{:016x}", rand::random::<u64>()));
+    let put = Request::RequestPut(PutRequest { key: key.clone(), ..PutRequest::default() });
+    let delete = Request::RequestDeleteRange(DeleteRangeRequest { key, ..<_>::default() });
+    let nested = |request| {
+        let success = vec![RequestOp { request: Some(request) }];
+        RequestOp { request: Some(Request::RequestTxn(TxnRequest { success, ..<_>::default() })) }
+    };
+    TxnRequest { success: vec![nested(put), nested(delete)], ..TxnRequest::default() }
+}
