@@ -4,6 +4,7 @@ mod bootstrap;
 mod caspaxos;
 mod environment;
 mod exhaustive;
+mod hosts;
 mod kinship;
 mod raft;
 mod scripts;

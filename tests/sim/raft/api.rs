@@ -11,6 +11,7 @@ use kv::{Answer, Key, Refusal, Submission};
 use raft::{Bug, Clock, MachineCommand, MachineOutput, Replica, Store};
 use requests::V3;
 use requests::admission::Admitter;
+use requests::context::Context;
 use requests::raft_loop::{self, RaftLoop};
 use requests::v3::{FeedSettings, V3Feed};
 use seeds::pick;
@@ -51,6 +52,7 @@ impl Api {
         cluster: OwnCluster,
         admitter: Arc<Admitter>,
         feed: Option<V3Feed>,
+        options: EtcdOptions,
     ) -> Api {
         let (raft, inboxes) = RaftLoop::new(replica.clone());
         for inbox in inboxes {
@@ -61,13 +63,17 @@ impl Api {
         let v3 = feed.map(|feed| {
             spawn_local(feed.leases.timers.clone().expire(replica.clone()));
             let (v3, renewals) =
-                V3::new(raft.clone(), cluster, feed, Arc::default(), admitter.clone());
+                V3::new(raft.clone(), cluster, feed, options.into(), admitter.clone());
             spawn_local(
                 renewals.flat_map(futures::stream::iter).map(|it| spawn_local(it.run())).count(),
             );
             v3
         });
         Api { raft, admitter, v3 }
+    }
+
+    pub fn context(&self) -> &Arc<Context> {
+        &self.admitter.context
     }
 
     pub fn v3(&self) -> &V3 {

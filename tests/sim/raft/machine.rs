@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use super::api::{self, Api};
 use super::directories;
+use super::hosting::{self, is_hosted};
 use super::limits::{Limit, is_mistaken_for_copy};
 use super::network::{Caller, Line};
 use super::watcher::Watcher;
@@ -160,8 +161,12 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let runner = tokio::task::spawn_local(run).abort_handle();
     let nonce = Nonce(world.random().random());
     let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
+    let started = Instant::now();
+    let environment = Simulated::new(nonce.0, move || started.elapsed());
+    let admitter = environment.admitter(api::TIMEOUT);
     let open = |files: &SimulatedDirectory| {
-        let disk = Disk::simulated(files, world.segment_bytes.get());
+        let ledger = admitter.context.accountant.ledger.clone();
+        let disk = Disk::simulated(files, world.segment_bytes.get()).with_ledger(ledger);
         let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
         (disk, store.expect("a disk is right after a crash"))
     };
@@ -185,10 +190,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
         Some(machine.volume.record.clone()).filter(|_| options.doubt.is_some()).unwrap_or_default();
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     store.observe(watcher.clone());
-    let has_leases = world.parameters.uses_v3 || world.parameters.lasting_cut.is_some();
-    let started = Instant::now();
-    let environment = Simulated::new(nonce.0, move || started.elapsed());
-    let admitter = environment.admitter(api::TIMEOUT);
+    let has_leases =
+        world.parameters.uses_v3 || world.parameters.lasting_cut.is_some() || is_hosted(world);
     let v3 = has_leases.then(|| api::attach_v3(world, &admitter, &mut store, clock));
     check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
@@ -238,8 +241,10 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
                         life.spawn(scrub(world.clone(), id, replica.clone()));
-                        let _ =
-                            life.api.set(Api::start(&replica, life.cluster.clone(), admitter, v3));
+                        let (cluster, options) =
+                            (life.cluster.clone(), world.settings.get().options());
+                        let _ = life.api.set(Api::start(&replica, cluster, admitter, v3, options));
+                        hosting::start(&world, id, &life);
                     }
                     match replica.ended().await {
                         End::Removed => leave(&world, id),
@@ -335,13 +340,19 @@ async fn write(
         });
         // A read may be the first to meet an injected disk failure.
         let mut hash = None;
-        let written = written.and_then(|()| store.state().hash().map(|it| hash = Some(it)));
+        let written = written.and_then(|()| match is_hosted(&world) {
+            // These states are large, so they are compared only when the members are healed.
+            true => Ok(()),
+            false => store.state().hash().map(|it| hash = Some(it)),
+        });
         if !goes_on(&world, caller, store.log(), written) {
             return;
         }
         check_v3(&world, store.state());
-        let hash = hash.expect("the replica has survived");
-        world.check(|invariants| invariants.states_agree.holds(caller.id, &hash));
+        if let Some(hash) = hash {
+            world.check(|invariants| invariants.states_agree.holds(caller.id, &hash));
+        }
+        hosting::check(&world, caller.id, store.state());
         if installs {
             world.machines.borrow()[&caller.id]
                 .life
@@ -406,7 +417,9 @@ fn observe_jobs(world: &World, id: ReplicaId, jobs: &[Job]) {
                     world.count(|counts| counts.applied += 1);
                     world.check(|invariants| {
                         invariants.leaders_make_progress.applies(entry.log_id.index);
-                        world.model.borrow_mut().apply(entry)?;
+                        if !is_hosted(world) {
+                            world.model.borrow_mut().apply(entry)?;
+                        }
                         invariants.entries_never_change.applies(id, entry)
                     });
                 }
@@ -426,7 +439,7 @@ fn observe_jobs(world: &World, id: ReplicaId, jobs: &[Job]) {
 }
 
 fn check_v3(world: &World, state: &State) {
-    if world.parameters.uses_v3 {
+    if world.parameters.uses_v3 && !is_hosted(world) {
         world.check(|_| world.model.borrow().check_state(state));
     }
 }

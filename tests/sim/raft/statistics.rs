@@ -96,5 +96,12 @@ seeds::statistics! {
     v3_expiries,
     /// Expiries that had no effect because a renewal came first.
     v3_outdated_expiries,
+    /// What happened on hosts with little memory.
+    flooded_keys,
+    held_back_deletes,
+    large_responses,
+    full_members,
+    fitted_rounds,
+    foreign_shortages,
     virtual_milliseconds,
 }

@@ -23,6 +23,7 @@ use super::faults::{LAST_ID, blink, change_members, disturb};
 use super::filling::fill_disks;
 use super::focus::Focus;
 use super::healing::{READER, heal};
+use super::hosting;
 use super::invariants::Invariants;
 use super::leases::Leases;
 use super::liveness::endure;
@@ -33,6 +34,7 @@ use super::parameters::{Parameters, Span};
 use super::restoring;
 use super::statistics::Statistics;
 use super::v3::{self, Model};
+use crate::hosts::Host;
 
 /// How long clients use locks and TTLs, or etcd v3.
 const COORDINATION: Duration = Duration::from_secs(3);
@@ -65,6 +67,10 @@ pub struct World {
     pub priorities: RefCell<BTreeMap<ReplicaId, u32>>,
     /// The members whose syncs are slow, and so run beside their other jobs.
     pub sync_times: RefCell<BTreeMap<ReplicaId, Span>>,
+    /// The members that have little memory. Their data is too large for the model.
+    pub hosts: RefCell<BTreeMap<ReplicaId, Rc<Host>>>,
+    /// What these members are started with.
+    pub settings: Cell<hosting::Settings>,
     pub keys: Vec<Key>,
     pub history: RefCell<History>,
     pub leases: Arc<Mutex<Leases>>,
@@ -120,6 +126,8 @@ pub async fn run(
         learners: RefCell::default(),
         priorities: RefCell::default(),
         sync_times: RefCell::default(),
+        hosts: RefCell::default(),
+        settings: Cell::default(),
         keys: keys.collect::<Result<_, _>>().expect("these are good keys"),
         history: RefCell::default(),
         leases: Arc::default(),

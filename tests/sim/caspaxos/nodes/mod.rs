@@ -4,6 +4,7 @@
 //! around the protocol: starts, self-repair and readiness.
 
 mod clients;
+mod flooding;
 mod identities;
 mod links;
 mod liveness;
@@ -16,6 +17,7 @@ mod volume;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::AddAssign;
+use std::sync::Arc;
 use std::time::Duration;
 
 use caspaxos::bootstrap_guard::BootstrapGuard;
@@ -25,6 +27,7 @@ use caspaxos::{
     AcceptorId, Bug, Call, Configuration, Effect, Epoch, Event, Membership, ObserverSettings,
     Planted, Proposer, Reply, Settings, Token,
 };
+use disk::Ledger;
 use identity::ClusterId;
 use kv::{Key, Outcome};
 use rand::rngs::SmallRng;
@@ -86,6 +89,8 @@ struct World {
     /// Whether the nodes run their [`tasks`].
     has_tasks: bool,
     volumes: Vec<Volume>,
+    /// The account of room with which each node starts next.
+    ledgers: Vec<Arc<Ledger>>,
     processes: Vec<Option<Process>>,
     /// The faulty links, by caller and callee.
     links: BTreeMap<(usize, usize), Link>,
@@ -127,6 +132,7 @@ impl World {
             initial: Configuration::uniform(Epoch::FOUNDING, &names, quorum, quorum),
             has_tasks: false,
             volumes: (0..nodes).map(|_| Volume::default()).collect(),
+            ledgers: (0..nodes).map(|_| Arc::default()).collect(),
             processes: (0..nodes).map(|_| None).collect(),
             links: BTreeMap::new(),
             clusters: Vec::new(),
@@ -169,7 +175,9 @@ impl World {
         }
         self.trace(format_args!("* {} starts", name(node)));
         EmbeddedStore::plant_trust_in_directories(self.flaw == Some(Flaw::AcceptorTrustsDirectory));
-        let Some(mut store) = self.volumes[node].open(name(node), self.random.random()) else {
+        let ledger = self.ledgers[node].clone();
+        let Some(mut store) = self.volumes[node].open(name(node), self.random.random(), ledger)
+        else {
             return;
         };
         store.planted = self.planted;

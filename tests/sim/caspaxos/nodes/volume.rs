@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use caspaxos::safety_copy::Cause;
 use caspaxos::{AcceptorId, Configuration, Epoch, Membership};
+use disk::Ledger;
 use identity::ClusterId;
 use identity::start::Flags;
 use store::{AcceptorIdentity, Disk, EmbeddedStore, Protected, SaveCopy, SimulatedDirectory};
@@ -66,9 +67,9 @@ impl SaveCopy<EmbeddedStore> for SafetyCopies {
 
 impl Volume {
     /// Opens the store as a server does. `None` if it belongs to another acceptor.
-    pub fn open(&self, acceptor: AcceptorId, drawn: u64) -> Option<Store> {
+    pub fn open(&self, acceptor: AcceptorId, drawn: u64, ledger: Arc<Ledger>) -> Option<Store> {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: acceptor.clone() };
-        let disk = Disk::simulated(&self.files, SEGMENT_BYTES);
+        let disk = Disk::simulated(&self.files, SEGMENT_BYTES).with_ledger(ledger);
         let store = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn).ok()?;
         let mode = seeds::volume::Volume::default()
             .start(Flags::default(), |_| store.membership().cluster.is_some());
