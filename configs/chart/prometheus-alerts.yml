@@ -53,11 +53,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes: its disk is full"
       - alert: GryadkaMemoryLow
-        # In the compaction mode fit, the history is meant to fill the memory this far.
-        expr: gryadka_memory_low{job=~"gryadka.*"} == 1 unless (gryadka_v3_fits_history == 1 and gryadka_v3_versions > 1.1 * gryadka_v3_keys)
+        expr: gryadka_memory_low{job=~"gryadka.*"} == 1
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} is running out of memory; `gryadkactl status` shows what is growing and which client adds the most"
+          summary: "{{ $labels.instance }} is running out of memory; `gryadkactl status` shows what takes the most of it"
       - alert: GryadkaMemoryFull
         expr: gryadka_memory_full{job=~"gryadka.*"} + gryadka_memory_limits_clients > 0
         for: 1m
@@ -77,6 +76,11 @@ groups:
         for: 30m
         annotations:
           summary: "{{ $labels.job }} keeps {{ $value }} old versions of keys, and nobody compacts them; turn on automatic compaction, which ends undo for the history that it discards"
+      - alert: GryadkaHistoryShort
+        expr: max by (job) (gryadka_v3_history_age_seconds{job=~"gryadka.*"}) < 3600 and sum by (job) (increase(gryadka_v3_fit_compactions_total[1h])) > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.job }} has room for only {{ $value | humanizeDuration }} of history, so undo reaches no further back; the members' logs say which limit is short"
       - alert: GryadkaMemoryExhausted
         expr: sum by (job, instance) (rate(gryadka_memory_rejected_total{job=~"gryadka.*"}[5m])) > 0
         for: 10m

@@ -92,3 +92,17 @@ tests:
           - {labels: '{alertname="GryadkaArchiveBehind",instance="stalled"}', value: 1}
           - {labels: '{alertname="GryadkaArchiveBehind",instance="down"}', value: 1}
           - {labels: '{alertname="GryadkaArchiveFullBackupLate",instance="stalled"}', value: 1}
+  # A short history needs an alert only if the mode fit has cut it.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_v3_history_age_seconds{job="gryadka-cut",instance="a"}', values: 900+0x20}
+      - {series: 'gryadka_v3_fit_compactions_total{job="gryadka-cut",instance="b"}', values: 0+1x20}
+      - {series: 'gryadka_v3_history_age_seconds{job="gryadka-new",instance="a"}', values: 0+60x20}
+      - {series: 'gryadka_v3_fit_compactions_total{job="gryadka-new",instance="a"}', values: 0+0x20}
+      - {series: 'gryadka_v3_history_age_seconds{job="gryadka-long",instance="a"}', values: 9000+0x20}
+      - {series: 'gryadka_v3_fit_compactions_total{job="gryadka-long",instance="a"}', values: 0+1x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertstate="firing",alertname="GryadkaHistoryShort"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{job="gryadka-cut"}', value: 1}
