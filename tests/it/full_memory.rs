@@ -1,16 +1,23 @@
 //! Nodes whose memory runs short. Each sees a `/proc/meminfo` that the test writes, so nothing
 //! enforces the limit here. `bin/campaign memory-flood` uses real limits.
 
+mod deletes;
+mod history;
+mod transit;
+
 use std::fs;
 use std::io::Write;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use ::client::v3::{Client, prefix_range};
+use etcd_proto::request_op::Request;
 use etcd_proto::{
-    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest,
+    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, RequestOp,
+    TxnRequest,
 };
 use serde_json::{Value, json};
+use tonic::Status;
 
 use crate::support::{
     Cluster, Protocol, TIMEOUT, file_at, form_request, get, own_address, program, put, wait_until,
@@ -41,11 +48,39 @@ fn start(protocol: Protocol, nodes: usize, kib: u64, compaction: Option<Value>) 
 }
 
 fn set_limit(cluster: &mut Cluster, node: usize, kib: u64) {
+    write_meminfo(cluster, node, kib, AMPLE_KIB);
+    wait_until("the node sees its limit", || memory(cluster, node)["limitBytes"] == kib << 10);
+}
+
+/// Lets other programs take all memory that the node does not hold, except for `free_kib`.
+fn write_meminfo(cluster: &mut Cluster, node: usize, kib: u64, free_kib: u64) {
     let name = format!("memory{}", cluster.node(node).id().unwrap());
     // Without truncation, the node never reads an empty file.
     let mut file = fs::File::options().write(true).open(cluster.dir.path().join(name)).unwrap();
-    file.write_all(format!("MemTotal: {kib:20} kB\n").as_bytes()).unwrap();
-    wait_until("the node sees its limit", || memory(cluster, node)["limitBytes"] == kib << 10);
+    let text = format!("MemTotal: {kib:20} kB\nMemAvailable: {free_kib:20} kB\n");
+    file.write_all(text.as_bytes()).unwrap();
+}
+
+/// A number in the kernel's status of the first node.
+fn process_status(cluster: &mut Cluster, name: &str) -> u64 {
+    let path = format!("/proc/{}/status", cluster.node(0).id().unwrap());
+    let status = fs::read_to_string(path).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+    line.split_whitespace().nth(1).unwrap().parse().unwrap()
+}
+
+/// Fails if a kernel would have killed the first node under this limit.
+fn assert_never_exceeded(cluster: &mut Cluster, kib: u64) {
+    let [peak, files, shared] =
+        ["VmHWM", "RssFile", "RssShmem"].map(|name| process_status(cluster, name));
+    let peak_kib = peak - files - shared;
+    assert!(peak_kib < kib, "it has used {peak_kib} of {kib} KiB");
+}
+
+fn metric(cluster: &Cluster, name: &str) -> f64 {
+    let text = String::from_utf8(get(&format!("{}/metrics", cluster.url(0))).body).unwrap();
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("there is no {name}")).parse().unwrap()
 }
 
 fn memory(cluster: &Cluster, node: usize) -> Value {
@@ -68,6 +103,15 @@ async fn connect(cluster: &Cluster) -> Client {
 
 fn put_of(key: impl Into<bytes::Bytes>) -> PutRequest {
     PutRequest { key: key.into(), ..PutRequest::default() }
+}
+
+/// Runs the requests in one transaction.
+async fn transact(
+    client: &Client,
+    requests: impl IntoIterator<Item = Request>,
+) -> Result<i64, Status> {
+    let success = requests.into_iter().map(|it| RequestOp { request: Some(it) }).collect();
+    Ok(client.call(TxnRequest { success, ..TxnRequest::default() }).await?.header.unwrap().revision)
 }
 
 /// A node with history, a top client and full memory. Some metrics exist only then.
@@ -155,20 +199,6 @@ async fn a_flood_is_rejected_first_and_its_memory_returns_to_the_system() {
 }
 
 #[tokio::test]
-async fn the_mode_fit_discards_history_once_memory_is_short() {
-    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "mode": "fit" })));
-    let client = connect(&cluster).await;
-    for _ in 0..16 {
-        client.call(put_of("k")).await.unwrap();
-    }
-    assert!(status(&cluster).contains("undo reaches back to revision 1, or to 2"));
-    set_limit(&mut cluster, 0, 1024);
-    wait_until("the oldest eighth goes", || {
-        cluster.log(0).contains("before revision 3: memory is short")
-    });
-}
-
-#[tokio::test]
 async fn the_mode_fit_takes_overwrites_while_it_rejects_new_keys() {
     crate::support::deadlines::lengthen();
     let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "mode": "fit" })));
@@ -183,8 +213,10 @@ async fn the_mode_fit_takes_overwrites_while_it_rejects_new_keys() {
     let began = Instant::now();
     for new in 400.. {
         assert!(began.elapsed() < TIMEOUT, "{}", memory(&cluster, 0));
+        let live_kib = metric(&cluster, r#"gryadka_room_live_bytes{limit="memory"}"#) as u64 >> 10;
+        // The caches may still have the size that the earlier limit allowed.
         let used_kib = memory(&cluster, 0)["usedBytes"].as_u64().unwrap() >> 10;
-        set_limit(&mut cluster, 0, used_kib * 100 / 82);
+        set_limit(&mut cluster, 0, (live_kib * 100 / 82).max(used_kib * 100 / 90));
         if is_rejected(new).await && client.call(key(0)).await.is_ok() && is_rejected(new).await {
             break;
         }
@@ -209,28 +241,17 @@ async fn periodic_compaction_runs_although_no_process_lives_for_the_retention() 
     assert!(began.elapsed() >= Duration::from_secs(5));
 }
 
-#[tokio::test]
-async fn a_response_that_would_exhaust_the_memory_is_refused_until_there_is_room() {
-    crate::support::deadlines::lengthen();
-    let mut cluster = start(Protocol::Raft, 1, 256 << 10, None);
-    let client = connect(&cluster).await;
-    let value = vec![b'v'; 1_000_000];
-    for key in (0..9).map(|number| format!("k/{number}")) {
-        assert_eq!(put(&format!("{}/{key}", cluster.url(0)), &value).status, 204);
-        client.call(PutRequest { value: value.clone().into(), ..put_of(key) }).await.unwrap();
-    }
-    let (key, range_end) = prefix_range("k/");
-    let all = RangeRequest { key, range_end, ..RangeRequest::default() };
-    let directory = format!("{}/v2/keys/k", cluster.url(0));
+#[test]
+fn a_warning_names_another_process_as_the_cause() {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    write_meminfo(&mut cluster, 0, AMPLE_KIB, 0);
+    let part = "other processes hold the most";
+    wait_until(part, || status(&cluster).contains(part) && cluster.log(0).contains(part));
+    assert!(!cluster.log(0).contains("delete data"));
+}
 
-    set_limit(&mut cluster, 0, 1024);
-    let error = client.call(all.clone()).await.unwrap_err();
-    assert!(error.message().contains("too large for this member's free memory"), "{error}");
-    let page = client.call(RangeRequest { limit: 5, ..all.clone() }).await.unwrap();
-    assert_eq!(page.kvs.len(), 5);
-    assert_eq!(get(&directory).status, 413);
-
-    set_limit(&mut cluster, 0, AMPLE_KIB);
-    assert_eq!(client.call(all).await.unwrap().kvs.len(), 9);
-    assert_eq!(get(&directory).status, 200);
+#[test]
+fn a_node_turns_huge_pages_off() {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    assert_eq!(process_status(&mut cluster, "THP_enabled"), 0);
 }

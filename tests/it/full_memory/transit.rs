@@ -1,0 +1,109 @@
+//! Responses and events, which all take their memory from one pool.
+
+use etcd_proto::range_request::{SortOrder, SortTarget};
+use etcd_proto::{LeaseLeasesRequest, LeaseTimeToLiveRequest, WatchCreateRequest};
+use futures::future::join_all;
+
+use super::*;
+
+const TOO_LARGE: &str = "too large for this member's free memory";
+
+async fn put_megabytes(client: &Client, prefix: &str, count: usize) {
+    for number in 0..count {
+        client.put(format!("{prefix}{number}"), vec![b'v'; 1_000_000]).await.unwrap();
+    }
+}
+
+fn all_of(prefix: &str) -> RangeRequest {
+    let (key, range_end) = prefix_range(prefix);
+    RangeRequest { key, range_end, ..RangeRequest::default() }
+}
+
+#[tokio::test]
+async fn only_a_response_that_exceeds_the_whole_pool_is_refused() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, 256 << 10, None);
+    let client = connect(&cluster).await;
+    put_megabytes(&client, "k/", 20).await;
+    for number in 0..9 {
+        assert_eq!(put(&format!("{}/k/{number}", cluster.url(0)), &[b'v'; 1_000_000]).status, 204);
+    }
+    let directory = format!("{}/v2/keys/k", cluster.url(0));
+
+    set_limit(&mut cluster, 0, 40 << 10);
+    let error = client.call(all_of("k/")).await.unwrap_err();
+    assert!(error.message().contains(TOO_LARGE), "{error}");
+    assert_eq!(get(&directory).status, 413);
+    let page = client.call(RangeRequest { limit: 2, ..all_of("k/") }).await.unwrap();
+    assert_eq!(page.kvs.len(), 2);
+    for target in [SortTarget::Key, SortTarget::Mod, SortTarget::Value] {
+        let (sort_order, sort_target) = (SortOrder::Descend.into(), target.into());
+        let last = client.call(RangeRequest { limit: 1, sort_order, sort_target, ..all_of("k/") });
+        let last = last.await.unwrap();
+        assert_eq!((last.kvs.len(), last.count, last.more), (1, 20, true), "{target:?}");
+    }
+
+    set_limit(&mut cluster, 0, AMPLE_KIB);
+    assert_eq!(client.call(all_of("k/")).await.unwrap().kvs.len(), 20);
+    assert_eq!(get(&directory).status, 200);
+}
+
+#[tokio::test]
+async fn large_responses_take_turns() {
+    const LIMIT_KIB: u64 = 128 << 10;
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, LIMIT_KIB, None);
+    let client = connect(&cluster).await;
+    put_megabytes(&client, "kept/", 36).await;
+    put_megabytes(&client, "old/", 36).await;
+    let list = async || connect(&cluster).await.call(all_of("kept/")).await.unwrap().kvs.len();
+    let (key, range_end) = prefix_range("old/");
+    let deletion = client.call(DeleteRangeRequest { key, range_end, prev_kv: true });
+    let (first, second, deleted) = tokio::join!(list(), list(), deletion);
+    assert_eq!([first, second, deleted.unwrap().prev_kvs.len()], [36; 3]);
+    assert_never_exceeded(&mut cluster, LIMIT_KIB);
+}
+
+#[tokio::test]
+async fn watchers_that_reconnect_together_take_turns_and_then_hold_no_buffers() {
+    const LIMIT_KIB: u64 = 96 << 10;
+    const WATCHERS: u64 = 400;
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, LIMIT_KIB, None);
+    let writer = connect(&cluster).await;
+    writer.put("rules", vec![b'x'; 450_000]).await.unwrap();
+    let idle_kib = process_status(&mut cluster, "RssAnon");
+    let watchers = join_all((0..WATCHERS).map(async |_| {
+        let client = connect(&cluster).await;
+        let create =
+            WatchCreateRequest { key: "rules".into(), start_revision: 1, ..Default::default() };
+        let mut watch = client.watch(create).await.unwrap();
+        while watch.next().await.unwrap().events.is_empty() {}
+        (client, watch)
+    }))
+    .await;
+    assert_never_exceeded(&mut cluster, LIMIT_KIB);
+    wait_until("the buffers are returned", || {
+        process_status(&mut cluster, "RssAnon") < idle_kib + WATCHERS * 56
+    });
+    drop(watchers);
+}
+
+#[tokio::test]
+async fn lists_of_leases_and_of_their_keys_take_from_the_pool() {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    let client = connect(&cluster).await;
+    let id = client.call(LeaseGrantRequest { id: 0, ttl: 600 }).await.unwrap().id;
+    assert_eq!(client.call(LeaseLeasesRequest {}).await.unwrap().leases.len(), 1);
+    assert!(metric(&cluster, r#"gryadka_memory_peak_bytes{share="pool"}"#) > 0.0);
+    for number in 0..10 {
+        let key = format!("{number}{}", "x".repeat(100_000));
+        client.call(PutRequest { lease: id, ..put_of(key) }).await.unwrap();
+    }
+    let keys = async |keys| client.call(LeaseTimeToLiveRequest { id, keys }).await;
+    assert_eq!(keys(true).await.unwrap().keys.len(), 10);
+
+    set_limit(&mut cluster, 0, 1024);
+    assert!(keys(true).await.unwrap_err().message().contains(TOO_LARGE));
+    assert_eq!(keys(false).await.unwrap().granted_ttl, 600);
+}
