@@ -4,10 +4,15 @@
 #   bin/campaign memory-flood [--systems raft caspaxos] [--floods NAME...] [--mib 256]
 #                             [--key-bytes 200] [--seconds 900] [--cgroup DIRECTORY]
 #
-# Floods: v3-keys, v3-versions, v3-leases, raw-keys, v2-keys, v2-ttls, redis-keys and redis-ttls.
-# Each gets a new cluster of three. One member is away during the second half of the flood, and then
-# returns. Every member is restarted while it is full. Then the flooder lists and deletes all its keys
-# at once. A modest client holds a lock and writes throughout.
+# Floods: v3-keys, v3-jobs, v3-versions, v3-leases, v3-watchers, raw-keys, v2-keys, v2-ttls,
+# redis-keys and redis-ttls. Each gets a new cluster of three. One member is away during the second
+# half of the flood, and then returns. Every member is restarted while it is full. Then the flooder
+# lists all its keys, and frees the memory as the manual says. A modest client holds a lock and
+# writes throughout. Each member's account of its memory must stay within a fifth of the measured one.
+#
+# v3-jobs has short, numbered keys, which are deleted by name in random order, with restarts halfway.
+# v3-watchers adds no data: 2,000 watchers reconnect together, one large event behind.
+#
 # --seconds bounds each phase of a flood.
 #
 # Each member runs in a cgroup of its own, below the campaign's. On cgroup v2, --cgroup must name a

@@ -5,7 +5,7 @@ from contextlib import closing
 
 from cluster import Cluster
 from grpc_calls import PUT, RANGE, WATCH, Calls, decode, encode, request
-from harness import b64, wait_for
+from harness import b64
 from overload.floods import SOURCE, Flood
 
 TIMEOUT = 120
@@ -30,13 +30,10 @@ def send_large_requests(flood: Flood) -> None:
             finish(calls)
         return
     store.request(0, "GET", "flood")
-    if store.kind == "raft":
-        store.request(0, "DELETE", "flood", recursive="true")
-        wait_for("the deletion", lambda: store.request(0, "GET", "flood", quorum="true")[0] == 404)
 
 
-def delete_watched(store: Cluster) -> int:
-    """Deletes the v3 keys under a watcher with fragments and one without. Returns the revision."""
+def delete_watched(store: Cluster) -> None:
+    """Deletes the v3 keys under a watcher with fragments and one without."""
     last = store.v3("kv/range", key=b64(b"flood/"))["header"]["revision"]
     revision = int(last) + 1
     with closing(Calls(store.ports[0], source=SOURCE)) as calls:
@@ -51,4 +48,3 @@ def delete_watched(store: Cluster) -> int:
         while (response := calls.read(fragmented)).get(7):
             pass
         assert decode(response[11])[1] == 1, "the last fragment has no deletion"
-    return revision

@@ -1,24 +1,29 @@
 """Floods members that have a real memory limit. See memory-flood.sh."""
 
 import argparse
+import random
 import re
 import signal
+import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from tempfile import mkdtemp
 
 from cluster import NODES, Cluster
-from harness import b64, figure, wait_for, workspace
+from harness import figure, wait_for, workspace
 from overload.floods import FLOODS, SOURCE, Flood
 from overload.large_requests import delete_watched, send_large_requests
+from overload.reconnecting import reconnect_watchers
 
 LOCK_SECONDS = 30
 # A flood is over once it has been rejected for this long.
 REJECTED_SECONDS = 3
+# How far the account may be from the measured memory.
+DIFFERENCE_PERCENT = 20
 
 
 def own_cgroup() -> Path:
@@ -60,6 +65,23 @@ class LimitedCluster(Cluster):
     def metric(self, node: int, name: str) -> float:
         text = self.send(node, "GET", "/metrics", seconds=30)[1].decode()
         return float(text.partition(f"\ngryadka_{name} ")[2].split()[0])
+
+    def compare_account(self, what: str, nodes: Iterable[int]) -> None:
+        """Prints the largest difference between counted and measured memory."""
+        # A node returns freed memory every three seconds.
+        time.sleep(4)
+        shares = [self.metric(it, "memory_counted_bytes") / 2**20 / self.used_mib(it) for it in nodes]
+        percent = max((100 * (share - 1) for share in shares), key=abs)
+        side = "above" if percent > 0 else "below"
+        figure(f"{what}: account {side} the measured memory, %", abs(percent), DIFFERENCE_PERCENT)
+
+    def compact_all(self) -> None:
+        command = [str(self.binaries / "gryadkactl"), "v3", "compact", "all"]
+        command += ["--endpoints", ",".join(self.urls)]
+        wait_for(
+            "the compaction",
+            lambda: subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode == 0,
+        )
 
     def used_mib(self, node: int) -> float:
         """The anonymous memory of a node that must be running."""
@@ -123,6 +145,41 @@ def pour(flood: Flood, seconds: float, is_enough: Callable[[float], bool]) -> No
             assert time.monotonic() < began + seconds, f"timed out after {flood.added} items"
 
 
+def take_way_out(store: LimitedCluster, flood: Flood) -> None:
+    """Frees the memory as docs/run/disasters.md says."""
+    numbers = list(range(1, flood.next_number))
+    if flood.kind == "jobs":
+        random.Random(1).shuffle(numbers)
+        half = len(numbers) // 2
+        flood.remove(numbers[:half], store.compact_all)
+        for node in NODES:
+            store.used_mib(node)
+            with store.killed(node):
+                pass
+        flood.remove(numbers[half:], store.compact_all)
+    elif flood.kind == "leases" or store.kind == "caspaxos":
+        flood.remove(numbers[: flood.added // 3], lambda: time.sleep(5))
+    elif flood.api == "v3":
+        delete_watched(store)
+    else:
+        store.request(0, "DELETE", "flood", recursive="true")
+        wait_for("the deletion", lambda: store.request(0, "GET", "flood", quorum="true")[0] == 404)
+    if flood.api == "v3":
+        store.compact_all()
+
+
+def exercise_watchers(store: LimitedCluster, name: str, options: argparse.Namespace) -> None:
+    what = f"{store.kind}, {name}"
+
+    def measure() -> None:
+        figure(f"{what}: MiB while connected", max(map(store.used_mib, NODES)), options.mib)
+        store.compare_account(f"{what}, while connected", [0])
+
+    figure(f"{what}: watchers without the event", reconnect_watchers(store, measure), 0)
+    wait_for("the memory", lambda: not store.metric(0, "memory_low"))
+    figure(f"{what}: MiB at the end", max(map(store.used_mib, NODES)), options.mib)
+
+
 def exercise(store: LimitedCluster, name: str, options: argparse.Namespace) -> None:
     what = f"{store.kind}, {name}"
     flood = Flood(name, store, options.key_bytes)
@@ -136,6 +193,7 @@ def exercise(store: LimitedCluster, name: str, options: argparse.Namespace) -> N
         pour(flood, options.seconds, is_rejected)
         figure(f"{what}: thousands accepted", flood.added / 1000)
         figure(f"{what}: MiB when rejected", max(map(store.used_mib, (0, 1))), options.mib)
+        store.compare_account(f"{what}, when rejected", (0, 1))
     is_named = f"adding most: {SOURCE}" in (store.directory / "n1.log").read_text()
     figure(f"{what}: flooders that the log does not name", not is_named, 0)
     for node in NODES:
@@ -143,17 +201,16 @@ def exercise(store: LimitedCluster, name: str, options: argparse.Namespace) -> N
         with store.killed(node):
             pass
     figure(f"{what}: MiB after restarts", max(map(store.used_mib, NODES)), options.mib)
+    store.compare_account(f"{what}, after restarts", NODES)
     pour(flood, options.seconds, is_rejected)
     send_large_requests(flood)
-    if name in ("v3-keys", "v3-versions"):
-        store.v3("kv/compaction", revision=delete_watched(store))
-        # The deleted keys stay until a later revision is compacted.
-        written = store.v3("kv/put", key=b64(b"next"))
-        store.v3("kv/compaction", revision=written["header"]["revision"])
-        began = time.monotonic()
-        before = flood.added
-        pour(flood, options.seconds, lambda _: flood.added > before)
-        figure(f"{what}: seconds until writes resume", time.monotonic() - began, 60)
+    take_way_out(store, flood)
+    began = time.monotonic()
+    before = flood.added
+    pour(flood, options.seconds, lambda _: flood.added > before)
+    # CASPaxos first keeps the deleted keys for a minute.
+    goal = 60 if store.kind == "raft" else 180
+    figure(f"{what}: seconds until writes resume", time.monotonic() - began, goal)
     figure(f"{what}: MiB at the end", max(map(store.used_mib, NODES)), options.mib)
 
 
@@ -163,7 +220,7 @@ def run(system: str, name: str, directory: Path, options: argparse.Namespace) ->
         store = stack.enter_context(LimitedCluster(system, directory, groups))
         modest = stack.enter_context(closing(ModestClient(store)))
         modest.start()
-        exercise(store, name, options)
+        (exercise_watchers if name == "v3-watchers" else exercise)(store, name, options)
     figure(f"{system}, {name}: locks lost", modest.has_lost_lock, 0)
     figure(f"{system}, {name}: longest pause of modest writes, s", modest.longest_gap, 10)
 
