@@ -2,6 +2,7 @@
 
 mod archive;
 mod batched;
+mod comparison;
 mod directories;
 mod download;
 mod etcd_snapshot;
@@ -10,6 +11,7 @@ mod export;
 mod follow;
 mod hold;
 mod input;
+mod lineage;
 mod listed;
 mod method;
 mod missing;

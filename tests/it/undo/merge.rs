@@ -2,9 +2,7 @@
 
 use std::fs;
 
-use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest};
-
-use super::{call, command, contents, exits, has, keys, on_user, put, run};
+use super::{command, contents, exits, has, keys, put, run};
 use crate::redis::{ask, connect, prepare};
 use crate::support::{Cluster, Protocol, get, start, wait_for_end};
 
@@ -89,29 +87,4 @@ fn a_merge_selects_redis_keys_by_their_own_names_and_leaves_their_locks_alone() 
         run(&cluster, then);
     }
     assert_eq!(["GET a/1", "GET b", "GET a/lock"].map(|it| ask(&mut client, it)), ["A", "B", "B"]);
-}
-
-#[test]
-fn an_emptied_cluster_gets_its_users_and_locks_back_and_keeps_its_history() {
-    let cluster = Cluster::start(Protocol::Raft, 1);
-    on_user(&cluster, "add", "ann");
-    for (key, id) in [("lock/b", 1), ("lock/a", 2)] {
-        put(&cluster, key, "", call(&cluster, LeaseGrantRequest { id, ttl: 3600 }).id);
-    }
-    run(&cluster, "backup saved");
-    let today = put(&cluster, "today", "only copy", 0);
-    run(&cluster, "v3 del today");
-    for restore in ["restore saved", "restore saved --merge replace"] {
-        for id in [1, 2] {
-            call(&cluster, LeaseRevokeRequest { id });
-        }
-        assert!(on_user(&cluster, "delete", "ann")["header"].is_object());
-        has(&run(&cluster, &format!("{restore} --dry-run")), "would create 2,");
-        assert_eq!(contents(&cluster), "");
-        has(&run(&cluster, restore), "2 keys written");
-        let [waiter, holder] = &keys(&cluster, 0)[..] else { panic!("{restore}") };
-        assert!(holder.create_revision < waiter.create_revision && holder.lease == 1);
-        assert!(on_user(&cluster, "get", "ann")["header"].is_object());
-        assert_eq!(keys(&cluster, today)[2].value, "only copy");
-    }
 }

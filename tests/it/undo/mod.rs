@@ -5,6 +5,8 @@ mod audit;
 mod campaign;
 mod compact;
 mod copies;
+mod emptied;
+mod gate;
 mod histories;
 mod merge;
 mod recovery;

@@ -1,18 +1,13 @@
 //! Restores in batches, each of which costs a Raft cluster one log entry.
 
-use super::input::{Input, unspooled};
+use super::input::Input;
 use super::plan::Plan;
 use super::present::{Lookup, Present};
-use super::run::{Preserve, Run};
+use super::run::Run;
 use super::writes::{Merge, Progress, how_to_go_on};
 use crate::ControlError;
-use crate::v3_data::sorter::Sorter;
 use ::backup::{Batch, Entry, Item, Loaded};
-use etcd_proto::KeyValue;
 use kv::Key;
-
-/// As an ordinary write, each key with a lease takes a commit of its own.
-const LEASED_KEYS_PER_BATCH: usize = 32;
 
 /// Sends entries in order, one batch at a time.
 pub struct Loader<'a> {
@@ -87,29 +82,16 @@ impl<'a> Loader<'a> {
 
     /// Leases start as late as possible, because nobody can renew them while clients are held off.
     async fn push_leased(&mut self, input: &mut Input, plan: &Plan) -> Result<(), ControlError> {
-        // The contenders for a lock keep their order, even if they get new revisions.
-        let mut by_creation = Sorter::default();
+        let mut leases = plan.leases.clone();
         for entry in input.entries()? {
             if let Entry::KeyValue(pair) = entry?
                 && pair.lease != 0
             {
-                let key = [&pair.create_revision.to_be_bytes(), &pair.key[..]].concat().into();
-                by_creation.push(KeyValue { key, ..pair }).map_err(unspooled)?;
+                if let Some((id, ttl_seconds)) = leases.remove_entry(&pair.lease) {
+                    self.push(Entry::Lease { id, ttl_seconds }).await?;
+                }
+                self.push(Entry::KeyValue(pair)).await?;
             }
-        }
-        let mut leases = plan.leases.clone();
-        for (number, pair) in by_creation.finish().map_err(unspooled)?.enumerate() {
-            let mut pair = pair.map_err(unspooled)?;
-            pair.key = pair.key.slice(size_of::<i64>()..);
-            if self.run.preserve == Some(Preserve::History)
-                && number.is_multiple_of(LEASED_KEYS_PER_BATCH)
-            {
-                self.flush().await?;
-            }
-            if let Some((id, ttl_seconds)) = leases.remove_entry(&pair.lease) {
-                self.push(Entry::Lease { id, ttl_seconds }).await?;
-            }
-            self.push(Entry::KeyValue(pair)).await?;
         }
         for (id, ttl_seconds) in leases {
             self.push(Entry::Lease { id, ttl_seconds }).await?;
@@ -158,8 +140,11 @@ impl<'a> Loader<'a> {
         let response = self.run.load(keep, lines.into()).await.map_err(|it| it.to_string());
         let loaded =
             response.and_then(|it| serde_json::from_value(it).map_err(|it| it.to_string()));
-        let Loaded { written, skipped } =
-            loaded.map_err(|why| ControlError::NotNow(format!("{why}; {}", self.how_to_go_on)))?;
+        let Loaded { written, skipped } = loaded.map_err(|why| {
+            // The node speaks only of its own step, not of the batches before it.
+            let why = why.replace("; nothing was changed", "");
+            ControlError::NotNow(format!("{why}; {}", self.how_to_go_on))
+        })?;
         self.progress.advance(keys, written);
         skipped.iter().for_each(|skipped| self.progress.skip(skipped));
         Ok(())

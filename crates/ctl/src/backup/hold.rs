@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::method::History;
 use super::run::{ROUTE, Run};
 use super::users::Authentication;
 use super::writes::{START_TIMEOUT, Target};
@@ -25,7 +26,9 @@ pub struct Ids {
 }
 
 impl Ids {
-    pub fn of(digest: u64) -> Ids {
+    /// They also record what becomes of the history, because a resumed restore cannot read it.
+    pub fn of(digest: u64, history: History) -> Ids {
+        let digest = if history == History::Stays { !digest } else { digest };
         let checking = NonZeroU32::new((digest as u32).saturating_sub(1));
         let checking = checking.unwrap_or(NonZeroU32::MIN);
         Ids { checking, writing: checking.saturating_add(1) }
@@ -64,6 +67,13 @@ pub struct Merges {
     pub can_skip: bool,
 }
 
+impl Merges {
+    /// The oldest revision that can be read.
+    pub fn oldest(self) -> i64 {
+        self.compacted.unwrap_or(0).max(1)
+    }
+}
+
 impl Status {
     /// The run that would follow.
     pub fn run(&self, target: &Target) -> Run {
@@ -87,10 +97,9 @@ impl Status {
         }
     }
 
-    /// Whether an earlier v3 revision can be read. A restore that retains revisions compacts with
-    /// each batch, and one that keeps the history never does, so a resumed one continues in kind.
-    pub fn has_history(&self) -> bool {
-        self.merges.is_some_and(|it| it.revision > it.compacted.unwrap_or(0).max(1))
+    /// The v3 revisions, if an earlier one than the current can be read.
+    pub fn history(&self) -> Option<Merges> {
+        self.merges.filter(|it| it.revision > it.oldest())
     }
 
     pub fn holds_clients(&self) -> bool {

@@ -1,10 +1,21 @@
 //! Chooses how a backup is written, given the state of the cluster.
 
 use super::hold::{Ids, Status};
-use super::one_by_one;
+use super::input::Input;
 use super::plan::Plan;
-use super::writes::{Merge, Target};
+use super::restoring::RestoreOptions;
+use super::writes::Target;
+use super::{lineage, one_by_one};
 use crate::ControlError;
+
+/// What becomes of the cluster's v3 history.
+#[derive(Clone, Copy, PartialEq)]
+pub enum History {
+    /// The v3 keys are ordinary writes, and get new revisions.
+    Stays,
+    /// The v3 keys, if there are any, retain their revisions. That compacts, and ends all watches.
+    Goes,
+}
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Method {
@@ -28,70 +39,85 @@ impl Method {
     pub async fn choose(
         target: &Target<'_>,
         status: Option<&Status>,
+        input: &mut Input,
         plan: &Plan,
-        merge: Option<Merge>,
-    ) -> Result<Method, ControlError> {
+        options: &RestoreOptions,
+    ) -> Result<(Method, History), ControlError> {
         const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge \
                                  keep or --merge replace";
-        let ids = Ids::of(plan.origin.digest);
+        let is_merge = options.merge.is_some();
         let why = match status {
             Some(status) if plan.is_partial() && status.holds_clients() => {
                 "the cluster waits for a whole backup; restore one without --prefix, or run \
                  `gryadkactl abort-restore`"
             }
-            Some(_) if plan.is_partial() => return Ok(Method::Online),
-            Some(Status { unfinished: Some(it), .. }) if *it == ids.checking => {
-                return Ok(Method::ResumeCheck);
-            }
-            Some(Status { unfinished: Some(it), .. }) if *it == ids.writing => {
-                return Ok(Method::Resume);
-            }
-            Some(Status { unfinished: Some(_), .. }) => {
+            Some(_) if plan.is_partial() => return Ok((Method::Online, History::Stays)),
+            Some(Status { unfinished: Some(id), .. }) => {
+                for history in [History::Goes, History::Stays] {
+                    let ids = Ids::of(plan.origin.digest, history);
+                    if *id == ids.checking {
+                        return Ok((Method::ResumeCheck, history));
+                    } else if *id == ids.writing {
+                        return Ok((Method::Resume, history));
+                    }
+                }
                 "the restore of another backup is unfinished; complete it, or run `gryadkactl \
                  abort-restore`"
             }
             Some(status) => match status.finds_no_key(target).await? {
-                true => return Method::for_empty(status, plan, merge),
+                true => return Method::for_empty(target, status, input, plan, options).await,
                 false if status.awaited => {
                     "clients wrote to the cluster before it awaited a restore; wipe it and start \
                      every node with --await-restore, or run `gryadkactl abort-restore` and merge"
                 }
-                false if merge.is_some() => return Ok(Method::Online),
+                false if is_merge => return Ok((Method::Online, History::Stays)),
                 false => NOT_EMPTY,
             },
             // The plan then refuses, and says why. etcd may not serve the v2 keys that a check reads.
-            None if plan.v3_keys > 0 => return Ok(Method::OneByOne),
-            None if merge.is_some() || one_by_one::is_empty(target).await? => {
-                return Ok(Method::OneByOne);
+            None if plan.v3_keys > 0 || is_merge || one_by_one::is_empty(target).await? => {
+                return Ok((Method::OneByOne, History::Stays));
             }
             None => NOT_EMPTY,
         };
         Err(ControlError::Refused(why.into()))
     }
 
-    /// A mistake may have deleted every key, so that the history has their only copy.
-    fn for_empty(
+    /// A mistake may have deleted every key, so that the history has their only copy. But the
+    /// history may also be that of a rebuilt cluster, whose clients know another one.
+    async fn for_empty(
+        target: &Target<'_>,
         status: &Status,
+        input: &mut Input,
         plan: &Plan,
-        merge: Option<Merge>,
-    ) -> Result<Method, ControlError> {
-        let hold_compacts = plan.revision > 0 && !status.can_preserve;
-        // On an earlier release, a merge goes without its leases, but never without its logins.
-        let needs_hold = if hold_compacts && merge.is_some() {
-            plan.users.is_enabled()
-        } else {
-            plan.needs_hold()
+        options: &RestoreOptions,
+    ) -> Result<(Method, History), ControlError> {
+        let Some(history) = status.history().filter(|_| !status.awaited) else {
+            return Ok((Method::Hold, History::Goes));
         };
-        let may_serve = !status.awaited && !needs_hold;
-        match status.has_history() {
-            true if may_serve && (merge.is_some() || hold_compacts) => Ok(Method::Online),
-            true if hold_compacts => Err(ControlError::Refused(
+        let (is_merge, has_v3) = (options.merge.is_some(), plan.revision > 0);
+        // Merging lines is how part of a backup is put back.
+        let is_part = input.are_lines && is_merge;
+        if has_v3
+            && !is_part
+            && !lineage::is_own(input, plan, target, history, options.bump).await?
+        {
+            return Ok((Method::Hold, History::Goes));
+        }
+        let hold_compacts = has_v3 && !status.can_preserve;
+        // On an earlier release, a merge goes without its leases, but never without its logins.
+        let needs_hold =
+            if hold_compacts && is_merge { plan.users.is_enabled() } else { plan.needs_hold() };
+        if !needs_hold && (is_merge || hold_compacts) {
+            return Ok((Method::Online, History::Stays));
+        }
+        if hold_compacts {
+            return Err(ControlError::Refused(
                 "this server's release would discard the cluster's v3 history, from which \
                  `gryadkactl v3 revert` can bring back the deleted keys. No key was written. \
                  Upgrade it, or first run `gryadkactl v3 compact current`, which ends undo"
                     .into(),
-            )),
-            true | false => Ok(Method::Hold),
+            ));
         }
+        Ok((Method::Hold, if has_v3 { History::Stays } else { History::Goes }))
     }
 }

@@ -29,6 +29,8 @@ pub struct Plan {
     flattened: Directories,
     /// The highest v3 revision; 0 if there is no v3 keyspace to restore.
     pub revision: i64,
+    /// The revision of the keys. The other one may be raised above what the source used later.
+    pub saved_revision: i64,
     /// The v3 leases with their TTLs in seconds.
     pub leases: BTreeMap<i64, i64>,
     pub users: Users,
@@ -61,6 +63,7 @@ impl Plan {
             plan.revision = 0;
             plan.leases.clear();
         }
+        plan.saved_revision = plan.revision;
         plan.origin = entries.into_origin();
         let mut entries = input.entries()?;
         while !plan.directories.is_empty()
@@ -153,11 +156,18 @@ impl Plan {
         Ok(())
     }
 
-    /// For a target that keeps serving clients. Locks and elections are ordered by create revision,
-    /// so a restored key of a session would own a lock beside its current holder.
-    pub fn for_online_merge(&mut self) {
-        let why = "they could duplicate a lock; restore into an empty cluster to keep them";
-        report(self.leased_keys, &format!("v3 keys with a lease are left out of a merge: {why}"));
+    /// For v3 keys that get new revisions. Locks and elections are ordered by create revision, so
+    /// a restored key of a session would own a lock beside its current holder. And a waiter that
+    /// remembers its earlier revision would find no key ahead of its own.
+    pub fn without_leases(&mut self, is_cluster_empty: bool) {
+        let what = if is_cluster_empty {
+            "v3 keys with a lease are left out: with new revisions, they could duplicate a lock. To \
+             restore them too, first run `gryadkactl v3 compact current`, which ends undo"
+        } else {
+            "v3 keys with a lease are left out of a merge: they could duplicate a lock; restore \
+             into an empty cluster to keep them"
+        };
+        report(self.leased_keys, what);
         self.keys -= self.leased_keys;
         self.leases.clear();
         // An unused v3 keyspace is no reason to skip revisions.

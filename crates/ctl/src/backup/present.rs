@@ -3,7 +3,7 @@
 use etcd_proto::RangeRequest;
 use futures::future::try_join_all;
 
-use super::writes::{TIMEOUT, Target, is_misfit};
+use super::writes::{Target, is_misfit};
 use crate::ControlError;
 use crate::v3_data::nodes::Nodes;
 use ::backup::Entry;
@@ -31,7 +31,7 @@ struct Reader {
 
 impl Lookup {
     pub async fn new(target: &Target<'_>) -> Result<Lookup, ControlError> {
-        let nodes = Nodes::new(target.endpoints, TIMEOUT).await.map_err(failed)?;
+        let nodes = target.v3().await?;
         let reader = |number| Reader { v2: target.connect(number), v3: nodes.clone() };
         Ok(Lookup((0..READERS).map(reader).collect()))
     }

@@ -6,20 +6,19 @@ use super::archive::Archive;
 use super::batched::Loader;
 use super::hold::{self, Ids, Merges, Status};
 use super::input::{Ceiling, Input};
-use super::method::Method;
+use super::method::{History, Method};
 use super::plan::Plan;
 use super::present::Lookup;
 use super::preview::Preview;
 use super::run::Preserve;
 use super::users::Authentication;
-use super::writes::{Merge, Progress, START_TIMEOUT, Target};
-use super::{directories, one_by_one};
+use super::writes::{Merge, Progress, Target};
+use super::{directories, lineage, one_by_one};
 use crate::output::warn;
 use crate::upgrade::raise_index_floor;
 use crate::v3_data::when::When;
 use crate::{ControlError, require_one_cluster};
-use ::backup::Origin;
-use client::{Endpoint, Operator};
+use client::Endpoint;
 use kv::DEFAULT_INDEX_BUMP;
 
 /// What a restore writes, and how.
@@ -112,8 +111,9 @@ pub async fn restore_input(
     if let Some(status) = &mut status {
         status.find_merges(&target).await;
     }
-    let method = Method::choose(&target, status.as_ref(), &plan, options.merge).await?;
-    let mut restore = Restore { target, status, method, plan, options };
+    let (method, history) =
+        Method::choose(&target, status.as_ref(), &mut input, &plan, &options).await?;
+    let mut restore = Restore { target, status, method, history, plan, options };
     restore.fit_plan().await?;
     restore.check_room().await?;
     restore.run(&mut input).await
@@ -125,6 +125,7 @@ struct Restore<'a> {
     /// `None` if the target takes no batches.
     status: Option<Status>,
     method: Method,
+    history: History,
     plan: Plan,
     options: RestoreOptions,
 }
@@ -137,19 +138,32 @@ impl Restore<'_> {
             && !self.options.replaces_expiring
     }
 
-    /// Whether v3 keys are ordinary writes, which leave the history alone.
-    fn keeps_history(&self) -> bool {
-        self.method == Method::Online
-            || self.status.as_ref().is_some_and(|it| it.can_preserve && it.has_history())
+    /// Says what becomes of the history of a cluster without keys.
+    fn announce_history(&self) {
+        let Some(history) = self.status.as_ref().and_then(Status::history) else { return };
+        if self.plan.revision == 0 {
+            return;
+        }
+        if self.history == History::Goes {
+            warn(format!(
+                "warning: this restore discards the cluster's v3 history, revisions {} to {}, and \
+                 ends all watches, because the backup is not known to come from that history",
+                history.oldest(),
+                history.revision
+            ));
+        } else if self.options.merge.is_none() || self.method.holds_clients() {
+            warn("note: the cluster's v3 history stays, so the v3 keys get new revisions");
+        }
     }
 
     /// Reduces the plan to what the target takes.
     async fn fit_plan(&mut self) -> Result<(), ControlError> {
-        let Restore { target, status, method, plan, options } = self;
+        let Restore { target, status, method, history, plan, options } = self;
         match method {
             Method::OneByOne => plan.without_v3()?,
-            Method::Online => plan.for_online_merge(),
-            Method::Hold | Method::ResumeCheck | Method::Resume => {}
+            _ if *history == History::Goes => {}
+            Method::Online => plan.without_leases(status.as_ref().is_some_and(|it| it.empty)),
+            Method::Hold | Method::ResumeCheck | Method::Resume => plan.without_leases(true),
         }
         let authentication = status.as_ref().and_then(|status| status.authentication);
         plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
@@ -168,7 +182,7 @@ impl Restore<'_> {
                 self.options.merge != Some(Merge::Keep)
                     || self.status.as_ref().is_some_and(|it| it.empty)
             }
-            Method::Hold => self.keeps_history(),
+            Method::Hold => self.history == History::Stays,
             Method::ResumeCheck | Method::Resume | Method::OneByOne => false,
         };
         if writes_all
@@ -188,15 +202,14 @@ impl Restore<'_> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let Target { endpoints, pin } = &self.target;
         let origin = &self.plan.origin;
+        self.announce_history();
         // Lines do not name their cluster. Merging them is how part of a backup is put back.
-        let is_same =
-            (input.are_lines && merge.is_some()) || is_same_cluster(origin, endpoints).await;
-        let merges_v3 = self.keeps_history() && self.plan.revision > 0;
+        let is_same = (input.are_lines && merge.is_some())
+            || (self.method.holds_clients() && self.history == History::Stays)
+            || lineage::has_same_id(&self.plan, &self.target).await;
+        let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
         if let Some(status) = self.status.as_ref().filter(|_| merges_v3) {
             self.plan.revision = merge_floor(self.plan.revision, status.merges, is_same, bump)?;
-        }
-        if merges_v3 && (merge.is_none() || self.method.holds_clients()) {
-            warn("note: the cluster's v3 history stays, so the v3 keys get new revisions");
         }
         if self.options.is_dry_run {
             let lookup = self.lookup_if(!self.method.holds_clients()).await?;
@@ -234,11 +247,11 @@ impl Restore<'_> {
                 .await;
         };
         let lookup = self.lookup_if(self.keeps_expiring() && !status.can_preserve).await?;
-        let ids = Ids::of(plan.origin.digest);
+        let ids = Ids::of(plan.origin.digest, self.history);
         let mut run = status.run(target);
         run.merges_v3 = merges_v3;
         run.preserve = match self.method.holds_clients() {
-            true => self.keeps_history().then_some(Preserve::History),
+            true => (self.history == History::Stays).then_some(Preserve::History),
             false => (self.keeps_expiring() && status.can_preserve).then_some(Preserve::Expiring),
         };
         match self.method {
@@ -284,15 +297,4 @@ fn merge_floor(
         warn("warning: revisions are not raised above the backup's; that needs feature level 6");
     }
     Ok(revision)
-}
-
-/// Whether the backup was taken from the target cluster.
-async fn is_same_cluster(origin: &Origin, endpoints: &[Endpoint]) -> bool {
-    let Some(source) = &origin.cluster_id else { return false };
-    for endpoint in endpoints {
-        if let Ok(Some(target)) = Operator::new(endpoint.url()).cluster_id(START_TIMEOUT).await {
-            return target == *source;
-        }
-    }
-    false
 }

@@ -8,6 +8,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use crate::ControlError;
 use crate::output::say;
+use crate::v3_data::nodes::Nodes;
 use client::{ClientError, ClusterPin, Connection, Endpoint, ErrorKind, Retries};
 
 /// How long a key waits that was refused.
@@ -88,6 +89,11 @@ pub struct Target<'a> {
 }
 
 impl Target<'_> {
+    /// For reading its v3 keys.
+    pub async fn v3(&self) -> Result<Nodes, ControlError> {
+        Nodes::new(self.endpoints, TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
+    }
+
     /// Connections begin at the nodes in turn, and fail over to the others.
     pub fn connect(&self, number: usize) -> Connection {
         let mut urls = self.endpoints.iter().map(Endpoint::url).cycle().skip(number);
