@@ -95,8 +95,8 @@ EXIT CODES:
     1  incomplete: the message names the missing keys or says how to resume
     2  invalid arguments, or a corrupt file; nothing was written
     3  the cluster is not empty (see --merge), its indices cannot be raised
-       (see --bump-index), it cannot store TTLs or v3 keys, another restore is
-       unfinished, or the nodes belong to different clusters")]
+       (see --bump-index), it cannot store TTLs or v3 keys, the keys do not fit,
+       another restore is unfinished, or the nodes belong to different clusters")]
 pub struct Restore {
     #[structopt(flatten)]
     nodes: Nodes,
@@ -112,7 +112,7 @@ pub struct Restore {
     /// Let --merge replace overwrite keys that have a TTL or a lease now, although they may be locks
     #[structopt(long, requires = "merge")]
     replace_expiring: bool,
-    /// Write even if the v3 keys seem not to fit the quota, the memory or the disk
+    /// Write even if the keys seem not to fit the quota, the memory or the disk
     #[structopt(long)]
     ignore_limits: bool,
     /// Show what would change, and write nothing

@@ -8,6 +8,7 @@ mod directories;
 mod failures;
 mod limits;
 mod members;
+mod rescues;
 mod root_password;
 mod settings;
 

@@ -25,7 +25,7 @@ fn command(cluster: &Cluster, line: &str) -> Command {
     let mut command = Command::new(program("gryadkactl"));
     command.args(line.split(' ').map(|word| word.replace('+', " "))).current_dir(&cluster.dir);
     command.env("GRYADKA_ENDPOINTS", cluster.urls().join(",")).env("GRYADKA_TIMEOUT", "2m");
-    command.env("TZ", "UTC");
+    command.env("TZ", "UTC").env("XDG_STATE_HOME", cluster.dir.path());
     command
 }
 

@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use etcd_proto::request_op::Request;
 use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RequestOp, TxnRequest};
 
+use super::gate::kill_before;
 use super::{call, command, contents, exits, has, keys, put, run, time_between_writes};
 use crate::support::{Cluster, Protocol, require};
 
@@ -165,4 +166,33 @@ fn one_key_is_reverted_by_its_name_and_a_key_of_another_keyspace_is_pointed_out(
     has(&exits(&cluster, "v3 revert greeting --to 2", 2), "a v2 key does");
     has(&run(&cluster, "v3 revert --prefix gree --to 2"), "a v2 key does");
     has(&run(&cluster, "v3 history greeting"), "a v2 key does");
+}
+
+#[test]
+fn an_interrupted_revert_finishes_after_its_revision_was_compacted() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    put(&cluster, "/lock", "held", call(&cluster, LeaseGrantRequest { id: 1, ttl: 3600 }).id);
+    put(&cluster, "/a", "only copy", 0);
+    let revert = format!("revert --prefix / --to {} --yes", put(&cluster, "/b", "good", 0));
+    run(&cluster, "v3 del --prefix --yes /");
+    put(&cluster, "/c", "bad", 0);
+    kill_before(&cluster, command(&cluster, &revert), "only copy");
+    run(&cluster, "v3 compact current");
+
+    has(&exits(&cluster, &revert.replace("/", "/a"), 2), "has been compacted");
+    has(&run(&cluster, &revert), "an unfinished revert has saved");
+    assert_eq!(contents(&cluster), "/a=only copy /b=good");
+    assert_eq!(std::fs::read_dir(cluster.dir.path().join("gryadka")).unwrap().count(), 0);
+}
+
+#[test]
+fn the_backup_of_another_cluster_is_named_as_such() {
+    let [cluster, other] = [1; 2].map(|size| Cluster::start(Protocol::Raft, size));
+    for each in [&cluster, &other] {
+        put(each, "a", "", 0);
+        run(each, "backup saved");
+    }
+    assert!(!run(&cluster, "revert --prefix a --from saved").contains("warning"));
+    let foreign = format!("revert --prefix a --from {}/saved", other.dir.path().display());
+    has(&run(&cluster, &foreign), "warning: the keys come from cluster ");
 }

@@ -41,7 +41,7 @@ pub struct State {
     /// The TTLs of leases, some of which had ended by that revision.
     leases: HashMap<i64, i64>,
     /// The full backup on which the keys build.
-    base: FileName,
+    pub base: FileName,
 }
 
 impl Archive {
@@ -269,7 +269,7 @@ impl Archive {
         Ok(times)
     }
 
-    fn cluster_of(&self, full: &FileName) -> Result<u64, ControlError> {
+    pub fn cluster_of(&self, full: &FileName) -> Result<u64, ControlError> {
         Ok(parse_id(origin(&self.directory, full)?.cluster_id))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::archive::Archive;
+use super::archive::{Archive, parse_id};
 use super::input::{Input, unspooled};
 use crate::ControlError;
 use crate::v3_data::selection::Selection;
@@ -15,6 +15,8 @@ pub struct PastKeys {
     pub keys: Keys,
     /// Whether the archive may end before the time that was asked for.
     pub may_be_early: bool,
+    /// `None` for an etcd snapshot.
+    pub cluster_id: Option<u64>,
 }
 
 /// The selected keys. All input has been verified. It blocks.
@@ -24,24 +26,32 @@ pub fn read_keys(
     selection: &Selection,
 ) -> Result<PastKeys, ControlError> {
     let invalid = |why: String| ControlError::Arguments(format!("{}: {why}", path.display()));
-    let (revision, sorter, may_be_early) = match when {
+    let (revision, sorter, may_be_early, cluster_id) = match when {
         None if path.is_dir() => return Err(invalid("an archive needs --to".into())),
         Some(when) if path.is_dir() => {
-            let state = Archive::open(path)?.state_at(when, selection)?;
-            (state.revision, state.keys, state.may_be_early)
+            let archive = Archive::open(path)?;
+            let state = archive.state_at(when, selection)?;
+            let cluster_id = archive.cluster_of(&state.base)?;
+            (state.revision, state.keys, state.may_be_early, cluster_id)
         }
         _ => {
             let mut sorter = Sorter::default();
-            let revision =
-                Input::open(path, false)?.sort_keys(selection, &mut sorter, &mut |_| Ok(()))?;
+            let mut input = Input::open(path, false)?;
+            let revision = input.sort_keys(selection, &mut sorter, &mut |_| Ok(()))?;
             if revision > 0 && when.is_some_and(|when| when != When::Revision(revision)) {
                 return Err(invalid(format!("it has only revision {revision}; leave out --to")));
             }
-            (revision, sorter, false)
+            (revision, sorter, false, parse_id(input.entries()?.into_origin().cluster_id))
         }
     };
     if revision == 0 {
         return Err(invalid("it has no v3 data; use `gryadkactl restore --merge`".into()));
     }
-    Ok(PastKeys { revision, keys: sorter.finish().map_err(unspooled)?, may_be_early })
+    let keys = sorter.finish().map_err(unspooled)?;
+    Ok(PastKeys {
+        revision,
+        keys,
+        may_be_early,
+        cluster_id: Some(cluster_id).filter(|id| *id != 0),
+    })
 }

@@ -9,6 +9,7 @@ use crate::ControlError;
 use crate::output::warn;
 use crate::room::Growth;
 use crate::upgrade::{Server, identify};
+use crate::v3_data::selection::Selection;
 use ::backup::{Entry, Item, Origin};
 use client::{ClusterPin, Endpoint};
 use kv::v2::MAX_TTL_SECONDS;
@@ -34,8 +35,10 @@ pub struct Plan {
     /// The v3 leases with their TTLs in seconds.
     pub leases: BTreeMap<i64, i64>,
     pub users: Users,
-    /// What the v3 keys add as ordinary writes.
+    /// What the keys add if they are all new.
     pub growth: Growth,
+    /// The same without the v3 keys that have a lease.
+    unleased_growth: Growth,
     /// If there are any, only the keys that start with one of them are restored.
     prefixes: Vec<String>,
     pub v3_keys: u64,
@@ -83,6 +86,15 @@ impl Plan {
         !self.prefixes.is_empty()
     }
 
+    /// The v3 keys that are to be restored.
+    pub fn selection(&self) -> Selection {
+        if !self.is_partial() {
+            return Selection::all();
+        }
+        let prefixes = self.prefixes.iter().map(|it| it.clone().into()).collect();
+        Selection { prefixes, patterns: Vec::new() }
+    }
+
     /// Whether an entry is to be restored. A Redis key matches by its own name and by its v2 name.
     pub fn selects(&self, entry: &Entry) -> bool {
         let matches = |key: &[u8]| self.prefixes.iter().any(|it| key.starts_with(it.as_bytes()));
@@ -119,6 +131,8 @@ impl Plan {
                 self.overlong += u64::from(item.ttl > Some(MAX_TTL));
                 self.lossy += u64::from(item.is_lossy);
                 if let Some(value) = &item.value {
+                    self.growth.add_other(item.key.as_str().len() + value.len());
+                    self.unleased_growth.add_other(item.key.as_str().len() + value.len());
                     self.binary += u64::from(str::from_utf8(value).is_err());
                 } else {
                     self.directories.insert(item.key.as_str().into(), self.ttl_of(item));
@@ -133,7 +147,10 @@ impl Plan {
             }
             Entry::KeyValue(pair) => {
                 self.v3_keys += 1;
-                self.growth.add(pair);
+                self.growth.add(None, Some(pair));
+                if pair.lease == 0 {
+                    self.unleased_growth.add(None, Some(pair));
+                }
                 self.leased_keys += u64::from(pair.lease != 0);
                 self.revision = self.revision.max(pair.mod_revision);
             }
@@ -169,6 +186,7 @@ impl Plan {
         };
         report(self.leased_keys, what);
         self.keys -= self.leased_keys;
+        self.growth = self.unleased_growth;
         self.leases.clear();
         // An unused v3 keyspace is no reason to skip revisions.
         if self.revision == 1 && self.v3_keys == 0 {

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::archive::Archive;
 use super::batched::Loader;
+use super::fitting::Fitting;
 use super::hold::{self, Ids, Merges, Status};
 use super::input::{Ceiling, Input};
 use super::method::{History, Method};
@@ -115,8 +116,16 @@ pub async fn restore_input(
         Method::choose(&target, status.as_ref(), &mut input, &plan, &options).await?;
     let mut restore = Restore { target, status, method, history, plan, options };
     restore.fit_plan().await?;
-    restore.check_room().await?;
+    let extent = restore.check_room(&mut input).await?;
+    restore.announce_history(extent);
     restore.run(&mut input).await
+}
+
+/// How much of a history that stays also fits beside the restored keys.
+enum Extent {
+    Whole,
+    From(i64),
+    Unchecked,
 }
 
 /// A restore whose method is chosen.
@@ -139,7 +148,7 @@ impl Restore<'_> {
     }
 
     /// Says what becomes of the history of a cluster without keys.
-    fn announce_history(&self) {
+    fn announce_history(&self, extent: Extent) {
         let Some(history) = self.status.as_ref().and_then(Status::history) else { return };
         if self.plan.revision == 0 {
             return;
@@ -152,7 +161,14 @@ impl Restore<'_> {
                 history.revision
             ));
         } else if self.options.merge.is_none() || self.method.holds_clients() {
-            warn("note: the cluster's v3 history stays, so the v3 keys get new revisions");
+            let extent = match extent {
+                Extent::Whole => String::new(),
+                Extent::From(revision) => format!(" from revision {revision} on"),
+                Extent::Unchecked => " as far as it fits".into(),
+            };
+            warn(format!(
+                "note: the cluster's v3 history stays{extent}, so the v3 keys get new revisions"
+            ));
         }
     }
 
@@ -175,34 +191,38 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Fails if all v3 keys are to be written, and do not fit beside the history.
-    async fn check_room(&self) -> Result<(), ControlError> {
-        let writes_all = match self.method {
-            Method::Online => {
-                self.options.merge != Some(Merge::Keep)
-                    || self.status.as_ref().is_some_and(|it| it.empty)
-            }
-            Method::Hold => self.history == History::Stays,
-            Method::ResumeCheck | Method::Resume | Method::OneByOne => false,
+    /// Fails if the keys do not fit, or would push the deleted keys out of the history. A resumed
+    /// restore has passed this check.
+    async fn check_room(&self, input: &mut Input) -> Result<Extent, ControlError> {
+        let is_checked = matches!(self.method, Method::Hold | Method::Online);
+        let Some(status) = self.status.as_ref().filter(|_| is_checked) else {
+            return Ok(Extent::Unchecked);
         };
-        if writes_all
-            && !self.options.ignores_limits
-            && let Some(shortage) = self.plan.growth.find_shortage(self.target.endpoints).await
-        {
-            return Err(ControlError::Refused(format!(
-                "{shortage}. No key was written. Raise the limit, or pass `restore` the option \
-                 --ignore-limits. A compaction frees space too, but ends undo for the history \
-                 that it discards"
-            )));
+        let is_empty = self.method == Method::Hold || status.empty;
+        let growth = if is_empty { self.plan.growth } else { self.plan.growth.of_v3() };
+        if growth.is_zero() {
+            return Ok(Extent::Whole);
+        } else if self.options.ignores_limits {
+            return Ok(Extent::Unchecked);
         }
-        Ok(())
+        let mut fitting = Fitting::new(&self.target, &self.plan, growth).await;
+        if !is_empty {
+            fitting.count_existing(input, self.options.merge).await?;
+        }
+        let keeps_history = self.history == History::Stays || self.plan.revision == 0;
+        fitting.check(!keeps_history)?;
+        match status.history().filter(|_| is_empty && keeps_history) {
+            Some(revisions) => {
+                Ok(fitting.check_history(revisions).await?.map_or(Extent::Whole, Extent::From))
+            }
+            None => Ok(Extent::Whole),
+        }
     }
 
     async fn run(mut self, input: &mut Input) -> Result<u64, ControlError> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let Target { endpoints, pin } = &self.target;
         let origin = &self.plan.origin;
-        self.announce_history();
         // Lines do not name their cluster. Merging them is how part of a backup is put back.
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)

@@ -39,11 +39,13 @@ pub struct Fragment {
 }
 
 impl Fragment {
-    pub fn changes(&self) -> impl Iterator<Item = Result<KeyValue, Status>> {
+    pub fn events(&self) -> impl Iterator<Item = Result<Event, Status>> {
         let malformed = |_| Status::internal("an event is malformed");
-        self.events
-            .iter()
-            .map(move |event| state_after(Event::decode(event.clone()).map_err(malformed)?))
+        self.events.iter().map(move |event| Event::decode(event.clone()).map_err(malformed))
+    }
+
+    pub fn changes(&self) -> impl Iterator<Item = Result<KeyValue, Status>> {
+        self.events().map(|event| state_after(event?))
     }
 }
 
@@ -51,9 +53,28 @@ pub struct Fragments(Duplex<Create>);
 
 impl Fragments {
     pub async fn open(client: &Client, start_revision: i64) -> Result<Fragments, Status> {
+        Fragments::create(client, start_revision, false).await
+    }
+
+    /// Its events also have the previous state of their keys.
+    pub async fn with_previous(client: &Client, start_revision: i64) -> Result<Fragments, Status> {
+        Fragments::create(client, start_revision, true).await
+    }
+
+    async fn create(
+        client: &Client,
+        start_revision: i64,
+        prev_kv: bool,
+    ) -> Result<Fragments, Status> {
         let (key, range_end) = prefix_range("");
-        let request =
-            WatchCreateRequest { key, range_end, start_revision, fragment: true, ..<_>::default() };
+        let request = WatchCreateRequest {
+            key,
+            range_end,
+            start_revision,
+            prev_kv,
+            fragment: true,
+            ..<_>::default()
+        };
         // A partitioned node then ends the stream instead of stalling it.
         let client = client.clone().with_metadata("hasleader", "true");
         client.open(Create { request: Some(request) }).await.map(Fragments)

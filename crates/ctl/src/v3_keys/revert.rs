@@ -2,7 +2,9 @@
 //!
 //! It first compares the past keys with the present ones and saves the steps in a temporary file.
 //! So bad input fails before any write, and a compaction cannot stop the writes halfway.
+//! Keys from the history are also kept in a lasting file, so that an interrupted revert can finish.
 
+mod source;
 mod steps;
 mod writing;
 
@@ -13,21 +15,18 @@ use client::Endpoint;
 use etcd_proto::{Error, KeyValue};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
+use self::source::Source;
 use self::steps::{Counts, Plan};
 use crate::KeyError;
-use crate::backup::{PastKeys, read_keys};
 use crate::other_keyspace::explain_no_match;
 use crate::output::{say, warn};
+use crate::room::{Members, history};
 use crate::v3_data::nodes::{Nodes, etcd_error};
 use crate::v3_data::pager::Pager;
-use crate::v3_data::preview;
 use crate::v3_data::selection::Selection;
-use crate::v3_data::sorter::Keys;
-use crate::v3_data::spool::{Spool, explain};
-use crate::v3_data::times::{describe_start, find, resolve};
+use crate::v3_data::spool::explain;
+use crate::v3_data::times::describe_start;
 use crate::v3_data::when::When;
-
-const ADVICE: &str = ". For an earlier state, pass --from with an archive, a backup or a snapshot";
 
 #[doc(hidden)]
 pub struct Revert {
@@ -53,21 +52,31 @@ impl Revert {
         endpoints: &[Endpoint],
     ) -> Result<(), KeyError> {
         self.selection.patterns.extend(self.key.as_deref().map(literal_pattern));
-        let present = nodes.revision(&self.ranges()[0].0).await?;
-        let (past, keys) = self.read_past(nodes, present).await?;
+        let header = nodes.header(&self.ranges()[0].0).await?;
+        let (mut source, keys) = self.read_past(nodes, header).await?;
+        let (past, present) = (source.revision, header.revision);
         let mut plan = Plan::new(keys, self.is_deleted_only);
         let again = "; run the command again";
         self.read(nodes, present, again, &mut |pair| plan.compare(pair)).await?;
         let (steps, counts) = plan.finish().map_err(unspooled)?;
+        source.check_origin(header);
         if counts.matches == 0 {
             return self.report_no_match(endpoints, past).await;
         }
-        self.check_room(endpoints, &counts).await?;
+        if let Some(why) = self.find_shortage(nodes, endpoints, &counts, &source, present).await {
+            if self.is_confirmed {
+                return Err(KeyError::Failed(why));
+            }
+            warn(format!("warning: {why}"));
+        }
         if counts.leased > 0 {
             say(&format!("skipped {} keys that have or had a lease", counts.leased));
         }
         if counts.total() == 0 {
             say(&format!("nothing to revert to revision {past}"));
+            if self.is_confirmed {
+                source.release();
+            }
         } else if !self.is_confirmed {
             say(&format!(
                 "would create {}, change {} and delete {} keys to revert to revision {past}; add \
@@ -75,10 +84,15 @@ impl Revert {
                 counts.creations, counts.changes, counts.deletions
             ));
         } else {
+            source.keep()?;
             say(&format!(
                 "reverting to revision {past}; to undo this, revert to revision {present}"
             ));
-            return writing::write(nodes, steps, counts.total()).await;
+            let written = writing::write(nodes, steps, counts.total()).await;
+            if matches!(written, Ok(()) | Err(KeyError::Unexpected(_))) {
+                source.release();
+            }
+            return written;
         }
         Ok(())
     }
@@ -105,58 +119,44 @@ impl Revert {
         Ok(())
     }
 
-    /// A revert that ran out of room halfway would stop the writes of all clients.
-    async fn check_room(&self, endpoints: &[Endpoint], counts: &Counts) -> Result<(), KeyError> {
+    /// A revert that ran out of room halfway would stop the writes of all clients. One that pushed
+    /// its revision out of the history would end undo for the keys that it does not select.
+    async fn find_shortage(
+        &self,
+        nodes: &mut Nodes,
+        endpoints: &[Endpoint],
+        counts: &Counts,
+        source: &Source,
+        present: i64,
+    ) -> Option<String> {
         if self.ignores_limits || counts.total() == counts.deletions {
-            return Ok(());
+            return None;
         }
-        let Some(shortage) = counts.growth.find_shortage(endpoints).await else { return Ok(()) };
-        let why = format!(
-            "{shortage}. Raise the limit, select fewer keys, or pass \
-             --ignore-limits. A compaction ends undo for the history that it discards, which \
-             may have the only copy of these keys"
-        );
-        if self.is_confirmed {
-            return Err(KeyError::Failed(why));
+        let (members, past) = (Members::read(endpoints).await, source.revision);
+        if let Some(shortage) = members.shortage(counts.growth, false) {
+            return Some(format!(
+                "{shortage}. Raise the limit, select fewer keys, or pass --ignore-limits. A \
+                 compaction ends undo for the history that it discards, which may have the only \
+                 copy of these keys"
+            ));
         }
-        warn(format!("warning: {why}"));
-        Ok(())
-    }
-
-    /// The selected keys as they should be, and their revision.
-    async fn read_past(&self, nodes: &mut Nodes, present: i64) -> Result<(i64, Keys), KeyError> {
-        if let Some(path) = self.from.clone() {
-            let (to, selection) = (self.to, self.selection.clone());
-            let read = tokio::task::spawn_blocking(move || read_keys(&path, to, &selection));
-            let PastKeys { revision, keys, may_be_early } =
-                read.await.expect("reading does not panic")?;
-            // Only the cluster can tell whether it was idle, or the archive has fallen behind.
-            if let Some(When::Time(time)) = to.filter(|_| may_be_early && revision != present)
-                && !matches!(find(nodes, &self.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
-            {
-                return Err(KeyError::Arguments(format!(
-                    "the archive ends before {time}, and may lack writes from before that time; to \
-                     go back to its end, pass --to {revision}"
-                )));
+        if !source.needs_history() || !members.discard(counts.growth) {
+            return None;
+        }
+        let since = match history::since(nodes, past, present).await {
+            Ok(since) => since,
+            Err(status) => {
+                let why = nodes.describe(&status);
+                warn(format!("note: the size of the history was not checked: {why}"));
+                return None;
             }
-            return Ok((revision, keys));
-        }
-        let (key, to) = (&self.ranges()[0].0, self.to.unwrap_or(When::Current));
-        let revision = match resolve(nodes, key, to, ADVICE).await? {
-            revision if revision > present && to == When::Revision(revision) => {
-                let why =
-                    format!("revision {revision} does not exist; the current one is {present}");
-                return Err(KeyError::Arguments(why));
-            }
-            0 => present,
-            revision => revision.min(present),
         };
-        if matches!(to, When::Time(_)) {
-            preview::of_cluster(nodes, revision, present).await;
-        }
-        let mut spool = Spool::new().map_err(unspooled)?;
-        self.read(nodes, revision, ADVICE, &mut |pair| spool.push(pair)).await?;
-        Ok((revision, Box::new(spool.into_keys().map_err(unspooled)?)))
+        let shortage = members.push_out(counts.growth, since)?;
+        Some(format!(
+            "{shortage} to keep revision {past}. Raise the limit, or select fewer keys. With \
+             --ignore-limits, the selected keys come back even after an interruption, but undo \
+             ends for all others"
+        ))
     }
 
     /// Passes the selected keys of a revision to `take`, in order. `advice` ends the error for a

@@ -106,9 +106,9 @@ impl Plan {
             Decision::Delete => ("delete", &mut self.counts.deletions),
         };
         *count += 1;
+        self.counts.growth.add(present.as_ref(), past.as_ref());
         let KeyValue { key, mod_revision, .. } = present.unwrap_or_default();
         let past = past.unwrap_or(KeyValue { key, ..KeyValue::default() });
-        self.counts.growth.add(&past);
         say(&format!("{verb}\t{}", text(&past.key)));
         let key = [&past.create_revision.to_be_bytes(), &past.key[..]].concat().into();
         self.steps.push(KeyValue { key, mod_revision, version: 1, ..past })

@@ -1,0 +1,88 @@
+//! Whether the keys of a restore fit into the cluster.
+
+use etcd_proto::KeyValue;
+
+use super::comparison::{compare, unread};
+use super::hold::Merges;
+use super::input::Input;
+use super::plan::Plan;
+use super::writes::{Merge, Target};
+use crate::ControlError;
+use crate::room::{Growth, Members, history};
+
+pub struct Fitting<'a> {
+    target: &'a Target<'a>,
+    plan: &'a Plan,
+    members: Members,
+    growth: Growth,
+}
+
+impl<'a> Fitting<'a> {
+    /// In `growth`, every key counts as new.
+    pub async fn new(target: &'a Target<'a>, plan: &'a Plan, growth: Growth) -> Fitting<'a> {
+        let members = Members::read(target.endpoints).await;
+        Fitting { target, plan, members, growth }
+    }
+
+    /// Takes the v3 keys that the cluster has into account, unless there is room anyway.
+    pub async fn count_existing(
+        &mut self,
+        input: &mut Input,
+        merge: Option<Merge>,
+    ) -> Result<(), ControlError> {
+        if self.members.shortage(self.growth, false).is_none() {
+            return Ok(());
+        }
+        let mut growth = Growth::default();
+        let visit = &mut |saved: Option<&KeyValue>, found: Option<&KeyValue>| {
+            let is_kept = found.is_some() && merge == Some(Merge::Keep);
+            if saved.is_some_and(|it| it.lease == 0) && !is_kept {
+                growth.add(found, saved);
+            }
+        };
+        let mut nodes = self.target.v3().await?;
+        compare(input, &mut nodes, &self.plan.selection(), 0, visit).await?;
+        self.growth = growth;
+        Ok(())
+    }
+
+    /// Fails if a member would run out of room.
+    pub fn check(&self, frees_history: bool) -> Result<(), ControlError> {
+        let Some(shortage) = self.members.shortage(self.growth, frees_history) else {
+            return Ok(());
+        };
+        let compaction = if frees_history {
+            ""
+        } else {
+            ". A compaction may free space too, but ends undo for the history that it discards"
+        };
+        Err(ControlError::Refused(format!(
+            "{shortage}. No key was written. Raise the limit, or pass `restore` the option \
+             --ignore-limits{compaction}"
+        )))
+    }
+
+    /// For a cluster whose keys were deleted. Fails if `fit` would discard their only copy. Returns
+    /// the revision that has them, if `fit` may discard older ones.
+    pub async fn check_history(&self, revisions: Merges) -> Result<Option<i64>, ControlError> {
+        if !self.members.discard(self.growth) {
+            return Ok(None);
+        }
+        let mut first = revisions.oldest();
+        if self.plan.saved_revision < revisions.revision {
+            first = first.max(self.plan.saved_revision);
+        }
+        let mut nodes = self.target.v3().await?;
+        let found = history::since_deletion(&mut nodes, first, revisions.revision).await;
+        let (revision, since) = found.map_err(|status| unread(&nodes, &status))?;
+        let Some(shortage) = self.members.push_out(self.growth, since) else {
+            return Ok(Some(revision));
+        };
+        Err(ControlError::Refused(format!(
+            "{shortage} to keep revision {revision}, which may have the only copy of keys that are \
+             newer than the backup. No key was written. Raise the limit, or bring those keys back \
+             with `gryadkactl revert --to {revision}` and merge the backup. To give them up, pass \
+             `restore` the option --ignore-limits"
+        )))
+    }
+}

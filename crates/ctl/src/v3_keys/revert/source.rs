@@ -1,0 +1,159 @@
+//! Reads the keys as they should be: from the history, from a file, or from what an interrupted
+//! revert has kept.
+
+use std::path::{Path, PathBuf};
+
+use etcd_proto::ResponseHeader;
+
+use super::{Revert, unspooled};
+use crate::KeyError;
+use crate::backup::{KeptSource, PastKeys, read_keys};
+use crate::output::warn;
+use crate::v3_data::nodes::Nodes;
+use crate::v3_data::preview;
+use crate::v3_data::sorter::Keys;
+use crate::v3_data::spool::Spool;
+use crate::v3_data::times::{find, resolve};
+use crate::v3_data::when::When;
+
+const ADVICE: &str = ". For an earlier state, pass --from with an archive, a backup or a snapshot";
+
+pub struct Source {
+    pub revision: i64,
+    pub origin: Origin,
+}
+
+pub enum Origin {
+    /// With a second copy of the keys, if they are to be kept.
+    History(KeptSource, Option<Spool>),
+    /// An earlier run has begun to write.
+    Resumed(KeptSource),
+    /// A file or an archive, with the ID of its cluster if it names one.
+    File(Option<u64>),
+}
+
+impl Revert {
+    /// The selected keys in order, and where they come from.
+    pub(super) async fn read_past(
+        &self,
+        nodes: &mut Nodes,
+        present: ResponseHeader,
+    ) -> Result<(Source, Keys), KeyError> {
+        if let Some(path) = &self.from {
+            return self.read_file(nodes, path, present.revision).await;
+        }
+        let revision = self.resolve(nodes, present.revision).await?;
+        let kept = KeptSource::new(present.cluster_id, revision, &self.selection);
+        let mut spool = Spool::new().map_err(unspooled)?;
+        // One write cannot stop halfway.
+        let is_to_keep = self.is_confirmed && self.key.is_none();
+        let mut copy = if is_to_keep { Some(Spool::new().map_err(unspooled)?) } else { None };
+        let take = &mut |pair: etcd_proto::KeyValue| {
+            if let Some(copy) = &mut copy {
+                copy.push(pair.clone())?;
+            }
+            spool.push(pair)
+        };
+        // The history comes first, because a rebuilt cluster may have the same ID and revision.
+        match self.read(nodes, revision, ADVICE, take).await {
+            Ok(()) => {
+                let keys = Box::new(spool.into_keys().map_err(unspooled)?);
+                Ok((Source { revision, origin: Origin::History(kept, copy) }, keys))
+            }
+            Err(KeyError::Arguments(_)) if kept.exists() => {
+                warn(format!(
+                    "note: revision {revision} has been compacted; using the keys that an \
+                     unfinished revert has saved in {}",
+                    kept.path().display()
+                ));
+                let keys = self.read_keys(kept.path().into(), None).await?.keys;
+                Ok((Source { revision, origin: Origin::Resumed(kept) }, keys))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn resolve(&self, nodes: &mut Nodes, present: i64) -> Result<i64, KeyError> {
+        let (key, to) = (&self.ranges()[0].0, self.to.unwrap_or(When::Current));
+        let revision = match resolve(nodes, key, to, ADVICE).await? {
+            revision if revision > present && to == When::Revision(revision) => {
+                let why =
+                    format!("revision {revision} does not exist; the current one is {present}");
+                return Err(KeyError::Arguments(why));
+            }
+            0 => present,
+            revision => revision.min(present),
+        };
+        if matches!(to, When::Time(_)) {
+            preview::of_cluster(nodes, revision, present).await;
+        }
+        Ok(revision)
+    }
+
+    async fn read_file(
+        &self,
+        nodes: &mut Nodes,
+        path: &Path,
+        present: i64,
+    ) -> Result<(Source, Keys), KeyError> {
+        let PastKeys { revision, keys, may_be_early, cluster_id } =
+            self.read_keys(path.into(), self.to).await?;
+        // Only the cluster can tell whether it was idle, or the archive has fallen behind.
+        if let Some(When::Time(time)) = self.to.filter(|_| may_be_early && revision != present)
+            && !matches!(find(nodes, &self.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
+        {
+            return Err(KeyError::Arguments(format!(
+                "the archive ends before {time}, and may lack writes from before that time; to \
+                 go back to its end, pass --to {revision}"
+            )));
+        }
+        Ok((Source { revision, origin: Origin::File(cluster_id) }, keys))
+    }
+
+    async fn read_keys(&self, path: PathBuf, to: Option<When>) -> Result<PastKeys, KeyError> {
+        let selection = self.selection.clone();
+        let read = tokio::task::spawn_blocking(move || read_keys(&path, to, &selection));
+        Ok(read.await.expect("reading does not panic")?)
+    }
+}
+
+impl Source {
+    /// Warns if a file does not seem to come from this cluster.
+    pub fn check_origin(&self, present: ResponseHeader) {
+        let Origin::File(cluster_id) = self.origin else { return };
+        let why = match cluster_id {
+            Some(id) if id != present.cluster_id => {
+                format!("cluster {id:x}, but this is cluster {:x}", present.cluster_id)
+            }
+            _ if self.revision > present.revision => {
+                format!("revision {}, which this cluster has not reached", self.revision)
+            }
+            Some(_) => return,
+            None => return warn("note: a snapshot does not name the cluster that it comes from"),
+        };
+        warn(format!("warning: the keys come from {why}"));
+    }
+
+    /// Whether the revert's own writes could take its source away. A revert that has begun must be
+    /// able to finish, and has saved its keys.
+    pub fn needs_history(&self) -> bool {
+        matches!(&self.origin, Origin::History(kept, _) if !kept.exists())
+    }
+
+    /// Saves the keys, if only the history has them.
+    pub fn keep(&mut self) -> Result<(), KeyError> {
+        if let Origin::History(kept, copy) = &mut self.origin
+            && let Some(copy) = copy.take()
+        {
+            kept.save(copy.into_keys().map_err(unspooled)?)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the saved keys of a finished revert.
+    pub fn release(self) {
+        if let Origin::History(kept, _) | Origin::Resumed(kept) = self.origin {
+            kept.remove();
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! Reverts and restores at a quota, in the mode `fit`.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
+
+use super::Site;
+use crate::support::program;
+
+const FIT: &str = "--quota-backend-bytes=1000000 --auto-compaction-mode=fit";
+
+/// Returns standard output and standard error.
+fn operate(site: &Site, member: u8, line: &str) -> Result<String, String> {
+    let (tool, url) = (program("gryadkactl"), site.url(member));
+    let line = format!("XDG_STATE_HOME=$PWD {} {line} --endpoints {url}", tool.display());
+    site.shell(&format!("{line} >output 2>&1 || {{ cat output >&2; false; }}; cat output"))
+}
+
+/// Returns the revision.
+fn put(site: &Site, key: &str, bytes: usize) -> String {
+    let put = json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(vec![0; bytes]) });
+    site.call(1, "kv/put", &put)["header"]["revision"].as_str().unwrap().into()
+}
+
+fn count(site: &Site, member: u8, revision: &str) -> usize {
+    operate(site, member, &format!("v3 ls / --rev {revision}")).unwrap().lines().count()
+}
+
+#[test]
+fn older_history_makes_room_for_a_revert_and_a_restore() {
+    let site = Site::new();
+    let _member = site.start(1, FIT);
+    put(&site, "/shop", 300_000);
+    for _ in 0..9 {
+        put(&site, "state", 50_000);
+    }
+    operate(&site, 1, "backup saved").unwrap();
+    let good = put(&site, "/today", 1);
+    operate(&site, 1, "v3 del --prefix --yes ''").unwrap();
+    let preview = operate(&site, 1, "restore saved --dry-run").unwrap();
+    assert!(preview.contains(&format!("history stays from revision {good} on")), "{preview}");
+    operate(&site, 1, &format!("revert --prefix / --to {good} --yes")).unwrap();
+    assert_eq!([count(&site, 1, "current"), count(&site, 1, &good)], [2, 2]);
+    // What a merge replaces is no longer live.
+    put(&site, "/more", 400_000);
+    operate(&site, 1, "restore saved --merge replace").unwrap();
+}
+
+#[test]
+fn a_rescue_that_would_push_out_the_deleted_keys_writes_nothing() {
+    let site = Site::new();
+    let _member = site.start(1, FIT);
+    put(&site, "/shop", 450_000);
+    operate(&site, 1, "backup saved").unwrap();
+    let good = put(&site, "/today", 1);
+    operate(&site, 1, "v3 del --prefix --yes /").unwrap();
+    let revert = format!("revert --prefix /shop --to {good} --yes");
+    for line in [&revert, "restore saved --dry-run", "restore saved", "restore saved --merge keep"]
+    {
+        let error = operate(&site, 1, line).unwrap_err();
+        assert!(error.contains(&format!("to keep revision {good}")), "{error}");
+    }
+    assert_eq!([count(&site, 1, "current"), count(&site, 1, &good)], [0, 2]);
+    let forced = operate(&site, 1, "restore saved --ignore-limits").unwrap();
+    assert!(forced.contains("stays as far as it fits"), "{forced}");
+}
+
+#[test]
+fn a_new_cluster_that_is_too_small_fails_the_dry_run_and_stays_open() {
+    let site = Site::new();
+    let _members = [site.start(1, ""), site.start(2, "--quota-backend-bytes=100000")];
+    put(&site, "/shop", 200_000);
+    operate(&site, 1, "backup saved").unwrap();
+    site.call(2, "kv/range", &json!({ "key": "aw==" }));
+    for line in ["restore saved --dry-run", "restore saved"] {
+        let error = operate(&site, 2, line).unwrap_err();
+        assert!(error.contains("left in its quota"), "{error}");
+    }
+    assert_eq!(count(&site, 2, "current"), 0);
+}
