@@ -1,9 +1,9 @@
 //! How the operator's tools speak to a node: one request at a time, answered in JSON.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use awc::http::Method;
-use awc::http::header::AUTHORIZATION;
+use awc::http::header::{AUTHORIZATION, DATE, HttpDate};
 use bytes::Bytes;
 use futures::StreamExt;
 use serde_json::Value;
@@ -140,6 +140,15 @@ impl Operator {
             .headers()
             .get("x-etcd-index")
             .and_then(|index| index.to_str().ok()?.parse().ok()))
+    }
+
+    /// The node's time, rounded down to a second; `None` if it does not tell.
+    #[doc(hidden)]
+    pub async fn date(&self, timeout: Duration) -> Option<SystemTime> {
+        let sent = self.request(Method::GET, "/version").send();
+        let response = tokio::time::timeout(timeout, sent).await.ok()?.ok()?;
+        let date: HttpDate = response.headers().get(DATE)?.to_str().ok()?.parse().ok()?;
+        Some(date.into())
     }
 
     /// POST of a JSON value.

@@ -1,5 +1,8 @@
 //! The follower gets past large revisions, a full disk and a step of its clock.
 
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime};
+
 use etcd_proto::PutRequest;
 
 use super::archive::{files, restore};
@@ -61,5 +64,28 @@ fn steps_of_the_clock_neither_stop_full_backups_nor_delete_them() {
         set_clock(offset);
         wait_until("it goes on", || files(&cluster, "backup").len() >= known.len() + 2);
         assert!(known.iter().all(|file| file.exists()));
+    }
+}
+
+#[test]
+fn a_follower_that_starts_under_a_wrong_clock_uses_the_clusters() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let mut known = Vec::new();
+    for offset in ["-400d", "+400d", "+0"] {
+        let mut line = command(&cluster, "backup --follow archive --full-every 1s");
+        with_fake_wall_clock(&mut line).env("FAKETIME", offset);
+        let follower = start(line, &cluster.dir.path().join("follower.log"));
+        let earliest = SystemTime::now() - Duration::from_secs(3600);
+        wait_until("it has backups", || files(&cluster, "backup").len() >= known.len() + 2);
+        drop(follower);
+        assert!(known.iter().all(|file: &PathBuf| file.exists()), "{offset}");
+        known = files(&cluster, "backup");
+        // A file from the future would let a restore accept a time that the archive lacks.
+        let range = [earliest, SystemTime::now()]
+            .map(|it| humantime::format_rfc3339_millis(it).to_string().replace(':', "-"));
+        for file in known.iter().chain(&files(&cluster, "idle")) {
+            let time = file.file_name().unwrap().to_str().unwrap().split('_').nth(2).unwrap();
+            assert!(*range[0] <= *time && *time <= *range[1], "{offset}: {time}");
+        }
     }
 }

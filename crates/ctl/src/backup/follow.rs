@@ -3,6 +3,7 @@
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case.
 
+mod cautious_clock;
 mod clock;
 mod draft;
 mod fulls;
@@ -20,7 +21,7 @@ use std::time::Duration;
 use futures::future::try_join3;
 use tokio::time::{Instant, sleep};
 
-use self::clock::CautiousClock;
+use self::clock::Clock;
 pub use self::health::ArchiveHealth;
 use self::position::{Head, Position};
 use self::recording::Recording;
@@ -69,7 +70,7 @@ struct Follower<'a> {
     attempted: Cell<Option<Instant>>,
     /// Since when the disk has rejected every change.
     stuck: Cell<Option<Instant>>,
-    clock: CautiousClock,
+    clock: Clock<'a>,
 }
 
 /// Runs until the cluster rejects its credentials, it cannot make a first backup, or the disk stays full.
@@ -83,14 +84,16 @@ pub async fn follow(
         Nodes::new(endpoints, TIMEOUT).await.map_err(|it| ControlError::Refused(it.to_string()))?;
     let (directory, _lock) = Directory::open_for_writing(path)?;
     directory.remove_temporary_files()?;
+    let clock = Clock::new(endpoints, retention.keep);
+    clock.refresh().await;
     if let Some(newest) = Chain::split(&directory.list()?).last() {
-        health.note_complete(newest.end_time().min(Time::now()));
+        let now = clock.now();
+        health.note_complete(newest.end_time().min(now), now);
         // A backup from the future has an unknown age, so the next one is due at once.
-        if let Some(full) = newest.fulls.last().filter(|full| full.time <= Time::now()) {
-            health.note_full_due(full.time.plus(retention.full_every));
+        if let Some(full) = newest.fulls.last().filter(|full| full.time <= now) {
+            health.note_full_due(full.time.plus(retention.full_every), now);
         }
     }
-    let clock = CautiousClock::new(retention.keep);
     let follower = Follower {
         directory,
         endpoints,
@@ -159,6 +162,9 @@ impl Follower<'_> {
             Some(kind) => kind,
             None => self.identify().await?,
         };
+        if !self.clock.is_set() {
+            self.clock.refresh().await;
+        }
         let is_etcd = match kind {
             Server::Caspaxos | Server::BaseLevel => return self.without_v3().await,
             Server::Raft => false,
@@ -179,12 +185,13 @@ impl Follower<'_> {
         drop(chain);
         *is_broken = false;
         let calls = client.clone().with_timeout(nodes.share());
-        let recording = Recording::new(&self.directory, calls, bulk, position.unwrap_or(fresh));
+        let recording =
+            Recording::new(&self.directory, &self.clock, calls, bulk, position.unwrap_or(fresh));
         let source =
             Source { url: nodes.url(), etcd: is_etcd.then(|| client.with_timeout(TIMEOUT)) };
         let fulls = self.take_fulls(&recording, &source);
         let Err(stop) = try_join3(
-            recording.record(self.health.complete()),
+            recording.record(self.health.complete(self.clock.now())),
             recording.check(self.health),
             fulls,
         )
@@ -232,15 +239,16 @@ impl Follower<'_> {
             .ok()
     }
 
-    /// The time from which a restore must be possible.
+    /// The time from which a restore must be possible. No file is old until the cluster has told
+    /// its time.
     fn oldest(&self) -> Time {
-        self.clock.now().minus(self.retention.keep)
+        self.clock.certainly_passed().map_or(Time(i64::MIN), |it| it.minus(self.retention.keep))
     }
 
     /// Removes the files that are too old, and returns the newest chain.
     fn prune(&self) -> Result<Option<Chain>, ControlError> {
         let mut files = self.directory.list()?;
-        let mut old = obsolete(&Chain::split(&files), self.oldest(), Time::now());
+        let mut old = obsolete(&Chain::split(&files), self.oldest(), self.clock.now());
         self.directory.remove(&old)?;
         old.sort_unstable();
         files.retain(|file| old.binary_search(file).is_err());

@@ -1,33 +1,104 @@
-//! A clock that believes a step forward only after a while, so that the step deletes no file early.
+//! The time of an archive, which is the cluster's.
+//!
+//! Changes carry the cluster's times, so all other files must too. A member tells its time only to
+//! the second, in the header `Date`. So this host's clock is used while it agrees with the members.
 
-use std::cell::Cell;
-use std::time::{Duration, Instant};
+use std::cell::{Cell, RefCell};
+use std::time::{Duration, Instant, SystemTime};
 
+use client::{Endpoint, Operator};
+use futures::future::join_all;
+
+use super::cautious_clock::CautiousClock;
+use crate::output::warn;
 use crate::v3_data::when::Time;
 
-pub struct CautiousClock {
-    delay: Duration,
-    /// Two readings of both system clocks, which are at least `delay` apart once that has passed.
-    readings: Cell<[(Instant, Time); 2]>,
+/// A hung member must not hold the archive up.
+const TIMEOUT: Duration = Duration::from_secs(2);
+const READ_INTERVAL: Duration = Duration::from_secs(10);
+/// How far a `Date` may be behind: it is rounded down, and servers cache it.
+const DATE_LAG: Duration = Duration::from_secs(2);
+
+pub struct Clock<'a> {
+    endpoints: &'a [Endpoint],
+    /// From the members that have responded last.
+    readings: RefCell<Vec<Reading>>,
+    cautious: CautiousClock,
+    was_wrong: Cell<bool>,
 }
 
-impl CautiousClock {
-    pub fn new(delay: Duration) -> CautiousClock {
-        CautiousClock { delay, readings: [(Instant::now(), Time::now()); 2].into() }
+/// A member's time at an instant, which is at most `error` later than `earliest`.
+#[derive(Clone, Copy)]
+struct Reading {
+    instant: Instant,
+    earliest: Time,
+    error: Duration,
+}
+
+impl<'a> Clock<'a> {
+    /// A step forward lets files expire only after `delay`.
+    pub fn new(endpoints: &'a [Endpoint], delay: Duration) -> Clock<'a> {
+        let cautious = CautiousClock::new(delay);
+        Clock { endpoints, readings: RefCell::default(), cautious, was_wrong: false.into() }
     }
 
-    pub fn now(&self) -> Time {
-        self.at(Instant::now(), Time::now())
-    }
-
-    fn at(&self, instant: Instant, time: Time) -> Time {
-        let [_, newer] = self.readings.get();
-        if instant - newer.0 >= self.delay {
-            self.readings.set([newer, (instant, time)]);
+    /// Reads the members' clocks, unless it has just done so.
+    pub async fn refresh(&self) {
+        if self.readings.borrow().iter().any(|it| it.instant.elapsed() < READ_INTERVAL) {
+            return;
         }
-        let readings = self.readings.get().into_iter();
-        readings.map(|(then, time)| time.plus(instant - then)).fold(time, Time::min)
+        let reads = self.endpoints.iter().map(|it| read(it.url()));
+        let readings = Vec::from_iter(join_all(reads).await.into_iter().flatten());
+        if readings.is_empty() {
+            return;
+        }
+        let host = Time::now();
+        let cluster = cluster_time(&readings, Instant::now(), host);
+        if !self.was_wrong.replace(cluster != host) && cluster != host {
+            warn(format!(
+                "warning: this host's clock says {host}, but the cluster's says {cluster}; the \
+                 archive uses the cluster's, and deletes only what is old by both"
+            ));
+        }
+        self.readings.replace(readings);
     }
+
+    /// Whether a member has responded.
+    pub fn is_set(&self) -> bool {
+        !self.readings.borrow().is_empty()
+    }
+
+    /// The host's time stands in until a member has responded.
+    pub fn now(&self) -> Time {
+        cluster_time(&self.readings.borrow(), Instant::now(), Time::now())
+    }
+
+    /// A time that has passed by both clocks. `None` until a member has responded.
+    pub fn certainly_passed(&self) -> Option<Time> {
+        self.is_set().then(|| self.cautious.at(Instant::now(), self.now().min(Time::now())))
+    }
+}
+
+async fn read(url: &str) -> Option<Reading> {
+    let asked = Instant::now();
+    let date = Operator::new(url).date(TIMEOUT).await?;
+    let earliest = Time(date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis() as i64);
+    Some(Reading { instant: Instant::now(), earliest, error: DATE_LAG + asked.elapsed() })
+}
+
+/// The host's time if at least half of the members agree with it, and their median otherwise.
+fn cluster_time(readings: &[Reading], instant: Instant, host: Time) -> Time {
+    let (mut times, mut agreeing) = (Vec::new(), 0);
+    for reading in readings {
+        let earliest = reading.earliest.plus(instant - reading.instant);
+        agreeing += usize::from((earliest..=earliest.plus(reading.error)).contains(&host));
+        times.push(earliest);
+    }
+    if 2 * agreeing >= times.len() {
+        return host;
+    }
+    times.sort();
+    times[(times.len() - 1) / 2]
 }
 
 #[cfg(test)]
@@ -35,13 +106,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_step_forward_counts_only_after_the_delay() {
-        let start = Instant::now();
-        let clock = CautiousClock {
-            delay: Duration::from_millis(10),
-            readings: [(start, Time(0)); 2].into(),
+    fn neither_the_host_nor_one_member_decides_the_time() {
+        let instant = Instant::now();
+        let time = |members: &[i64], host| {
+            let reading = |ms: &i64| Reading { instant, earliest: Time(*ms), error: DATE_LAG };
+            let readings = Vec::from_iter(members.iter().map(reading));
+            cluster_time(&readings, instant + Duration::from_secs(1), Time(host)).0
         };
-        let read = |ms| clock.at(start + Duration::from_millis(ms), Time(5000 + ms as i64)).0;
-        assert_eq!([9, 10, 19, 20].map(read), [9, 10, 19, 5020]);
+        assert_eq!(time(&[], 7), 7);
+        assert_eq!([0, 11_500, 19_000].map(|host| time(&[10_000], host)), [11_000, 11_500, 11_000]);
+        assert_eq!(time(&[10_000, 90_000, 10_000], 11_500), 11_500);
+        assert_eq!(time(&[10_000, 90_000, 10_000], 91_500), 11_000);
     }
 }

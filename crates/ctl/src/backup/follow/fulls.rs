@@ -39,6 +39,7 @@ impl Follower<'_> {
         source: &Source<'_>,
     ) -> Result<Infallible, Stop> {
         loop {
+            self.clock.refresh().await;
             let mut wait = match recording.is_restorable() {
                 true => self.health.until_full().max(self.rest_of(HOUSEKEEPING)),
                 false => self.rest_of(FIRST_FULL_PAUSE),
@@ -102,7 +103,8 @@ impl Follower<'_> {
     fn note_saved(&self, name: &FileName) {
         self.attempted.set(None);
         self.stuck.set(None);
-        self.health.note_full_due(Time::now().plus(self.retention.full_every));
+        let now = self.clock.now();
+        self.health.note_full_due(now.plus(self.retention.full_every), now);
         warn(format!("saved {}", self.directory.path(name).display()));
     }
 
@@ -160,6 +162,7 @@ impl Follower<'_> {
 
     /// Takes a full backup if one is due, or waits a while.
     pub(super) async fn without_v3(&self) -> Result<(), Stop> {
+        self.clock.refresh().await;
         let newest = self.prune()?;
         let chain = newest.as_ref().filter(|chain| chain.last() == 0);
         let wait = self.health.until_full().min(HOUSEKEEPING);
@@ -168,7 +171,8 @@ impl Follower<'_> {
                 "note: this cluster has no v3 keys to follow, so the archive gets only full backups",
             );
         } else if !wait.is_zero() {
-            self.health.note_complete(Time::now().plus(wait));
+            let now = self.clock.now();
+            self.health.note_complete(now.plus(wait), now);
             sleep(wait).await;
             return Ok(());
         }
@@ -190,6 +194,6 @@ impl Follower<'_> {
                 .is_none_or(|it| parse_id(it.cluster_id) == cluster_id)
         };
         let head = chain.filter(is_same).map_or_else(|| Head::after(newest.as_ref(), 0), Head::of);
-        Ok(self.add_full(staged, head, Time::now())?)
+        Ok(self.add_full(staged, head, self.clock.now())?)
     }
 }

@@ -28,16 +28,16 @@ impl ArchiveHealth {
         self.origin.elapsed().as_millis() as i64
     }
 
-    pub(super) fn note_complete(&self, time: Time) {
-        self.complete.store(self.now_ms() + (time.0 - Time::now().0), Relaxed);
+    pub(super) fn note_complete(&self, time: Time, now: Time) {
+        self.complete.store(self.now_ms() + (time.0 - now.0), Relaxed);
     }
 
-    pub(super) fn complete(&self) -> Time {
-        Time(Time::now().0 + (self.complete.load(Relaxed) - self.now_ms()))
+    pub(super) fn complete(&self, now: Time) -> Time {
+        Time(now.0 + (self.complete.load(Relaxed) - self.now_ms()))
     }
 
-    pub(super) fn note_full_due(&self, time: Time) {
-        self.full_due.store(self.now_ms() + (time.0 - Time::now().0), Relaxed);
+    pub(super) fn note_full_due(&self, time: Time, now: Time) {
+        self.full_due.store(self.now_ms() + (time.0 - now.0), Relaxed);
     }
 
     pub(super) fn until_full(&self) -> Duration {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tempfile::TempPath;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::clock::Clock;
 use super::draft::Draft;
 use super::health::ArchiveHealth;
 use super::position::{Head, Position};
@@ -34,6 +35,7 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Recording<'a> {
     directory: &'a Directory,
+    clock: &'a Clock<'a>,
     client: Client,
     /// A connection for the changes alone, so that no other response waits behind them.
     bulk: Client,
@@ -49,9 +51,16 @@ pub struct Recording<'a> {
 }
 
 impl<'a> Recording<'a> {
-    pub fn new(directory: &'a Directory, client: Client, bulk: Client, start: Position) -> Self {
+    pub fn new(
+        directory: &'a Directory,
+        clock: &'a Clock<'a>,
+        client: Client,
+        bulk: Client,
+        start: Position,
+    ) -> Self {
         Recording {
             directory,
+            clock,
             client,
             bulk,
             head: start.head.into(),
@@ -64,6 +73,11 @@ impl<'a> Recording<'a> {
 
     pub fn cluster_id(&self) -> u64 {
         self.start.cluster_id
+    }
+
+    /// The cluster's time.
+    pub fn now(&self) -> Time {
+        self.clock.now()
     }
 
     pub fn revision(&self) -> i64 {
@@ -146,7 +160,7 @@ impl<'a> Recording<'a> {
                     },
                 };
                 is_split = response.is_split;
-                let arrived = Time::now();
+                let arrived = self.now();
                 for change in response.changes() {
                     let change = change?;
                     if change.mod_revision > after {
@@ -185,7 +199,7 @@ impl<'a> Recording<'a> {
         let mut changed = Instant::now();
         let mut noted = Instant::now();
         loop {
-            let asked = Time::now();
+            let asked = self.now();
             let before_bytes = self.bulk.received_bytes();
             let has_received_since = |bytes| self.bulk.received_bytes() >= bytes + PROGRESS_BYTES;
             let current = match self.current_revision().await {
@@ -207,8 +221,8 @@ impl<'a> Recording<'a> {
             if self.has(revision) {
                 goal = (!self.has(current)).then_some((asked, current));
                 if self.is_restorable() {
-                    health
-                        .note_complete(if goal.is_none() { asked } else { time }.min(Time::now()));
+                    let now = self.now();
+                    health.note_complete(if goal.is_none() { asked } else { time }.min(now), now);
                 }
             }
             if goal.is_some() || !self.is_restorable() {

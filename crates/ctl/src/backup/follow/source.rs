@@ -28,7 +28,7 @@ impl Source<'_> {
             Some(client) => etcd_snapshot::save(client, recording.cluster_id(), path).await?,
             None => drop(back_up(&[self.url.into()], path).await?),
         }
-        let time = Time::now();
+        let time = recording.now();
         let Summary { cluster_id, revision, .. } = Summary::read(path.into(), false).await?;
         if cluster_id != recording.cluster_id() || revision < archived {
             return Err(ControlError::NotNow("the node's cluster has changed".into()));

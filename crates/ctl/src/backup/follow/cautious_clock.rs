@@ -1,0 +1,41 @@
+//! A clock that believes a step forward only after a while, so that the step deletes no file early.
+
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use crate::v3_data::when::Time;
+
+pub struct CautiousClock {
+    delay: Duration,
+    /// Two readings of both kinds of clock, which are at least `delay` apart once that has passed.
+    readings: Cell<Option<[(Instant, Time); 2]>>,
+}
+
+impl CautiousClock {
+    pub fn new(delay: Duration) -> CautiousClock {
+        CautiousClock { delay, readings: None.into() }
+    }
+
+    /// How much of a reading it believes.
+    pub fn at(&self, instant: Instant, time: Time) -> Time {
+        let mut readings = self.readings.get().unwrap_or([(instant, time); 2]);
+        if instant - readings[1].0 >= self.delay {
+            readings = [readings[1], (instant, time)];
+        }
+        self.readings.set(Some(readings));
+        readings.into_iter().map(|(then, time)| time.plus(instant - then)).fold(time, Time::min)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_forward_counts_only_after_the_delay() {
+        let (start, clock) = (Instant::now(), CautiousClock::new(Duration::from_millis(10)));
+        clock.at(start, Time(0));
+        let read = |ms| clock.at(start + Duration::from_millis(ms), Time(5000 + ms as i64)).0;
+        assert_eq!([9, 10, 19, 20].map(read), [9, 10, 19, 5020]);
+    }
+}
