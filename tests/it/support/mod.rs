@@ -203,10 +203,14 @@ impl Cluster {
 
     /// Nodes of a real etcd.
     pub fn etcd(count: usize) -> Cluster {
+        Cluster::with_etcd_flags(count, || ends_with_stdin(require("etcd")))
+    }
+
+    /// Nodes of a program that takes etcd's flags.
+    pub fn with_etcd_flags(count: usize, command: impl Fn() -> Command) -> Cluster {
         let address = own_address();
         let addresses = vec![&address; count];
-        let nodes =
-            |dir: &Path| etcd(&addresses, BASE_PORT, dir, |_| ends_with_stdin(require("etcd")));
+        let nodes = |dir: &Path| etcd(&addresses, BASE_PORT, dir, |_| command());
         Cluster::new(Protocol::Raft, address.clone(), nodes).started()
     }
 

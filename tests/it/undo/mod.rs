@@ -8,6 +8,7 @@ mod copies;
 mod emptied;
 mod gate;
 mod histories;
+mod killed_rescues;
 mod merge;
 mod recovery;
 mod revert;
