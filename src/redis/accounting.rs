@@ -57,10 +57,11 @@ impl Subject {
             // A script may write and then return an error.
             let has_reply = matches!(outcome, Outcome::Done | Outcome::Refused);
             let change = self.observer.as_ref().filter(|_| has_reply).and_then(Observer::get);
+            let arrived_ms = context().environment.unix_ms() - took.as_millis() as i64;
             let action = match change {
-                Some(KeyChange::Written) => Action::Write,
-                Some(KeyChange::Deleted) => Action::Delete,
                 Some(KeyChange::Unchanged) | None => action,
+                Some(change) if change.is_deletion_at(arrived_ms.max(0) as u64) => Action::Delete,
+                Some(_) => Action::Write,
             };
             clients::update_audit(|entry| {
                 entry.add(action, &key, &[]);

@@ -339,7 +339,9 @@ fn run_member(
     if let Some(observer) = &request.observer {
         observer.set(Some(match draft.value() {
             _ if draft.writes == writes => KeyChange::Unchanged,
-            Some(_) => KeyChange::Written,
+            Some(_) => {
+                draft.unjudged_deadline().map_or(KeyChange::Written, KeyChange::WrittenUntil)
+            }
             None => KeyChange::Deleted,
         }));
     }

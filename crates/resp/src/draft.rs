@@ -186,6 +186,14 @@ impl Draft {
         }
     }
 
+    /// Its deadline, if that could not be compared with the time.
+    pub fn unjudged_deadline(&self) -> Option<u64> {
+        match self.expiry {
+            Expiry::At { unix_ms, .. } if self.expiry.is_at_unknown_distance() => Some(unix_ms),
+            _ => None,
+        }
+    }
+
     /// Stores the result of an increment.
     pub fn set_count(&mut self, count: i64) {
         self.value = Some(count.to_string().into());

@@ -8,7 +8,21 @@ use std::sync::{Arc, Mutex};
 pub enum KeyChange {
     Unchanged,
     Written,
+    /// Written with this deadline, in milliseconds since 1970, which may have passed. The node did
+    /// not know the cluster's time yet.
+    WrittenUntil(u64),
     Deleted,
+}
+
+impl KeyChange {
+    /// Whether the key was gone after a request that arrived at this time.
+    pub fn is_deletion_at(self, unix_ms: u64) -> bool {
+        match self {
+            KeyChange::Unchanged | KeyChange::Written => false,
+            KeyChange::WrittenUntil(deadline_ms) => deadline_ms <= unix_ms,
+            KeyChange::Deleted => true,
+        }
+    }
 }
 
 /// Receives the [`KeyChange`] of one request. Clones share it.

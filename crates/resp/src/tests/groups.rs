@@ -109,3 +109,26 @@ fn a_write_keeps_an_absolute_deadline_until_a_ttl_replaces_it() {
     }
     assert_eq!(deadline_after("EXPIREAT k 2000; EXPIRE k 1000"), None);
 }
+
+#[test]
+fn a_deadline_that_has_passed_is_a_deletion_even_before_the_node_knows_the_time() {
+    for (known_ms, line, is_deletion) in [
+        (0, "PEXPIREAT k 1799999999000", true),
+        (0, "SET k 2 PXAT 1", true),
+        (0, "PEXPIREAT k 1800000001000", false),
+        (1_800_000_000_000, "PEXPIREAT k 1", true),
+        // The cluster's time counts, and this node's clock is ahead.
+        (1_700_000_000_000, "PEXPIREAT k 1700000001000", false),
+    ] {
+        let mut session = Session::new(1, Arc::default());
+        session.set_time(known_ms);
+        let Action::Run(mut request) = session.handle(words(line), true) else { panic!("{line}") };
+        let observer = request.observe();
+        evaluate(vec![request], &held(None));
+        assert_eq!(
+            observer.get().unwrap().is_deletion_at(1_800_000_000_000),
+            is_deletion,
+            "{line}"
+        );
+    }
+}
