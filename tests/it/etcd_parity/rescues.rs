@@ -5,14 +5,17 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::json;
 
 use super::Site;
-use crate::support::program;
+use crate::support::{get, program, wait_until};
 
 const FIT: &str = "--quota-backend-bytes=1000000 --auto-compaction-mode=fit";
 
 /// Returns standard output and standard error.
 fn operate(site: &Site, member: u8, line: &str) -> Result<String, String> {
     let (tool, url) = (program("gryadkactl"), site.url(member));
-    let line = format!("XDG_STATE_HOME=$PWD {} {line} --endpoints {url}", tool.display());
+    let line = format!(
+        "GRYADKA_TIMEOUT=2m XDG_STATE_HOME=$PWD {} {line} --endpoints {url}",
+        tool.display()
+    );
     site.shell(&format!("{line} >output 2>&1 || {{ cat output >&2; false; }}; cat output"))
 }
 
@@ -20,6 +23,14 @@ fn operate(site: &Site, member: u8, line: &str) -> Result<String, String> {
 fn put(site: &Site, key: &str, bytes: usize) -> String {
     let put = json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(vec![0; bytes]) });
     site.call(1, "kv/put", &put)["header"]["revision"].as_str().unwrap().into()
+}
+
+fn delete_all(site: &Site) {
+    operate(site, 1, "v3 del --prefix --yes ''").unwrap();
+    wait_until("the member has counted the deletion", || {
+        let metrics = get(&format!("{}/metrics", site.url(1)));
+        metrics.text().contains("gryadka_room_live_bytes{limit=\"quota\"} 0\n")
+    });
 }
 
 fn count(site: &Site, member: u8, revision: &str) -> usize {
@@ -36,7 +47,7 @@ fn older_history_makes_room_for_a_revert_and_a_restore() {
     }
     operate(&site, 1, "backup saved").unwrap();
     let good = put(&site, "/today", 1);
-    operate(&site, 1, "v3 del --prefix --yes ''").unwrap();
+    delete_all(&site);
     let preview = operate(&site, 1, "restore saved --dry-run").unwrap();
     assert!(preview.contains(&format!("history stays from revision {good} on")), "{preview}");
     operate(&site, 1, &format!("revert --prefix / --to {good} --yes")).unwrap();
@@ -53,7 +64,7 @@ fn a_rescue_that_would_push_out_the_deleted_keys_writes_nothing() {
     put(&site, "/shop", 450_000);
     operate(&site, 1, "backup saved").unwrap();
     let good = put(&site, "/today", 1);
-    operate(&site, 1, "v3 del --prefix --yes /").unwrap();
+    delete_all(&site);
     let revert = format!("revert --prefix /shop --to {good} --yes");
     for line in [&revert, "restore saved --dry-run", "restore saved", "restore saved --merge keep"]
     {

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::KeyError;
 use crate::output::say;
-use crate::v3_data::nodes::{Nodes, is_rejection};
+use crate::v3_data::nodes::{Nodes, etcd_error, is_rejection};
 use crate::v3_data::sorter::Keys;
 use crate::v3_data::spool::{detached, explain, size_bytes};
 use crate::v3_keys::format::text;
@@ -94,7 +94,9 @@ async fn write_page(
         if steps.len() < before {
             deadline = Instant::now() + nodes.timeout();
         }
-        if !nodes.may_retry(&status) || Instant::now() >= deadline {
+        // In the mode `fit`, a member may not have reclaimed the room for a write yet.
+        let may_pass = nodes.may_retry(&status) || etcd_error(&status) == Error::NoSpace;
+        if !may_pass || Instant::now() >= deadline {
             let why = tally.stopped(&nodes.describe(&status));
             return Err(if is_unknown { KeyError::Unknown(why) } else { KeyError::Silent(why) });
         }
