@@ -266,18 +266,27 @@ impl V3 {
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
+        self.await_admission(&proposal).await?;
+        self.propose_admitted(proposal).await
+    }
+
+    /// Checks a proposal against the feature level and the quota. It may wait for a compaction, so
+    /// the caller must not have pinned the history.
+    async fn await_admission(&self, proposal: &Proposal) -> Result<(), Error> {
         // A leader of an earlier release could not say what is wrong.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
         if proposal.is_oversized() && level().is_err() {
             Box::pin(self.catch_up()).await?;
             level().map_err(|low| Error::new(Code::FailedPrecondition, low.to_string()))?;
         }
-        if self.exceeds_quota(&proposal) {
-            match self.fits_history() {
-                true => Box::pin(self.await_quota(&proposal)).await?,
-                false => return Err(Box::pin(self.report_quota()).await),
-            }
+        match self.exceeds_quota(proposal) {
+            false => Ok(()),
+            true if self.fits_history() => Box::pin(self.await_quota(proposal)).await,
+            true => Err(Box::pin(self.report_quota()).await),
         }
+    }
+
+    async fn propose_admitted(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
         match self.submit(self.signed(&proposal)).await {
             // It had no effect, and this member may not have known that it needed a user.
             Err(Error::UserEmpty) => {

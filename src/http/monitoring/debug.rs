@@ -97,6 +97,8 @@ fn pairs(listed: Listed) -> (Map<String, Value>, usize) {
 
 /// All but the redundancy.
 async fn status(state: &ClientState) -> NodeStatus {
+    // A tool that checks for room right after a deletion must see it.
+    state.service.v3().as_ref().map(V3::count_data);
     let mut all = NodeStatus {
         node: state.node.clone(),
         cluster: state.cluster.clone(),
