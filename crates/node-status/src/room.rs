@@ -65,7 +65,8 @@ impl MemoryUse {
                  the limit"
             }
             Some(Self::UNCOUNTED) => {
-                "the most is neither data nor traffic; restart the node or raise the limit"
+                "the most is neither data nor traffic; compact any v3 history, restart the node or \
+                 raise the limit"
             }
             _ => return Some(line + &self.advice_on_data(keeps_history)),
         };

@@ -6,7 +6,7 @@
 //! Neither depends on the traffic or on the measured memory.
 
 use crate::account::{Account, Usage};
-use crate::limit::{Resource, kept_bytes, limit_of};
+use crate::limit::{Resource, kept_bytes, own_budget};
 
 /// The history that fits, for each of [`Resource::ALL`]. It is `None` where even no history would.
 pub type Budget = [Option<u64>; 3];
@@ -40,7 +40,7 @@ impl Account {
         for (at, resource) in Resource::ALL.into_iter().enumerate() {
             let Usage { limit_bytes, live_bytes, history_bytes, .. } = self.usage(resource);
             let Some(limit_bytes) = limit_bytes else { continue };
-            let own = limit_of(resource, limit_bytes, live_bytes).history_budget(live_bytes);
+            let own = own_budget(resource, limit_bytes, live_bytes);
             let reported = voters.iter().map(|it| it.map_or(Some(u64::MAX), |budget| budget[at]));
             let budget_bytes = own.into_iter().chain(of_majority(reported)).min();
             if let Some(budget_bytes) = budget_bytes.filter(|bytes| history_bytes > *bytes) {

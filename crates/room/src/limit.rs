@@ -3,6 +3,9 @@
 use crate::stage::Stage;
 
 const QUOTA_TARGET_PERCENT: u64 = 85;
+/// Compactions leave gaps in the allocator's pages, of up to a third of the history. With those,
+/// the process must stay below the stage that rejects clients.
+const MEMORY_TARGET_PERCENT: u64 = 60;
 /// The garbage between the records needs the rest.
 const DISK_TARGET_PERCENT: u64 = 70;
 /// The most that unpacking a snapshot adds to the two copies of the data.
@@ -69,12 +72,7 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
     };
     match resource {
         Resource::Quota => between(QUOTA_TARGET_PERCENT, 100),
-        Resource::Memory => {
-            let writable = between(Stage::Low.percent(), Stage::Full.percent());
-            // A voter that its live data fills can still follow the others for one more stage.
-            let following = between(0, Stage::Exhausted.percent());
-            if live_bytes < writable.wall_bytes { writable } else { following }
-        }
+        Resource::Memory => between(MEMORY_TARGET_PERCENT, Stage::Full.percent()),
         Resource::Disk => {
             // A member that needs a snapshot cannot compact, so the room must be there beforehand.
             // History does not make way for one if that would leave hardly any history.
@@ -86,6 +84,16 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
             }
         }
     }
+}
+
+/// The history that a voter allows for its own sake. If its live data fills its memory, it can still
+/// follow the others for one more stage.
+pub fn own_budget(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Option<u64> {
+    let wall_bytes = percent_of(capacity_bytes, Stage::Exhausted.percent());
+    let following =
+        Some(Limit { target_bytes: 0, wall_bytes }).filter(|_| resource == Resource::Memory);
+    let usual = limit_of(resource, capacity_bytes, live_bytes).history_budget(live_bytes);
+    usual.or_else(|| following?.history_budget(live_bytes))
 }
 
 fn percent_of(bytes: u64, percent: u64) -> u64 {

@@ -199,8 +199,8 @@ fn history_that_fit_takes_back_neither_warns_nor_counts_against_its_writer() {
 
 #[test]
 fn a_voter_discards_what_exceeds_its_own_budget_whatever_its_clients_hold() {
-    assert_eq!(excess_units(&fitting(60, 630), &[]), None);
-    assert_eq!(excess_units(&fitting(60, 650), &[]), Some(50));
+    assert_eq!(excess_units(&fitting(60, 530), &[]), None);
+    assert_eq!(excess_units(&fitting(60, 550), &[]), Some(44));
     assert_eq!(excess_units(&fitting(898, 20), &[]), Some(5));
     assert_eq!(excess_units(&fitting(940, 20), &[]), None, "it would not help");
     let watched = changed(fitting(60, 100), |it| {
@@ -216,14 +216,14 @@ fn other_programs_cost_history_only_on_a_majority_and_only_if_that_helps() {
         changed(fitting(30, 400), |it| it.memory.measurement.others_bytes = others * UNIT)
     };
     let short = beside(500);
-    let [roomy, tight, hopeless] = [0, 500, 980].map(|it| Some(beside(it).present_budget()));
+    let [roomy, tight, hopeless] = [0, 500, 967].map(|it| Some(beside(it).present_budget()));
     assert!(short.needs_budgets() && !beside(0).needs_budgets());
     for (voters, expected) in [
         ([tight, roomy, roomy], None),
         ([tight, roomy, None], None),
         ([tight, None, None], None),
-        ([tight, tight, roomy], Some(100)),
-        ([tight, hopeless, roomy], Some(100)),
+        ([tight, tight, roomy], Some(147)),
+        ([tight, hopeless, roomy], Some(147)),
         ([tight, hopeless, hopeless], None),
     ] {
         assert_eq!(excess_units(&short, &voters), expected, "{voters:?}");

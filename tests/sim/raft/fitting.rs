@@ -54,7 +54,7 @@ fn crowd(world: &World, id: ReplicaId) {
 
 /// How much of its tightest budget a member's history takes, by the figures in the manual.
 fn kept_percent(account: &Account) -> u64 {
-    let percents = [(Resource::Memory, 70), (Resource::Quota, 85)].map(|(resource, target)| {
+    let percents = [(Resource::Memory, 60), (Resource::Quota, 85)].map(|(resource, target)| {
         let usage = account.usage(resource);
         let budget_bytes = usage.limit_bytes? * target / 100 - usage.live_bytes;
         Some(usage.history_bytes * 100 / budget_bytes)
