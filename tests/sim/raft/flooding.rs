@@ -221,7 +221,12 @@ async fn script(world: &Rc<World>, directory: &Path) -> Result<(), String> {
         Err(why) = try_join_all((0..readers).map(|_| keep_reading(world))) => return Err(why),
         Err(why) = disturb(world) => return Err(why),
     }
-    heal(world).await;
+    // A small member that has fallen behind needs a snapshot, which further writes bring about.
+    tokio::select! {
+        biased;
+        _ = heal(world) => {}
+        Err(why) = stay_modest(world) => return Err(why),
+    }
     sleep(PATIENCE).await;
     match read_slowly(world).await {
         Err(error) if error.code() == Code::ResourceExhausted => {

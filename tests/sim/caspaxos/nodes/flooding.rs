@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use caspaxos::{Lifetime, TombstoneFloor};
+use caspaxos::{Event, Lifetime, TombstoneFloor};
 use futures::FutureExt;
 use kv::{Command, Outcome};
 use raft::ShortcutBug;
@@ -24,6 +24,7 @@ use crate::hosts::{Client, Host, Unsent, report_to};
 const LEAST_BYTES: u64 = 512 << 10;
 /// The time from one survey to the next, in which the flooder sends one batch.
 const STEP: Duration = Duration::from_millis(20);
+const MARK_STEPS: u64 = 50;
 const BATCH_KEYS: usize = 20;
 /// A response to a slow client is this large, and stays for so many steps.
 const RESPONSE_BYTES: usize = 20_000;
@@ -117,6 +118,10 @@ impl Flood {
             self.world.submit(at, "lock", Command::Update("".into()), Lifetime::Refresh(TTL));
         if self.has_slow_readers {
             (0..4).for_each(|_| self.respond_slowly(at));
+        }
+        if self.steps.is_multiple_of(MARK_STEPS) {
+            // A mark tells a proposer that the acceptors have room again.
+            self.world.nodes().for_each(|at| self.world.give(at, Event::MarkDue));
         }
         self.world.wait(STEP);
         for (at, (what, id)) in
