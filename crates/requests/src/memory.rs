@@ -54,6 +54,10 @@ pub struct Memory {
     pub pool: Arc<Budget>,
     /// What one reservation can get of the pool while nothing else is in transit.
     largest_bytes: AtomicUsize,
+    /// See [`room::Memory::sure_response_bytes`].
+    sure_bytes: AtomicUsize,
+    /// Small pages of history. They get half of the pool, because their watchers may stall.
+    pub(crate) small_pages: Arc<Budget>,
     /// Large client requests, from their first bytes until they have been executed.
     pub requests: Arc<Budget>,
     /// Bytes that already exist and wait for another share, or for their stream's handler.
@@ -98,7 +102,9 @@ impl Memory {
             v2_watchers: share("v2_watchers", 4).into(),
             v3_watchers: share("v3_watchers", 2).within(&pool).into(),
             spool: Spool::new(),
+            small_pages: Budget::new("pages", usize::MAX, clients.clone()).within(&pool).into(),
             pool,
+            sure_bytes: 0.into(),
             largest_bytes: usize::MAX.into(),
         }
     }
@@ -134,7 +140,9 @@ impl Memory {
         let [bytes, idle_bytes] = [memory.pool_bytes(), memory.idle_pool_bytes()]
             .map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         self.pool.resize(bytes, large_part(bytes));
+        self.small_pages.resize(bytes / 2, bytes / 2);
         self.largest_bytes.store(large_part(idle_bytes), Relaxed);
+        self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);
     }
 
     /// What one reservation can get of the pool while nothing else is in transit.

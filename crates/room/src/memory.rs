@@ -5,6 +5,10 @@ use crate::stage::Stage;
 /// However full a member is, its pool has this size, or a sixteenth of its limit if that is less.
 const MIN_POOL_BYTES: u64 = 16 << 20;
 
+/// The largest response that is always served, unless it exceeds a twentieth of the limit. It holds
+/// the largest value together with its previous one.
+const SURE_RESPONSE_BYTES: u64 = 4 << 20;
+
 /// What the environment says about the memory of the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measurement {
@@ -136,6 +140,11 @@ impl Memory {
         let counted = self.idle_pool_bytes().saturating_sub(self.traffic.queued_bytes);
         let backstop = self.bytes_at(Stage::Exhausted.backstop_percent());
         counted.min(backstop.saturating_sub(self.unpooled_bytes())).max(self.min_pool_bytes())
+    }
+
+    /// The size up to which a response is served even if the pool is smaller. It then runs alone.
+    pub fn sure_response_bytes(&self) -> u64 {
+        SURE_RESPONSE_BYTES.min(self.measurement.limit_bytes / 20)
     }
 
     fn min_pool_bytes(&self) -> u64 {

@@ -75,6 +75,12 @@ fn the_mode_fit_keeps_the_history_within_the_quota_without_an_alarm() {
     for _ in 0..40 {
         site.call(2, "kv/put", &json!({ "key": "aw==", "value": "A".repeat(6000) }));
     }
+    // Each of these waits for a compaction, which must be able to free the previous one.
+    let put = json!({ "request_put": { "key": "aw==", "value": "A".repeat(48_000) } });
+    for _ in 0..6 {
+        let response = site.try_call(2, "kv/txn", &json!({ "success": [put] }));
+        assert!(!response.to_string().contains("space exceeded"), "{response}");
+    }
     assert!(site.call(1, "maintenance/alarm", &json!({}))["alarms"].is_null());
     let oldest = site.try_call(2, "kv/range", &json!({ "key": "aw==", "revision": 2 }));
     assert!(oldest.to_string().contains("compacted"), "{oldest}");

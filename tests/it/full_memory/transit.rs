@@ -107,3 +107,24 @@ async fn lists_of_leases_and_of_their_keys_take_from_the_pool() {
     assert!(keys(true).await.unwrap_err().message().contains(TOO_LARGE));
     assert_eq!(keys(false).await.unwrap().granted_ttl, 600);
 }
+
+#[tokio::test]
+async fn a_full_member_serves_the_largest_value_and_its_event() {
+    let mut cluster = start(Protocol::Raft, 1, 64 << 10, None);
+    let client = connect(&cluster).await;
+    for _ in 0..2 {
+        client.put("k", vec![b'v'; 1_000_000]).await.unwrap();
+    }
+    write_meminfo(&mut cluster, 0, 64 << 10, 0);
+    wait_until("it is full", || memory(&cluster, 0)["isFull"] == true);
+    assert!(client.get("k").await.unwrap().is_some());
+    let create = WatchCreateRequest {
+        key: "k".into(),
+        start_revision: 3,
+        prev_kv: true,
+        ..Default::default()
+    };
+    let mut watch = client.watch(create).await.unwrap();
+    assert!(watch.next().await.unwrap().created);
+    assert!(watch.next().await.unwrap().events[0].prev_kv.is_some());
+}

@@ -4,6 +4,7 @@
 //! has no more. A read that exceeds its share runs alone in that share.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use etcd_proto::{Code, Error};
@@ -11,6 +12,7 @@ use kv::Refusal;
 use tokio::time::{Instant, sleep};
 
 use super::budget::{Budget, Reservation};
+use super::{Memory, SMALL_BYTES};
 
 /// How long a read waits before it asks again for a pool that is smaller than usual.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
@@ -48,6 +50,7 @@ impl Encoding {
 
 /// The attempts at one read.
 pub struct ReadSteps<'a> {
+    memory: &'a Memory,
     share: &'a Arc<Budget>,
     encoding: Encoding,
     /// The limit that the current attempt asks for.
@@ -57,8 +60,15 @@ pub struct ReadSteps<'a> {
 }
 
 impl<'a> ReadSteps<'a> {
-    pub fn new(share: &'a Arc<Budget>, encoding: Encoding, first_bytes: usize) -> Self {
-        ReadSteps { share, encoding, wanted_bytes: first_bytes, limit_bytes: 0 }
+    /// In a small pool, the first limit is lower, so that a small read need not wait for much.
+    pub fn new(
+        memory: &'a Memory,
+        share: &'a Arc<Budget>,
+        encoding: Encoding,
+        first_bytes: usize,
+    ) -> Self {
+        let wanted_bytes = first_bytes.min(memory.pool.limit_bytes() / 16).max(SMALL_BYTES);
+        ReadSteps { memory, share, encoding, wanted_bytes, limit_bytes: 0 }
     }
 
     /// Whether the reserved attempt takes most of its share, or all that the pool has.
@@ -74,22 +84,24 @@ impl<'a> ReadSteps<'a> {
             Some(deadline) => self.share.reserve_with_pool(bytes, pooled_bytes, deadline).await?,
             None => self.share.reserve_eventually(bytes, pooled_bytes).await,
         };
+        let sure_bytes = self.memory.sure_bytes.load(Relaxed);
         let granted_bytes = memory.pooled_bytes().unwrap_or(pooled_bytes);
-        self.limit_bytes = self.encoding.response_bytes(granted_bytes).min(bytes);
+        self.limit_bytes = self.encoding.response_bytes(granted_bytes).max(sure_bytes).min(bytes);
         Ok(memory)
     }
 
-    /// Prepares another attempt, given what one reservation can get of the idle pool. Returns the
-    /// error for a read that can get no higher limit.
-    pub async fn advance(&mut self, largest_bytes: usize, deadline: Instant) -> Result<(), Error> {
+    /// Prepares another attempt. Returns the error for a read that can get no higher limit.
+    pub async fn advance(&mut self, deadline: Instant) -> Result<(), Error> {
         if self.limit_bytes >= MAX_RESPONSE_BYTES {
             return Err(mvcc::over_budget());
         }
         if self.limit_bytes == self.wanted_bytes {
-            self.wanted_bytes = (2 * self.wanted_bytes).max(self.share.limit_bytes() / 8);
+            let stride_bytes = self.share.limit_bytes().min(self.memory.pool.limit_bytes()) / 8;
+            self.wanted_bytes = (2 * self.wanted_bytes).max(stride_bytes);
             return Ok(());
         }
         // Requests in transit, or memory that is measured but not counted, have shrunk the pool.
+        let largest_bytes = self.memory.largest_bytes();
         let is_shrunk = self.limit_bytes < self.encoding.response_bytes(largest_bytes) / 32 * 31;
         if is_shrunk && Instant::now() + RETRY_PAUSE < deadline {
             sleep(RETRY_PAUSE).await;

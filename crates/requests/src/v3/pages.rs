@@ -81,8 +81,8 @@ impl Pages {
     /// Only the read can tell how large a page is. So a page that does not fit is dropped, and read
     /// again once its memory is reserved. Waiting watchers therefore hold nothing.
     async fn read_small(&self, fetch: &Fetch) -> Result<Page, Error> {
-        let pool = &self.context.memory().pool;
-        let mut memory = pool.nothing();
+        let budget = &self.context.memory().small_pages;
+        let mut memory = budget.nothing();
         loop {
             let turn = self.small_reads.take(1).await;
             let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
@@ -92,14 +92,15 @@ impl Pages {
                 return Ok(with_memory(page, memory));
             }
             drop((page, memory, turn));
-            memory = pool.reserve_eventually(bytes, 0).await;
+            memory = budget.reserve_eventually(bytes, bytes).await;
         }
     }
 
     async fn read_large(&self, mut fetch: Fetch) -> Result<Page, Error> {
         let shares = self.context.memory();
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let mut steps = ReadSteps::new(&shares.v3_watchers, Encoding::Protobuf, 2 * SMALL_BYTES);
+        let mut steps =
+            ReadSteps::new(shares, &shares.v3_watchers, Encoding::Protobuf, 2 * SMALL_BYTES);
         loop {
             let turn = self.large_read.take(1).await;
             let memory = steps.reserve(None).await.map_err(v3_error)?;
@@ -117,7 +118,7 @@ impl Pages {
                     return Ok(with_memory(page, memory));
                 }
             }
-            if let Err(error) = steps.advance(shares.largest_bytes(), deadline).await {
+            if let Err(error) = steps.advance(deadline).await {
                 log::warn!("a v3 watcher is canceled: {error}");
                 return Ok(Page::refused(error.to_string()));
             }

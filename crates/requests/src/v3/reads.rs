@@ -51,7 +51,7 @@ impl V3 {
         read: Arc<impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static>,
     ) -> Result<Reserved<T>, Error> {
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
-        let mut steps = ReadSteps::new(budget, self.encoding, LARGE_BYTES);
+        let mut steps = ReadSteps::new(self.context().memory(), budget, self.encoding, LARGE_BYTES);
         loop {
             let memory = steps.reserve(Some(deadline)).await.map_err(v3_error)?;
             // A pool that is smaller than the first limit must not keep a long scan from running.
@@ -70,7 +70,7 @@ impl V3 {
             });
             match task.await.map_err(|_| Error::Stopped)? {
                 Err(error) if error == over_budget() => {
-                    steps.advance(self.context().memory().largest_bytes(), deadline).await?;
+                    steps.advance(deadline).await?;
                 }
                 result => return result,
             }
