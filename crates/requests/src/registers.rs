@@ -127,10 +127,13 @@ impl Registers {
         if is_limited {
             // A read decides, because even a round that changes nothing would create a register.
             let state = Box::pin(self.read(key.clone())).await?;
-            if state.ttl_ms.is_none()
-                && let Some(write) = change(state.clone(), 0)
-            {
-                accountant.admit(cost_of(&key, &state, &write))?;
+            if state.ttl_ms.is_none() {
+                match change(state.clone(), 0) {
+                    Some(write) => accountant.admit(cost_of(&key, &state, &write))?,
+                    // A round would also keep a deleted key from being collected.
+                    None if state.value.is_none() => return Ok((state.clone(), state)),
+                    None => {}
+                }
             }
         }
         let change = Arc::new(change);

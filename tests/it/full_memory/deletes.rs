@@ -103,3 +103,18 @@ async fn deletes_wait_for_a_compaction_at_the_last_stage_but_a_lock_is_released(
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
+
+#[test]
+fn deleting_missing_redis_keys_takes_no_memory_of_a_full_acceptor() {
+    let mut cluster = start(Protocol::Caspaxos, 1, AMPLE_KIB, None);
+    let url = format!("redis://{}:{REDIS_PORT}", cluster.address);
+    let mut connection = crate::redis::open(&::redis::Client::open(url).unwrap());
+    set_limit(&mut cluster, 0, 1024);
+    for number in 0..100 {
+        assert_eq!(::redis::cmd("DEL").arg(job(number)).query::<u64>(&mut connection).unwrap(), 0);
+    }
+    set_limit(&mut cluster, 0, AMPLE_KIB);
+    wait_until("it has room", || put(&format!("{}/k", cluster.url(0)), b"v").status == 204);
+    let history = r#"gryadka_room_history_bytes{limit="memory"}"#;
+    assert!(metric(&cluster, history) < 2000.0, "the deletes have left registers");
+}
