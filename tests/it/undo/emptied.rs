@@ -5,8 +5,11 @@ use std::fs;
 use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest};
 
 use super::gate::kill_before;
-use super::{all_keys, call, command, contents, has, keys, on_user, put, run, try_call};
-use crate::support::{Cluster, Protocol, TIMEOUT, directory, get};
+use super::{
+    all_keys, call, command, contents, follow, has, keys, on_user, put, run, try_call,
+    wait_for_archive,
+};
+use crate::support::{Cluster, Protocol, TIMEOUT, directory, get, require};
 
 const STAYS: &str = "the cluster's v3 history stays";
 const GOES: &str = "discards the cluster's v3 history";
@@ -43,7 +46,7 @@ fn its_own_backup_keeps_the_history_and_brings_back_users_but_no_lock() {
         assert_eq!(contents(&cluster), "a=saved");
         assert!(on_user(&cluster, "get", "ann")["header"].is_object());
         assert_eq!(keys(&cluster, today)[3].value, "only copy");
-        // The keys that are unchanged since the backup are proof enough.
+        // The backup's own revision need not be in the history.
         if !is_compacted(&cluster, today - 1) {
             run(&cluster, &format!("v3 compact {today}"));
         }
@@ -52,9 +55,63 @@ fn its_own_backup_keeps_the_history_and_brings_back_users_but_no_lock() {
     // The operator says that clients have seen revisions that this history lacks.
     delete_all(&cluster);
     call(&cluster, LeaseRevokeRequest { id: 1 });
-    has(&run(&cluster, "restore saved --bump-index 1000"), GOES);
+    let output = run(&cluster, "restore saved --bump-index 1000");
+    has(&output, GOES);
+    has(&output, "because --bump-index says");
     assert_eq!(keys(&cluster, 0), saved);
     assert!(is_compacted(&cluster, today));
+}
+
+#[test]
+fn its_own_empty_backup_keeps_the_only_copy_of_the_keys() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let good = put(&cluster, "a", "only copy", 0);
+    let _follower = follow(&cluster, "");
+    wait_for_archive(&cluster, good);
+    delete_all(&cluster);
+    wait_for_archive(&cluster, good + 1);
+    run(&cluster, "backup saved");
+    for restore in ["restore saved --merge keep", "restore saved", "restore archive"] {
+        assert!(!run(&cluster, restore).contains(GOES), "{restore}");
+        assert_eq!(keys(&cluster, good)[0].value, "only copy");
+    }
+}
+
+#[test]
+fn its_own_backup_keeps_the_history_although_all_its_keys_have_changed() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    put(&cluster, "a", "saved", 0);
+    run(&cluster, "backup saved");
+    let changed = put(&cluster, "a", "changed", 0);
+    let good = put(&cluster, "new", "only copy", 0);
+    run(&cluster, &format!("v3 compact {changed}"));
+    delete_all(&cluster);
+    run(&cluster, "restore saved --merge keep");
+    assert_eq!(contents(&cluster), "a=saved");
+    assert_eq!(keys(&cluster, good)[1].value, "only copy");
+}
+
+#[test]
+fn a_snapshot_keeps_only_a_history_that_has_its_revision() {
+    let [lost, rebuilt] = [1; 2].map(|size| Cluster::start(Protocol::Raft, size));
+    put(&lost, "schema", "1", 0);
+    put(&lost, "a", "saved", 0);
+    let snapshot = lost.dir.path().join("saved.db");
+    let mut etcdctl = std::process::Command::new(require("etcdctl"));
+    etcdctl.env("ETCDCTL_API", "3").args(["--command-timeout=2m", "--endpoints", &lost.url(0)]);
+    assert!(etcdctl.args(["snapshot", "save"]).arg(&snapshot).output().unwrap().status.success());
+    let restore = format!("restore {}", snapshot.display());
+    delete_all(&lost);
+    has(&run(&lost, &restore), STAYS);
+
+    // The same program writes the same first key into every cluster.
+    put(&rebuilt, "schema", "1", 0);
+    put(&rebuilt, "test", "", 0);
+    run(&rebuilt, "v3 del test");
+    run(&rebuilt, "v3 compact current");
+    delete_all(&rebuilt);
+    has(&run(&rebuilt, &restore), GOES);
+    assert!(is_compacted(&rebuilt, 4));
 }
 
 #[test]

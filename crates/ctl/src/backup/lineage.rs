@@ -2,7 +2,9 @@
 //!
 //! Only then may a restore keep that history. A client of any other history would resume its watch
 //! at a revision that means something else here, and would never learn of the keys that are gone.
-//! The cluster ID is not proof, because `gryadka-etcd` derives it from its flags, as etcd does.
+//!
+//! Every founding draws a new cluster ID, so another history has the same ID only if data
+//! directories were put back. The revisions and keys are compared to notice that.
 
 use etcd_proto::KeyValue;
 
@@ -29,8 +31,13 @@ pub async fn has_same_id(plan: &Plan, target: &Target<'_>) -> bool {
     false
 }
 
-/// Whether the cluster's history proves that the backup was taken from it. A `bump` is the
-/// operator's word that clients may have seen that many revisions after the backup.
+/// The highest revision that clients may have seen. A `bump` is the operator's word that there were
+/// that many revisions after the backup.
+pub fn highest_seen(plan: &Plan, bump: Option<u64>) -> i64 {
+    plan.revision.saturating_add_unsigned(bump.unwrap_or(0))
+}
+
+/// Whether the backup was taken from the cluster's history.
 pub async fn is_own(
     input: &mut Input,
     plan: &Plan,
@@ -38,52 +45,37 @@ pub async fn is_own(
     history: Merges,
     bump: Option<u64>,
 ) -> Result<bool, ControlError> {
-    let highest_seen = plan.revision.saturating_add_unsigned(bump.unwrap_or(0));
-    let is_snapshot = plan.origin.cluster_id.as_deref() == Some(SNAPSHOT_ID);
-    if highest_seen > history.revision || !(is_snapshot || has_same_id(plan, target).await) {
+    let is_identified = match plan.origin.cluster_id.as_deref() {
+        // Without an ID, only the comparison of all keys at the same revision is proof.
+        Some(SNAPSHOT_ID) => history.oldest() <= plan.saved_revision,
+        _ => has_same_id(plan, target).await,
+    };
+    if !is_identified || highest_seen(plan, bump) > history.revision {
         return Ok(false);
     }
     let revision = plan.saved_revision.max(history.oldest());
-    let mut evidence = Evidence::new(plan.saved_revision, revision);
+    let mut is_contradicted = false;
     let mut nodes = target.v3().await?;
-    let visit =
-        &mut |saved: Option<&KeyValue>, found: Option<&KeyValue>| evidence.add(saved, found);
+    let visit = &mut |saved: Option<&KeyValue>, found: Option<&KeyValue>| {
+        is_contradicted |= contradicts((plan.saved_revision, saved), (revision, found));
+    };
     compare(input, &mut nodes, &Selection::all(), revision, visit).await?;
-    Ok(evidence.is_proof())
+    Ok(!is_contradicted)
 }
 
-/// What the keys of one revision show. It is the backup's revision or, if that has been compacted,
-/// the oldest one. Keys that have changed in between show nothing.
-struct Evidence {
-    saved_revision: i64,
-    revision: i64,
-    has_match: bool,
-    has_contradiction: bool,
-}
-
-impl Evidence {
-    fn new(saved_revision: i64, revision: i64) -> Evidence {
-        Evidence { saved_revision, revision, has_match: false, has_contradiction: false }
-    }
-
-    fn add(&mut self, saved: Option<&KeyValue>, found: Option<&KeyValue>) {
-        let may_have_changed = match found {
-            Some(found) => found.mod_revision > self.saved_revision,
-            None => self.revision > self.saved_revision,
-        };
-        if saved == found {
-            self.has_match = true;
-        } else if !may_have_changed {
-            self.has_contradiction = true;
-        } else if let Some(found) = found.filter(|it| it.create_revision <= self.saved_revision) {
-            // The key has existed since before the backup.
-            let created = saved.map(|it| it.create_revision);
-            self.has_contradiction |= created != Some(found.create_revision);
+/// Whether no history can have both states of a key. The saved one is not the later one.
+pub fn contradicts(
+    (saved_revision, saved): (i64, Option<&KeyValue>),
+    (revision, found): (i64, Option<&KeyValue>),
+) -> bool {
+    match found {
+        None => saved.is_some() && revision == saved_revision,
+        Some(found) if found.mod_revision <= saved_revision => saved != Some(found),
+        // The key has changed since, but it existed then.
+        Some(found) if found.create_revision <= saved_revision => {
+            saved.map(|it| it.create_revision) != Some(found.create_revision)
         }
-    }
-
-    fn is_proof(&self) -> bool {
-        self.has_match && !self.has_contradiction
+        Some(_) => false,
     }
 }
 
@@ -92,12 +84,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proof_takes_one_identical_key_and_no_contradiction() {
+    fn only_what_cannot_have_changed_is_a_contradiction() {
         let key = |create_revision, mod_revision| {
             Some(KeyValue { create_revision, mod_revision, ..KeyValue::default() })
         };
         // The backup has revision 5.
         for (revision, saved, found, is_consistent) in [
+            (5, key(3, 4), key(3, 4), true),
             (5, key(3, 4), key(3, 5), false),
             (5, key(3, 4), None, false),
             (5, None, key(3, 4), false),
@@ -108,11 +101,8 @@ mod tests {
             (9, None, key(3, 7), false),
             (9, key(3, 4), key(3, 5), false),
         ] {
-            let mut evidence = Evidence::new(5, revision);
-            evidence.add(saved.as_ref(), found.as_ref());
-            assert!(!evidence.is_proof());
-            evidence.add(key(2, 2).as_ref(), key(2, 2).as_ref());
-            assert_eq!(evidence.is_proof(), is_consistent, "{revision} {saved:?} {found:?}");
+            let is_contradicted = contradicts((5, saved.as_ref()), (revision, found.as_ref()));
+            assert_eq!(is_contradicted, !is_consistent, "{revision} {saved:?} {found:?}");
         }
     }
 }

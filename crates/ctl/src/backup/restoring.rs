@@ -154,9 +154,15 @@ impl Restore<'_> {
             return;
         }
         if self.history == History::Goes {
+            let seen = lineage::highest_seen(&self.plan, self.options.bump);
+            let why = if (self.plan.revision..seen).contains(&history.revision) {
+                format!("--bump-index says that clients may have seen revisions up to {seen}")
+            } else {
+                "the backup is not known to come from that history".into()
+            };
             warn(format!(
                 "warning: this restore discards the cluster's v3 history, revisions {} to {}, and \
-                 ends all watches, because the backup is not known to come from that history",
+                 ends all watches, because {why}",
                 history.oldest(),
                 history.revision
             ));
