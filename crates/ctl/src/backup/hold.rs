@@ -28,10 +28,21 @@ pub struct Ids {
 impl Ids {
     /// They also record what becomes of the history, because a resumed restore cannot read it.
     pub fn of(digest: u64, history: History) -> Ids {
-        let digest = if history == History::Stays { !digest } else { digest };
+        Ids::unrecorded(match history {
+            History::Stays => !digest,
+            History::Goes => digest ^ 0x5555_5555,
+        })
+    }
+
+    /// The IDs of releases up to 0.7.0, which say nothing about the history.
+    pub fn unrecorded(digest: u64) -> Ids {
         let checking = NonZeroU32::new((digest as u32).saturating_sub(1));
         let checking = checking.unwrap_or(NonZeroU32::MIN);
         Ids { checking, writing: checking.saturating_add(1) }
+    }
+
+    pub fn contains(self, id: NonZeroU32) -> bool {
+        id == self.checking || id == self.writing
     }
 }
 

@@ -52,9 +52,16 @@ impl Method {
                  `gryadkactl abort-restore`"
             }
             Some(_) if plan.is_partial() => return Ok((Method::Online, History::Stays)),
-            Some(Status { unfinished: Some(id), .. }) => {
-                for history in [History::Goes, History::Stays] {
-                    let ids = Ids::of(plan.origin.digest, history);
+            Some(status @ Status { unfinished: Some(id), .. }) => {
+                let digest = plan.origin.digest;
+                // A restore that 0.7.0 has begun keeps any history that it finds.
+                let is_kept =
+                    plan.revision > 0 && status.can_preserve && status.history().is_some();
+                for (ids, history) in [
+                    (Ids::of(digest, History::Goes), History::Goes),
+                    (Ids::of(digest, History::Stays), History::Stays),
+                    (Ids::unrecorded(digest), if is_kept { History::Stays } else { History::Goes }),
+                ] {
                     if *id == ids.checking {
                         return Ok((Method::ResumeCheck, history));
                     } else if *id == ids.writing {

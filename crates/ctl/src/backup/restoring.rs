@@ -273,7 +273,11 @@ impl Restore<'_> {
                 .await;
         };
         let lookup = self.lookup_if(self.keeps_expiring() && !status.can_preserve).await?;
-        let ids = Ids::of(plan.origin.digest, self.history);
+        let unrecorded = Ids::unrecorded(plan.origin.digest);
+        let ids = match status.unfinished {
+            Some(id) if unrecorded.contains(id) => unrecorded,
+            _ => Ids::of(plan.origin.digest, self.history),
+        };
         let mut run = status.run(target);
         run.merges_v3 = merges_v3;
         run.preserve = match self.method.holds_clients() {
