@@ -77,6 +77,24 @@ fn a_rescue_that_would_push_out_the_deleted_keys_writes_nothing() {
 }
 
 #[test]
+fn a_restore_may_push_out_its_own_revision_and_otherwise_names_a_revert_that_works() {
+    let site = Site::new();
+    let _member = site.start(1, FIT);
+    put(&site, "/shop", 450_000);
+    operate(&site, 1, "backup saved").unwrap();
+    delete_all(&site);
+    let preview = operate(&site, 1, "restore saved --dry-run").unwrap();
+    assert!(preview.contains("stays as far as it fits"), "{preview}");
+
+    put(&site, "/today", 1);
+    delete_all(&site);
+    let error = operate(&site, 1, "restore saved").unwrap_err();
+    let advice = error.split('`').nth(1).unwrap().strip_prefix("gryadkactl ").unwrap();
+    operate(&site, 1, advice).unwrap();
+    assert_eq!(count(&site, 1, "current"), 1);
+}
+
+#[test]
 fn a_new_cluster_that_is_too_small_fails_the_dry_run_and_stays_open() {
     let site = Site::new();
     let _members = [site.start(1, ""), site.start(2, "--quota-backend-bytes=100000")];

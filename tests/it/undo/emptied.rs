@@ -37,10 +37,13 @@ fn its_own_backup_keeps_the_history_and_brings_back_users_but_no_lock() {
     for restore in ["restore saved", "restore saved --merge replace"] {
         delete_all(&cluster);
         assert!(on_user(&cluster, "delete", "ann")["header"].is_object());
-        has(&run(&cluster, &format!("{restore} --dry-run")), "would create 1,");
+        let preview = run(&cluster, &format!("{restore} --dry-run"));
+        has(&preview, "would create 1,");
+        has(&preview, "v3 compact current");
         assert_eq!(contents(&cluster), "");
         let output = run(&cluster, restore);
         has(&output, "2 v3 keys with a lease are left out");
+        has(&output, "must create them again");
         has(&output, STAYS);
         // A waiter that found its key again would hold the lock, because no key is older than it was.
         assert_eq!(contents(&cluster), "a=saved");

@@ -10,6 +10,13 @@ use super::writes::{Merge, Target};
 use crate::ControlError;
 use crate::room::{Growth, Members, history};
 
+/// How much of a history that stays also fits beside the restored keys.
+pub enum Extent {
+    Whole,
+    From(i64),
+    Unchecked,
+}
+
 pub struct Fitting<'a> {
     target: &'a Target<'a>,
     plan: &'a Plan,
@@ -62,11 +69,10 @@ impl<'a> Fitting<'a> {
         )))
     }
 
-    /// For a cluster whose keys were deleted. Fails if `fit` would discard their only copy. Returns
-    /// the revision that has them, if `fit` may discard older ones.
-    pub async fn check_history(&self, revisions: Merges) -> Result<Option<i64>, ControlError> {
+    /// For a cluster whose keys were deleted. Fails if `fit` would discard their only copy.
+    pub async fn check_history(&self, revisions: Merges) -> Result<Extent, ControlError> {
         if !self.members.discard(self.growth) {
-            return Ok(None);
+            return Ok(Extent::Whole);
         }
         let mut first = revisions.oldest();
         if self.plan.saved_revision < revisions.revision {
@@ -74,15 +80,20 @@ impl<'a> Fitting<'a> {
         }
         let mut nodes = self.target.v3().await?;
         let found = history::since_deletion(&mut nodes, first, revisions.revision).await;
-        let (revision, since) = found.map_err(|status| unread(&nodes, &status))?;
+        let (revision, since, last_put) = found.map_err(|status| unread(&nodes, &status))?;
         let Some(shortage) = self.members.push_out(self.growth, since) else {
-            return Ok(Some(revision));
+            return Ok(Extent::From(revision));
         };
+        // Only a whole backup is known to come from this history.
+        let is_whole = self.plan.origin.cluster_id.is_some() && !self.plan.is_partial();
+        if is_whole && revision == self.plan.saved_revision && last_put <= revision {
+            return Ok(Extent::Unchecked);
+        }
         Err(ControlError::Refused(format!(
             "{shortage} to keep revision {revision}, which may have the only copy of keys that are \
              newer than the backup. No key was written. Raise the limit, or bring those keys back \
-             with `gryadkactl revert --to {revision}` and merge the backup. To give them up, pass \
-             `restore` the option --ignore-limits"
+             with `gryadkactl revert --prefix '' --to {revision} --ignore-limits --yes`, which ends \
+             undo. To give them up, pass `restore` the option --ignore-limits"
         )))
     }
 }

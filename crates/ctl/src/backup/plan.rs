@@ -176,15 +176,17 @@ impl Plan {
     /// For v3 keys that get new revisions. Locks and elections are ordered by create revision, so
     /// a restored key of a session would own a lock beside its current holder. And a waiter that
     /// remembers its earlier revision would find no key ahead of its own.
-    pub fn without_leases(&mut self, is_cluster_empty: bool) {
-        let what = if is_cluster_empty {
-            "v3 keys with a lease are left out: with new revisions, they could duplicate a lock. To \
-             restore them too, first run `gryadkactl v3 compact current`, which ends undo"
+    /// `may_compact` means that a compaction before the real run would let the keys be restored.
+    pub fn without_leases(&mut self, may_compact: bool) {
+        let advice = if may_compact {
+            "To restore them too, run `gryadkactl v3 compact current` before the restore, which \
+             ends undo"
         } else {
-            "v3 keys with a lease are left out of a merge: they could duplicate a lock; restore \
-             into an empty cluster to keep them"
+            "The clients that own them must create them again"
         };
-        report(self.leased_keys, what);
+        let what =
+            "v3 keys with a lease are left out: with new revisions, they could duplicate a lock";
+        report(self.leased_keys, &format!("{what}. {advice}"));
         self.keys -= self.leased_keys;
         self.growth = self.unleased_growth;
         self.leases.clear();

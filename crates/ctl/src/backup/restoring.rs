@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::archive::Archive;
 use super::batched::Loader;
-use super::fitting::Fitting;
+use super::fitting::{Extent, Fitting};
 use super::hold::{self, Ids, Merges, Status};
 use super::input::{Ceiling, Input};
 use super::method::{History, Method};
@@ -121,13 +121,6 @@ pub async fn restore_input(
     restore.run(&mut input).await
 }
 
-/// How much of a history that stays also fits beside the restored keys.
-enum Extent {
-    Whole,
-    From(i64),
-    Unchecked,
-}
-
 /// A restore whose method is chosen.
 struct Restore<'a> {
     target: Target<'a>,
@@ -184,8 +177,12 @@ impl Restore<'_> {
         match method {
             Method::OneByOne => plan.without_v3()?,
             _ if *history == History::Goes => {}
-            Method::Online => plan.without_leases(status.as_ref().is_some_and(|it| it.empty)),
-            Method::Hold | Method::ResumeCheck | Method::Resume => plan.without_leases(true),
+            Method::ResumeCheck | Method::Resume => plan.without_leases(false),
+            Method::Hold | Method::Online => {
+                let is_empty =
+                    *method == Method::Hold || status.as_ref().is_some_and(|it| it.empty);
+                plan.without_leases(options.is_dry_run && is_empty && !plan.is_partial());
+            }
         }
         let authentication = status.as_ref().and_then(|status| status.authentication);
         plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
@@ -218,9 +215,7 @@ impl Restore<'_> {
         let keeps_history = self.history == History::Stays || self.plan.revision == 0;
         fitting.check(!keeps_history)?;
         match status.history().filter(|_| is_empty && keeps_history) {
-            Some(revisions) => {
-                Ok(fitting.check_history(revisions).await?.map_or(Extent::Whole, Extent::From))
-            }
+            Some(revisions) => fitting.check_history(revisions).await,
             None => Ok(Extent::Whole),
         }
     }

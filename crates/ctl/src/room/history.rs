@@ -17,19 +17,26 @@ pub async fn since(nodes: &mut Nodes, revision: i64, last: i64) -> Result<Growth
     Ok(growth)
 }
 
-/// For a cluster whose keys were deleted: the last revision before that, from `first` on, and the
-/// changes after it.
+/// For a cluster whose keys were deleted: the last revision before that, from `first` on, the
+/// changes after it, and the last revision that has put a key, or else `first`.
 pub async fn since_deletion(
     nodes: &mut Nodes,
     first: i64,
     last: i64,
-) -> Result<(i64, Growth), Status> {
+) -> Result<(i64, Growth, i64), Status> {
     let (key, range_end) = prefix_range("");
     let count =
         RangeRequest { key, range_end, revision: first, count_only: true, ..<_>::default() };
     let mut search = DeletionSearch::new(first, nodes.try_read(&count).await?.count);
-    read(nodes, first, last, &mut |event| search.push(event)).await?;
-    Ok((search.found, search.since))
+    let mut last_put = first;
+    let take = &mut |event: &Event| {
+        search.push(event);
+        if event.r#type() == EventType::Put {
+            last_put = search.revision;
+        }
+    };
+    read(nodes, first, last, take).await?;
+    Ok((search.found, search.since, last_put))
 }
 
 /// Finds the last revision that has put a key and left at least half of the most keys that there
