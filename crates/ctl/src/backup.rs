@@ -36,7 +36,7 @@ pub use self::export::export_etcd;
 pub use self::follow::{ArchiveHealth, Retention, follow};
 pub use self::hold::abort_restore;
 pub use self::input::verify;
-pub(super) use self::kept_source::KeptSource;
+pub(super) use self::kept_source::{KeptDraft, KeptSource};
 pub use self::listed::back_up_listed;
 pub(super) use self::missing::MissingKeys;
 pub(super) use self::past_keys::{PastKeys, read_keys};

@@ -27,6 +27,7 @@ fn command(cluster: &Cluster, line: &str) -> Command {
     command.args(line.split(' ').map(|word| word.replace('+', " "))).current_dir(&cluster.dir);
     command.env("GRYADKA_ENDPOINTS", cluster.urls().join(",")).env("GRYADKA_TIMEOUT", "2m");
     command.env("TZ", "UTC").env("XDG_STATE_HOME", cluster.dir.path());
+    command.env("TMPDIR", cluster.dir.path());
     command
 }
 

@@ -1,6 +1,7 @@
 //! `gryadkactl v3 history` and `v3 revert`.
 
 use std::io::{BufRead, BufReader, Read};
+use std::os::unix::fs::MetadataExt;
 use std::process::{Command, Stdio};
 
 use etcd_proto::request_op::Request;
@@ -183,6 +184,57 @@ fn an_interrupted_revert_finishes_after_its_revision_was_compacted() {
     has(&run(&cluster, &revert), "an unfinished revert has saved");
     assert_eq!(contents(&cluster), "/a=only copy /b=good");
     assert_eq!(std::fs::read_dir(cluster.dir.path().join("gryadka")).unwrap().count(), 0);
+}
+
+#[test]
+fn a_revert_saves_its_keys_elsewhere_or_not_at_all_if_its_directory_is_unusable() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    std::fs::write(cluster.dir.path().join("gryadka"), "").unwrap();
+    let user = cluster.dir.path().metadata().unwrap().uid();
+    let fallback = cluster.dir.path().join(format!("gryadka-{user}"));
+    let revert = |to: i64| format!("revert --prefix / --to {to} --yes");
+    let first = revert(put(&cluster, "/a", "only copy", 0));
+    run(&cluster, "v3 del /a");
+    kill_before(&cluster, command(&cluster, &first), "only copy");
+    let saved = std::fs::read_dir(&fallback).unwrap().next().unwrap().unwrap().path();
+    std::fs::write(saved.with_extension("partial"), "left by a killed run").unwrap();
+    run(&cluster, "v3 compact current");
+    has(&run(&cluster, &first), "s ago");
+    assert_eq!(contents(&cluster), "/a=only copy");
+
+    // Only an empty directory can be removed.
+    std::fs::remove_dir(&fallback).unwrap();
+    std::fs::write(&fallback, "").unwrap();
+    let second = revert(put(&cluster, "/a", "good", 0));
+    run(&cluster, "v3 del /a");
+    has(&run(&cluster, &second), "warning: the keys could not be saved");
+    assert_eq!(contents(&cluster), "/a=good");
+}
+
+#[test]
+fn the_saved_keys_of_another_history_with_the_same_id_are_ignored() {
+    let mut cluster = Cluster::start(Protocol::Raft, 1);
+    let (data, copy) = (cluster.dir.path().join("data"), cluster.dir.path().join("copy"));
+    cluster.kill(0);
+    let mut cp = std::process::Command::new("cp");
+    assert!(cp.arg("-a").arg(&data).arg(&copy).status().unwrap().success());
+    cluster = cluster.started();
+    let revert = format!("revert --prefix / --to {} --yes", put(&cluster, "/old", "only copy", 0));
+    put(&cluster, "/old", "bad", 0);
+    put(&cluster, "/old", "worse", 0);
+    kill_before(&cluster, command(&cluster, &revert), "only copy");
+
+    cluster.kill(0);
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+    cluster = cluster.started();
+    put(&cluster, "/new", "good", 0);
+    put(&cluster, "other", "1", 0);
+    run(&cluster, "v3 compact current");
+    has(&exits(&cluster, &revert, 2), "it had reached revision 4");
+    put(&cluster, "other", "2", 0);
+    has(&exits(&cluster, &revert, 2), "key /new contradicts");
+    assert_eq!(contents(&cluster), "/new=good other=2");
 }
 
 #[test]

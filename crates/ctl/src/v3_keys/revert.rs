@@ -84,7 +84,7 @@ impl Revert {
                 counts.creations, counts.changes, counts.deletions
             ));
         } else {
-            source.keep()?;
+            source.keep();
             say(&format!(
                 "reverting to revision {past}; to undo this, revert to revision {present}"
             ));

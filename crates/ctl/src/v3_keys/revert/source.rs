@@ -1,13 +1,14 @@
 //! Reads the keys as they should be: from the history, from a file, or from what an interrupted
 //! revert has kept.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use etcd_proto::ResponseHeader;
 
 use super::{Revert, unspooled};
 use crate::KeyError;
-use crate::backup::{KeptSource, PastKeys, read_keys};
+use crate::backup::{KeptDraft, KeptSource, PastKeys, read_keys};
 use crate::output::warn;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::preview;
@@ -24,9 +25,14 @@ pub struct Source {
 }
 
 pub enum Origin {
-    /// With a second copy of the keys, if they are to be kept.
-    History(KeptSource, Option<Spool>),
-    /// An earlier run has begun to write.
+    History {
+        kept: KeptSource,
+        /// A second copy of the keys, if they are to be kept.
+        copy: Option<Box<io::Result<KeptDraft>>>,
+        /// Whether an earlier run has begun to write.
+        has_begun: bool,
+    },
+    /// Only the file of an earlier run has the keys.
     Resumed(KeptSource),
     /// A file or an archive, with the ID of its cluster if it names one.
     File(Option<u64>),
@@ -47,10 +53,13 @@ impl Revert {
         let mut spool = Spool::new().map_err(unspooled)?;
         // One write cannot stop halfway.
         let is_to_keep = self.is_confirmed && self.key.is_none();
-        let mut copy = if is_to_keep { Some(Spool::new().map_err(unspooled)?) } else { None };
+        let mut copy = is_to_keep.then(|| Box::new(kept.draft(present.revision)));
         let take = &mut |pair: etcd_proto::KeyValue| {
-            if let Some(copy) = &mut copy {
-                copy.push(pair.clone())?;
+            if let Some(copy) = copy.as_deref_mut()
+                && let Ok(draft) = copy
+                && let Err(error) = draft.push(pair.clone())
+            {
+                *copy = Err(error);
             }
             spool.push(pair)
         };
@@ -58,15 +67,17 @@ impl Revert {
         match self.read(nodes, revision, ADVICE, take).await {
             Ok(()) => {
                 let keys = Box::new(spool.into_keys().map_err(unspooled)?);
-                Ok((Source { revision, origin: Origin::History(kept, copy) }, keys))
+                // A file that cannot be read is no obstacle, because the history has the keys.
+                let found = kept.find(nodes, &self.selection, present.revision).await;
+                let has_begun = matches!(found, Ok(Some(_)));
+                Ok((Source { revision, origin: Origin::History { kept, copy, has_begun } }, keys))
             }
-            Err(KeyError::Arguments(_)) if kept.exists() => {
-                warn(format!(
-                    "note: revision {revision} has been compacted; using the keys that an \
-                     unfinished revert has saved in {}",
-                    kept.path().display()
-                ));
-                let keys = self.read_keys(kept.path().into(), None).await?.keys;
+            Err(error @ KeyError::Arguments(_)) => {
+                let path =
+                    kept.find(nodes, &self.selection, present.revision).await?.ok_or(error)?;
+                let saved = KeptSource::describe(&path);
+                warn(format!("note: revision {revision} has been compacted; using {saved}"));
+                let keys = self.read_keys(path, None).await?.keys;
                 Ok((Source { revision, origin: Origin::Resumed(kept) }, keys))
             }
             Err(error) => Err(error),
@@ -137,22 +148,21 @@ impl Source {
     /// Whether the revert's own writes could take its source away. A revert that has begun must be
     /// able to finish, and has saved its keys.
     pub fn needs_history(&self) -> bool {
-        matches!(&self.origin, Origin::History(kept, _) if !kept.exists())
+        matches!(&self.origin, Origin::History { has_begun: false, .. })
     }
 
     /// Saves the keys, if only the history has them.
-    pub fn keep(&mut self) -> Result<(), KeyError> {
-        if let Origin::History(kept, copy) = &mut self.origin
+    pub fn keep(&mut self) {
+        if let Origin::History { kept, copy, .. } = &mut self.origin
             && let Some(copy) = copy.take()
         {
-            kept.save(copy.into_keys().map_err(unspooled)?)?;
+            kept.save(*copy);
         }
-        Ok(())
     }
 
     /// Removes the saved keys of a finished revert.
     pub fn release(self) {
-        if let Origin::History(kept, _) | Origin::Resumed(kept) = self.origin {
+        if let Origin::History { kept, .. } | Origin::Resumed(kept) = self.origin {
             kept.remove();
         }
     }
