@@ -162,9 +162,7 @@ impl Follower<'_> {
             Some(kind) => kind,
             None => self.identify().await?,
         };
-        if !self.clock.is_set() {
-            self.clock.refresh().await;
-        }
+        self.clock.ensure_set().await;
         let is_etcd = match kind {
             Server::Caspaxos | Server::BaseLevel => return self.without_v3().await,
             Server::Raft => false,

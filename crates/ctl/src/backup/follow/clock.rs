@@ -2,6 +2,7 @@
 //!
 //! Changes carry the cluster's times, so all other files must too. A member tells its time only to
 //! the second, in the header `Date`. So this host's clock is used while it agrees with the members.
+//! If a proxy removes that header, the times of the changes say which files are old.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};
@@ -23,8 +24,11 @@ pub struct Clock<'a> {
     endpoints: &'a [Endpoint],
     /// From the members that have responded last.
     readings: RefCell<Vec<Reading>>,
+    /// The time of the last archived change, and when it was archived.
+    change: Cell<Option<(Instant, Time)>>,
     cautious: CautiousClock,
     was_wrong: Cell<bool>,
+    was_missing: Cell<bool>,
 }
 
 /// A member's time at an instant, which is at most `error` later than `earliest`.
@@ -39,7 +43,14 @@ impl<'a> Clock<'a> {
     /// A step forward lets files expire only after `delay`.
     pub fn new(endpoints: &'a [Endpoint], delay: Duration) -> Clock<'a> {
         let cautious = CautiousClock::new(delay);
-        Clock { endpoints, readings: RefCell::default(), cautious, was_wrong: false.into() }
+        Clock {
+            endpoints,
+            readings: RefCell::default(),
+            change: None.into(),
+            cautious,
+            was_wrong: false.into(),
+            was_missing: false.into(),
+        }
     }
 
     /// Reads the members' clocks, unless it has just done so.
@@ -63,8 +74,25 @@ impl<'a> Clock<'a> {
         self.readings.replace(readings);
     }
 
-    /// Whether a member has responded.
-    pub fn is_set(&self) -> bool {
+    /// For a cluster that responds. Warns once if no member tells its time.
+    pub async fn ensure_set(&self) {
+        if !self.is_set() {
+            self.refresh().await;
+        }
+        if !self.is_set() && !self.was_missing.replace(true) {
+            warn(
+                "warning: no member has sent a Date header, which a proxy may have removed; until \
+                 one does, the archive deletes no file before it has recorded a v3 change",
+            );
+        }
+    }
+
+    pub fn note_change(&self, time: Time) {
+        self.change.set(Some((Instant::now(), time)));
+    }
+
+    /// Whether a member has told its time.
+    fn is_set(&self) -> bool {
         !self.readings.borrow().is_empty()
     }
 
@@ -73,9 +101,15 @@ impl<'a> Clock<'a> {
         cluster_time(&self.readings.borrow(), Instant::now(), Time::now())
     }
 
-    /// A time that has passed by both clocks. `None` until a member has responded.
+    /// A time that has passed by both clocks. `None` until the cluster has told a time.
     pub fn certainly_passed(&self) -> Option<Time> {
-        self.is_set().then(|| self.cautious.at(Instant::now(), self.now().min(Time::now())))
+        let cluster = if self.is_set() {
+            self.now()
+        } else {
+            let (archived, time) = self.change.get()?;
+            time.plus(archived.elapsed())
+        };
+        Some(self.cautious.at(Instant::now(), cluster.min(Time::now())))
     }
 }
 
@@ -91,7 +125,8 @@ fn cluster_time(readings: &[Reading], instant: Instant, host: Time) -> Time {
     let (mut times, mut agreeing) = (Vec::new(), 0);
     for reading in readings {
         let earliest = reading.earliest.plus(instant - reading.instant);
-        agreeing += usize::from((earliest..=earliest.plus(reading.error)).contains(&host));
+        let window = earliest.minus(DATE_LAG)..=earliest.plus(reading.error);
+        agreeing += usize::from(window.contains(&host));
         times.push(earliest);
     }
     if 2 * agreeing >= times.len() {
@@ -114,6 +149,7 @@ mod tests {
             cluster_time(&readings, instant + Duration::from_secs(1), Time(host)).0
         };
         assert_eq!(time(&[], 7), 7);
+        assert_eq!(time(&[10_000], 10_300), 10_300);
         assert_eq!([0, 11_500, 19_000].map(|host| time(&[10_000], host)), [11_000, 11_500, 11_000]);
         assert_eq!(time(&[10_000, 90_000, 10_000], 11_500), 11_500);
         assert_eq!(time(&[10_000, 90_000, 10_000], 91_500), 11_000);
