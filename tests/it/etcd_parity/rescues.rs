@@ -25,12 +25,15 @@ fn put(site: &Site, key: &str, bytes: usize) -> String {
     site.call(1, "kv/put", &put)["header"]["revision"].as_str().unwrap().into()
 }
 
+/// A member counts its bytes only now and then, and an earlier count may also have found no keys.
 fn delete_all(site: &Site) {
-    operate(site, 1, "v3 del --prefix --yes ''").unwrap();
-    wait_until("the member has counted the deletion", || {
+    let is_counted_empty = || {
         let metrics = get(&format!("{}/metrics", site.url(1)));
         metrics.text().contains("gryadka_room_live_bytes{limit=\"quota\"} 0\n")
-    });
+    };
+    wait_until("the member has counted the keys", || !is_counted_empty());
+    operate(site, 1, "v3 del --prefix --yes ''").unwrap();
+    wait_until("the member has counted the deletion", is_counted_empty);
 }
 
 fn count(site: &Site, member: u8, revision: &str) -> usize {
@@ -81,17 +84,18 @@ fn a_restore_may_push_out_its_own_revision_and_otherwise_names_a_revert_that_wor
     let site = Site::new();
     let _member = site.start(1, FIT);
     put(&site, "/shop", 450_000);
+    operate(&site, 1, "backup earlier").unwrap();
+    put(&site, "/today", 1);
     operate(&site, 1, "backup saved").unwrap();
     delete_all(&site);
     let preview = operate(&site, 1, "restore saved --dry-run").unwrap();
     assert!(preview.contains("stays as far as it fits"), "{preview}");
 
-    put(&site, "/today", 1);
-    delete_all(&site);
-    let error = operate(&site, 1, "restore saved").unwrap_err();
+    let error = operate(&site, 1, "restore earlier").unwrap_err();
     let advice = error.split('`').nth(1).unwrap().strip_prefix("gryadkactl ").unwrap();
     operate(&site, 1, advice).unwrap();
-    assert_eq!(count(&site, 1, "current"), 1);
+    operate(&site, 1, "restore earlier --merge keep").unwrap();
+    assert_eq!(count(&site, 1, "current"), 2);
 }
 
 #[test]

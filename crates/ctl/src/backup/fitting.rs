@@ -86,14 +86,17 @@ impl<'a> Fitting<'a> {
         };
         // Only a whole backup is known to come from this history.
         let is_whole = self.plan.origin.cluster_id.is_some() && !self.plan.is_partial();
-        if is_whole && revision == self.plan.saved_revision && last_put <= revision {
+        let is_saved = is_whole && revision == self.plan.saved_revision;
+        if is_saved && last_put <= revision {
             return Ok(Extent::Unchecked);
         }
+        let newer = if is_saved { last_put } else { revision };
         Err(ControlError::Refused(format!(
-            "{shortage} to keep revision {revision}, which may have the only copy of keys that are \
-             newer than the backup. No key was written. Raise the limit, or bring those keys back \
-             with `gryadkactl revert --prefix '' --to {revision} --ignore-limits --yes`, which ends \
-             undo. To give them up, pass `restore` the option --ignore-limits"
+            "{shortage} to keep revision {revision}. The history may have the only copy of keys \
+             that are newer than the backup. No key was written. Raise the limit, or bring those \
+             keys back with `gryadkactl revert --prefix '' --to {newer} --ignore-limits --yes`, \
+             which ends undo, and then restore with --merge keep. To give them up, pass `restore` \
+             the option --ignore-limits"
         )))
     }
 }
