@@ -37,12 +37,16 @@ impl Account {
     /// What a voter must discard, given the present budget of each voter. One that has not
     /// reported may have any amount of room.
     pub fn excess(&self, voters: &[Option<Budget>]) -> Option<Excess> {
+        let present = self.present_budget();
         for (at, resource) in Resource::ALL.into_iter().enumerate() {
             let Usage { limit_bytes, live_bytes, history_bytes, .. } = self.usage(resource);
             let Some(limit_bytes) = limit_bytes else { continue };
             let own = own_budget(resource, limit_bytes, live_bytes);
             let reported = voters.iter().map(|it| it.map_or(Some(u64::MAX), |budget| budget[at]));
-            let budget_bytes = own.into_iter().chain(of_majority(reported)).min();
+            // A report may predate a deletion, which has turned live data into history.
+            let shared =
+                of_majority(reported).zip(present[at]).map(|(theirs, own)| theirs.max(own));
+            let budget_bytes = own.into_iter().chain(shared).min();
             if let Some(budget_bytes) = budget_bytes.filter(|bytes| history_bytes > *bytes) {
                 return Some(Excess { resource, bytes: history_bytes - kept_bytes(budget_bytes) });
             }

@@ -231,6 +231,12 @@ fn other_programs_cost_history_only_on_a_majority_and_only_if_that_helps() {
 }
 
 #[test]
+fn reports_from_before_a_deletion_cost_no_history() {
+    let before = Some(fitting(500, 0).present_budget());
+    assert_eq!(excess_units(&fitting(10, 500), &[before; 3]), None);
+}
+
+#[test]
 fn history_leaves_room_for_a_snapshot_unless_the_keys_take_it() {
     let budget = |live: u64| {
         let disk =
