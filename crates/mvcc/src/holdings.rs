@@ -7,8 +7,6 @@ use crate::rows::Position;
 
 /// What a key takes in the tree of counts.
 const COUNT_BYTES: u64 = 4;
-/// What the countdown of a lease takes outside the index.
-const COUNTDOWN_BYTES: u64 = 72;
 
 /// What the store's index has allocated for the rows of the keyspace.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,7 +45,7 @@ impl Moment {
                 + (live_row_bytes - lease_row_bytes)
                 + attachment_bytes as u64
                 + keys * COUNT_BYTES,
-            lease_bytes: table_bytes as u64 + lease_row_bytes + leases * COUNTDOWN_BYTES,
+            lease_bytes: table_bytes as u64 + lease_row_bytes,
             ttl_bytes: 0,
             history_bytes: old_bytes as u64
                 + (name_bytes - live_name_bytes)

@@ -164,6 +164,12 @@ impl Lessor {
         let until_due = next.map_or(longest, |due| due.saturating_sub(self.clock.read(now)));
         until_due.max(Self::ROUND_INTERVAL).min(longest)
     }
+
+    /// What its timers have allocated.
+    #[doc(hidden)]
+    pub fn memory_bytes(&self) -> u64 {
+        self.timers.memory_bytes() as u64
+    }
 }
 
 #[cfg(test)]

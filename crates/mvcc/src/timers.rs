@@ -40,6 +40,10 @@ fn unpack([id, stamp, stored_ms, deadline, checkpoint]: [u64; 5]) -> Timer {
 }
 
 impl Timers {
+    pub fn memory_bytes(&self) -> usize {
+        self.by_id.memory_bytes() + self.expiries.memory_bytes() + self.checkpoints.memory_bytes()
+    }
+
     pub fn get(&self, id: i64) -> Option<Timer> {
         self.by_id.get([pack_id(id)]).map(unpack)
     }

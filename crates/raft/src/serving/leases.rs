@@ -49,6 +49,12 @@ impl LeaseTimers {
         self.with(|lessor, now| lessor.remaining(lease, now))
     }
 
+    /// What the countdowns have allocated.
+    #[doc(hidden)]
+    pub fn memory_bytes(&self) -> u64 {
+        self.with(|lessor, _| lessor.memory_bytes())
+    }
+
     /// Sorts stored leases by the time that they have left.
     #[doc(hidden)]
     pub fn sort_by_expiry(&self, leases: &mut [Lease]) {

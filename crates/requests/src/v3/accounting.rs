@@ -17,7 +17,10 @@ impl V3 {
         let status = self.status();
         let (_, data_bytes) = self.replica().state_sizes();
         let disk = state.disk().occupancy(data_bytes, status.history_bytes);
-        self.context().count_data(state.holdings(), |account| {
+        let mut holdings = state.holdings();
+        // The metrics keep the ID and the stamp of each lease once more.
+        holdings.lease_bytes += self.leases().timers.memory_bytes() / 4 * 5;
+        self.context().count_data(holdings, |account| {
             account.disk = disk;
             account.may_lag = true;
             account.quota = self.quota_usage(status);

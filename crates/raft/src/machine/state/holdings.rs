@@ -7,7 +7,7 @@ use room::Holdings;
 use super::State;
 
 /// What a TTL takes among the resident leases and the timers, besides a copy of its name.
-const TTL_BYTES: u64 = 400;
+const TTL_BYTES: u64 = 350;
 
 impl State {
     /// What all keyspaces and the store's index hold now.
