@@ -108,7 +108,8 @@ class Flood:
                 yield len(batch) if is_revoking else sum(sizes[stream] for stream in succeeded)
 
     def _http(self, numbers: Iterator[int], is_adding: bool) -> Rounds:
-        prefix = "/v2/keys/" if self.api == "v2" else "/"
+        # The raw API has no DELETE, but the same keys.
+        prefix = "/" if self.api == "raw" and is_adding else "/v2/keys/"
         value = f"value=v&ttl={DAY}" if self.kind == "ttls" else "value=v"
         method, body = ("PUT", value) if is_adding else ("DELETE", None)
         headers = {"Content-Type": "application/x-www-form-urlencoded"}
