@@ -247,8 +247,9 @@ fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
         Write::Set(_, resp::Lifetime::Millis(_)) => Cost::key(name_bytes),
         Write::Set(..) if !exists => Cost::key(name_bytes),
         Write::Renew(_) if exists => Cost::key(name_bytes),
-        Write::Delete if exists => Cost::dead_register(name_bytes),
-        Write::Set(..) | Write::Renew(_) | Write::Delete => Cost::default(),
+        // A key that one batch creates and deletes leaves a register too.
+        Write::Delete => Cost::dead_register(name_bytes),
+        Write::Set(..) | Write::Renew(_) => Cost::default(),
     }
 }
 

@@ -5,8 +5,8 @@ use crate::stage::Stage;
 /// However full a member is, its pool has this size, or a sixteenth of its limit if that is less.
 const MIN_POOL_BYTES: u64 = 16 << 20;
 
-/// The largest response that is always served, unless it exceeds a twentieth of the limit. It holds
-/// the largest value together with its previous one.
+/// The largest response that is always served, unless it would exceed the smallest pool with its
+/// encoded copy. It holds the largest value together with its previous one.
 const SURE_RESPONSE_BYTES: u64 = 4 << 20;
 
 /// What the environment says about the memory of the process.
@@ -144,7 +144,7 @@ impl Memory {
 
     /// The size up to which a response is served even if the pool is smaller. It then runs alone.
     pub fn sure_response_bytes(&self) -> u64 {
-        SURE_RESPONSE_BYTES.min(self.measurement.limit_bytes / 20)
+        SURE_RESPONSE_BYTES.min(self.measurement.limit_bytes / 32)
     }
 
     fn min_pool_bytes(&self) -> u64 {
