@@ -56,7 +56,7 @@ class Flood:
         pending = deque(numbers)
         deadline = time.monotonic() + PATIENCE
         while pending:
-            batch = [pending.popleft() for _ in range(min(len(pending), 32_000))]
+            batch = [pending.popleft() for _ in range(min(len(pending), 1600))]
             if sum(self._send(iter(batch), is_adding=False)) == len(batch):
                 deadline = time.monotonic() + PATIENCE
             else:
