@@ -16,7 +16,7 @@ pub(crate) mod machine;
 pub(crate) mod meter;
 mod outgoing;
 mod queue;
-mod read_steps;
+pub(crate) mod read_steps;
 mod spool;
 
 use std::path::Path;
@@ -34,7 +34,6 @@ pub use self::budget::{Budget, Reservation};
 pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
 pub use self::read_steps::Encoding;
-pub(crate) use self::read_steps::ReadSteps;
 pub use self::spool::Spool;
 use crate::clients::Registry;
 

@@ -1,8 +1,8 @@
 //! The use and the limits of one member.
 
-use crate::admission::Restraint;
 use crate::limit::{Limit, Resource, limit_of};
 use crate::memory::{Cause, Memory};
+use crate::restraint::Restraint;
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
 /// The use and the limit of one resource.

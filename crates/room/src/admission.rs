@@ -3,6 +3,7 @@
 
 use crate::account::Account;
 use crate::cost::{Cost, Effect};
+use crate::restraint::Restraint;
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
 /// In which capacity a member decides.
@@ -51,25 +52,6 @@ pub enum Shortage {
     Memory,
     /// The disks or the memory of other members are full, and no quorum is without them.
     Quorum,
-}
-
-/// Whose deletes are rejected until the history is freed. Members send it to each other by number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Restraint {
-    /// Nobody's.
-    #[default]
-    None,
-    /// Those of the clients that add or delete the most.
-    Heavy,
-    /// Everybody's, except for the release of a lock.
-    All,
-}
-
-impl Restraint {
-    /// The one with this position, or else the last.
-    pub fn from_number(number: u8) -> Self {
-        [Self::None, Self::Heavy].get(usize::from(number)).copied().unwrap_or(Self::All)
-    }
 }
 
 impl Account {

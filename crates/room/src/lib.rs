@@ -13,6 +13,7 @@
 //! | `cost` | what a command does to the stored data |
 //! | `memory` | the parts of the memory, and the pool that they leave for responses |
 //! | `stage` | how close the memory is to its limit |
+//! | `restraint` | whose deletes must wait |
 //! | `account` | the whole value, and the stage that follows from it |
 //! | `admission` | whether a command may go on |
 //! | `limit`, `history` | how much history fits under one limit, and under all of a cluster's |
@@ -23,6 +24,7 @@ mod cost;
 mod history;
 mod limit;
 mod memory;
+mod restraint;
 mod stage;
 #[cfg(test)]
 mod tests;
@@ -30,10 +32,11 @@ mod tests;
 #[doc(hidden)]
 pub use {
     account::{Account, Usage},
-    admission::{Restraint, Role, Shortage, Source},
+    admission::{Role, Shortage, Source},
     cost::{Cost, Effect, SET_ASIDE_BYTES},
     history::{Budget, Excess},
     limit::{Limit, Resource, kept_bytes},
     memory::{Cause, Holdings, Measurement, Memory, Traffic},
+    restraint::Restraint,
     stage::Stage,
 };

@@ -5,7 +5,6 @@ use std::num::NonZeroU32;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::method::History;
 use super::run::{ROUTE, Run};
 use super::users::Authentication;
 use super::writes::{START_TIMEOUT, Target};
@@ -15,6 +14,15 @@ use crate::upgrade::{ask, retry};
 use crate::{ControlError, require_one_cluster};
 use client::{Endpoint, Operator, OperatorError};
 use identity::RestoreMark;
+
+/// What becomes of the cluster's v3 history.
+#[derive(Clone, Copy, PartialEq)]
+pub enum History {
+    /// The v3 keys are ordinary writes, and get new revisions.
+    Stays,
+    /// The v3 keys, if there are any, retain their revisions. That compacts, and ends all watches.
+    Goes,
+}
 
 /// The IDs under which the restore of one backup holds clients off.
 #[derive(Clone, Copy)]

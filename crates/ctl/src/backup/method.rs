@@ -1,21 +1,11 @@
 //! Chooses how a backup is written, given the state of the cluster.
 
-use super::hold::{Ids, Status};
+use super::hold::{History, Ids, Status};
 use super::input::Input;
 use super::plan::Plan;
-use super::restoring::RestoreOptions;
-use super::writes::Target;
+use super::writes::{Merge, Target};
 use super::{lineage, one_by_one};
 use crate::ControlError;
-
-/// What becomes of the cluster's v3 history.
-#[derive(Clone, Copy, PartialEq)]
-pub enum History {
-    /// The v3 keys are ordinary writes, and get new revisions.
-    Stays,
-    /// The v3 keys, if there are any, retain their revisions. That compacts, and ends all watches.
-    Goes,
-}
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Method {
@@ -41,11 +31,12 @@ impl Method {
         status: Option<&Status>,
         input: &mut Input,
         plan: &Plan,
-        options: &RestoreOptions,
+        merge: Option<Merge>,
+        bump: Option<u64>,
     ) -> Result<(Method, History), ControlError> {
         const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge \
                                  keep or --merge replace";
-        let is_merge = options.merge.is_some();
+        let is_merge = merge.is_some();
         let why = match status {
             Some(status) if plan.is_partial() && status.holds_clients() => {
                 "the cluster waits for a whole backup; restore one without --prefix, or run \
@@ -72,7 +63,7 @@ impl Method {
                  abort-restore`"
             }
             Some(status) => match status.finds_no_key(target).await? {
-                true => return Method::for_empty(target, status, input, plan, options).await,
+                true => return Method::for_empty(target, status, input, plan, merge, bump).await,
                 false if status.awaited => {
                     "clients wrote to the cluster before it awaited a restore; wipe it and start \
                      every node with --await-restore, or run `gryadkactl abort-restore` and merge"
@@ -96,18 +87,16 @@ impl Method {
         status: &Status,
         input: &mut Input,
         plan: &Plan,
-        options: &RestoreOptions,
+        merge: Option<Merge>,
+        bump: Option<u64>,
     ) -> Result<(Method, History), ControlError> {
         let Some(history) = status.history().filter(|_| !status.awaited) else {
             return Ok((Method::Hold, History::Goes));
         };
-        let (is_merge, has_v3) = (options.merge.is_some(), plan.revision > 0);
+        let (is_merge, has_v3) = (merge.is_some(), plan.revision > 0);
         // Merging lines is how part of a backup is put back.
         let is_part = input.are_lines && is_merge;
-        if has_v3
-            && !is_part
-            && !lineage::is_own(input, plan, target, history, options.bump).await?
-        {
+        if has_v3 && !is_part && !lineage::is_own(input, plan, target, history, bump).await? {
             return Ok((Method::Hold, History::Goes));
         }
         let hold_compacts = has_v3 && !status.can_preserve;

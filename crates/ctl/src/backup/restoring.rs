@@ -5,9 +5,9 @@ use std::path::Path;
 use super::archive::Archive;
 use super::batched::Loader;
 use super::fitting::{Extent, Fitting};
-use super::hold::{self, Ids, Merges, Status};
+use super::hold::{self, History, Ids, Merges, Status};
 use super::input::{Ceiling, Input};
-use super::method::{History, Method};
+use super::method::Method;
 use super::plan::Plan;
 use super::present::Lookup;
 use super::preview::Preview;
@@ -113,7 +113,8 @@ pub async fn restore_input(
         status.find_merges(&target).await;
     }
     let (method, history) =
-        Method::choose(&target, status.as_ref(), &mut input, &plan, &options).await?;
+        Method::choose(&target, status.as_ref(), &mut input, &plan, options.merge, options.bump)
+            .await?;
     let mut restore = Restore { target, status, method, history, plan, options };
     restore.fit_plan().await?;
     let extent = restore.check_room(&mut input).await?;

@@ -4,6 +4,7 @@
 //! So bad input fails before any write, and a compaction cannot stop the writes halfway.
 //! Keys from the history are also kept in a lasting file, so that an interrupted revert can finish.
 
+mod past;
 mod source;
 mod steps;
 mod writing;

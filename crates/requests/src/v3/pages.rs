@@ -15,7 +15,8 @@ use tokio::time::Instant;
 
 use crate::clients::{Limit, Transfer};
 use crate::context::Context;
-use crate::memory::{Encoding, RESPONSE_TIMEOUT, ReadSteps, Reservation};
+use crate::memory::read_steps::ReadSteps;
+use crate::memory::{Encoding, RESPONSE_TIMEOUT, Reservation};
 use crate::v3::errors::v3_error;
 
 /// How many small pages are read concurrently.

@@ -1,0 +1,110 @@
+//! Reads the keys as they should be: from the history, from a file, or from what an interrupted
+//! revert has kept.
+
+use std::path::{Path, PathBuf};
+
+use etcd_proto::ResponseHeader;
+
+use super::source::{Origin, Source};
+use super::{Revert, unspooled};
+use crate::KeyError;
+use crate::backup::{KeptSource, PastKeys, read_keys};
+use crate::output::warn;
+use crate::v3_data::nodes::Nodes;
+use crate::v3_data::preview;
+use crate::v3_data::sorter::Keys;
+use crate::v3_data::spool::Spool;
+use crate::v3_data::times::{find, resolve};
+use crate::v3_data::when::When;
+
+const ADVICE: &str = ". For an earlier state, pass --from with an archive, a backup or a snapshot";
+
+impl Revert {
+    /// The selected keys in order, and where they come from.
+    pub(super) async fn read_past(
+        &self,
+        nodes: &mut Nodes,
+        present: ResponseHeader,
+    ) -> Result<(Source, Keys), KeyError> {
+        if let Some(path) = &self.from {
+            return self.read_file(nodes, path, present.revision).await;
+        }
+        let revision = self.resolve(nodes, present.revision).await?;
+        let kept = KeptSource::new(present.cluster_id, revision, &self.selection);
+        let mut spool = Spool::new().map_err(unspooled)?;
+        // One write cannot stop halfway.
+        let is_to_keep = self.is_confirmed && self.key.is_none();
+        let mut copy = is_to_keep.then(|| Box::new(kept.draft(present.revision)));
+        let take = &mut |pair: etcd_proto::KeyValue| {
+            if let Some(copy) = copy.as_deref_mut()
+                && let Ok(draft) = copy
+                && let Err(error) = draft.push(pair.clone())
+            {
+                *copy = Err(error);
+            }
+            spool.push(pair)
+        };
+        // The history comes first, because a rebuilt cluster may have the same ID and revision.
+        match self.read(nodes, revision, ADVICE, take).await {
+            Ok(()) => {
+                let keys = Box::new(spool.into_keys().map_err(unspooled)?);
+                // A file that cannot be read is no obstacle, because the history has the keys.
+                let found = kept.find(nodes, &self.selection, present.revision).await;
+                let has_begun = matches!(found, Ok(Some(_)));
+                Ok((Source { revision, origin: Origin::History { kept, copy, has_begun } }, keys))
+            }
+            Err(error @ KeyError::Arguments(_)) => {
+                let path =
+                    kept.find(nodes, &self.selection, present.revision).await?.ok_or(error)?;
+                let saved = KeptSource::describe(&path);
+                warn(format!("note: revision {revision} has been compacted; using {saved}"));
+                let keys = self.read_keys(path, None).await?.keys;
+                Ok((Source { revision, origin: Origin::Resumed(kept) }, keys))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn resolve(&self, nodes: &mut Nodes, present: i64) -> Result<i64, KeyError> {
+        let (key, to) = (&self.ranges()[0].0, self.to.unwrap_or(When::Current));
+        let revision = match resolve(nodes, key, to, ADVICE).await? {
+            revision if revision > present && to == When::Revision(revision) => {
+                let why =
+                    format!("revision {revision} does not exist; the current one is {present}");
+                return Err(KeyError::Arguments(why));
+            }
+            0 => present,
+            revision => revision.min(present),
+        };
+        if matches!(to, When::Time(_)) {
+            preview::of_cluster(nodes, revision, present).await;
+        }
+        Ok(revision)
+    }
+
+    async fn read_file(
+        &self,
+        nodes: &mut Nodes,
+        path: &Path,
+        present: i64,
+    ) -> Result<(Source, Keys), KeyError> {
+        let PastKeys { revision, keys, may_be_early, cluster_id } =
+            self.read_keys(path.into(), self.to).await?;
+        // Only the cluster can tell whether it was idle, or the archive has fallen behind.
+        if let Some(When::Time(time)) = self.to.filter(|_| may_be_early && revision != present)
+            && !matches!(find(nodes, &self.ranges()[0].0, time).await, Ok(Ok(it)) if it == revision)
+        {
+            return Err(KeyError::Arguments(format!(
+                "the archive ends before {time}, and may lack writes from before that time; to \
+                 go back to its end, pass --to {revision}"
+            )));
+        }
+        Ok((Source { revision, origin: Origin::File(cluster_id) }, keys))
+    }
+
+    async fn read_keys(&self, path: PathBuf, to: Option<When>) -> Result<PastKeys, KeyError> {
+        let selection = self.selection.clone();
+        let read = tokio::task::spawn_blocking(move || read_keys(&path, to, &selection));
+        Ok(read.await.expect("reading does not panic")?)
+    }
+}
