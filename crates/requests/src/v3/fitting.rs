@@ -1,6 +1,7 @@
 //! The mode of automatic compaction that keeps as much history as fits.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::time::Duration;
 
 use etcd_proto::Error;
@@ -16,6 +17,15 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// How long a write waits for a compaction to make room in the quota.
 const QUOTA_PATIENCE: Duration = Duration::from_secs(2);
 
+/// Withdraws a write's demand for room when its wait ends. Other writes renew theirs at once.
+struct Awaited<'a>(&'a AtomicU64);
+
+impl Drop for Awaited<'_> {
+    fn drop(&mut self) {
+        self.0.store(0, SeqCst);
+    }
+}
+
 impl V3 {
     /// Whether this member discards the oldest history when room is short.
     #[doc(hidden)]
@@ -29,29 +39,28 @@ impl V3 {
         loop {
             sleep(INTERVAL).await;
             let budgets = self.context().accountant.take_budgets();
-            let awaited_bytes = self.member.awaited_bytes.swap(0, Relaxed);
-            if self.excess(&budgets, awaited_bytes).is_none() {
+            if self.excess(&budgets).is_none() {
                 continue;
             }
             // A member that lags may not have seen the compaction that ended the shortage.
             let is_voter = !self.replica().state().members().is_learner(self.member.id);
-            let is_done = is_voter
-                && self.catch_up().await.is_ok()
-                && self.trim(&budgets, awaited_bytes).await;
+            let is_done = is_voter && self.catch_up().await.is_ok() && self.trim(&budgets).await;
             if !is_done {
                 sleep(5 * INTERVAL).await;
             }
         }
     }
 
-    /// What must go, given the voters' budgets and the size of a write that waits for the quota.
-    fn excess(&self, budgets: &[Option<Budget>], awaited_bytes: u64) -> Option<Excess> {
+    /// What must go, given the voters' budgets. A write that waits for the quota counts too.
+    fn excess(&self, budgets: &[Option<Budget>]) -> Option<Excess> {
         let status = self.status();
         // Until then, the counts include history that is discarded already.
         if status.reclaimed < status.compacted || status.versions <= status.keys {
             return None;
         }
         let mut account = self.count_data();
+        // In this order, a write that has ended its wait is never counted twice.
+        let awaited_bytes = self.member.awaited_bytes.load(SeqCst);
         if account.quota.limit_bytes > Some(account.quota.live_bytes + awaited_bytes) {
             account.quota.live_bytes += awaited_bytes;
         }
@@ -62,9 +71,9 @@ impl V3 {
     }
 
     /// Compacts as far as the excess needs. Returns whether it did.
-    async fn trim(&self, budgets: &[Option<Budget>], awaited_bytes: u64) -> bool {
+    async fn trim(&self, budgets: &[Option<Budget>]) -> bool {
         let compacted = self.status().compacted;
-        let Some(excess) = self.excess(budgets, awaited_bytes) else { return false };
+        let Some(excess) = self.excess(budgets) else { return false };
         let v3 = self.clone();
         let search = move || {
             let reader = v3.reader(usize::MAX);
@@ -88,6 +97,7 @@ impl V3 {
     pub(super) async fn await_quota(&self, proposal: &Proposal) -> Result<(), Error> {
         let deadline = Instant::now() + QUOTA_PATIENCE;
         let bytes = proposal.size_bytes() as u64;
+        let awaited = Awaited(&self.member.awaited_bytes);
         while self.exceeds_quota(proposal) {
             let status = self.status();
             // Each deleted key that a compaction has kept counts as two versions.
@@ -101,7 +111,7 @@ impl V3 {
             if is_hopeless || Instant::now() >= deadline {
                 return Err(Error::NoSpace);
             }
-            self.member.awaited_bytes.fetch_max(bytes, Relaxed);
+            awaited.0.fetch_max(bytes, SeqCst);
             sleep(INTERVAL / 4).await;
         }
         Ok(())
