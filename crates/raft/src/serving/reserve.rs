@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::machine::command::Command;
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
+use crate::support::lock::lock;
 use crate::types::{AppendRequest, Entry, Payload, Request};
 use kv::v2::Write;
 use kv::{Key, MAX_VALUE_BYTES, RequestTable};
@@ -58,6 +59,22 @@ fn costs_of(entries: &[Entry]) -> Vec<Cost> {
         }
     }
     costs
+}
+
+/// Whether a member whose own snapshot has `own_bytes` takes one of `total_bytes`. A clearly smaller
+/// state is always its way back. Once memory is tight, a larger one must fit in proportion.
+fn fits_snapshot(account: &Account, own_bytes: u64, total_bytes: u64) -> bool {
+    if account.stage < Stage::Tight || total_bytes < own_bytes / 4 * 3 {
+        return true;
+    }
+    let memory = account.memory;
+    let data_bytes = memory.holdings.live_bytes() + memory.holdings.history_bytes;
+    let limit_bytes =
+        memory.available_bytes().unwrap_or(u64::MAX) / 100 * Stage::Exhausted.percent();
+    let room_bytes = limit_bytes.saturating_sub(memory.measurement.base_bytes);
+    account.stage < Stage::Exhausted
+        && u128::from(data_bytes) * u128::from(total_bytes)
+            <= u128::from(room_bytes) * u128::from(own_bytes)
 }
 
 /// Permission to append a command, which may include a part of the reserve.
@@ -208,10 +225,17 @@ impl Replica {
         }
     }
 
-    /// Whether a follower takes a snapshot of this size. If its memory is exhausted, a clearly
-    /// smaller state is its way back.
+    /// Whether a follower takes a snapshot of this size.
     pub(super) fn has_memory_for_snapshot(&self, total_bytes: u64) -> bool {
-        self.state.disk().account().stage < Stage::Exhausted
-            || total_bytes < self.state_sizes().1 / 4 * 3
+        fits_snapshot(&self.state.disk().account(), self.own_snapshot_bytes(), total_bytes)
+    }
+
+    /// About the size of a snapshot of this replica's state. Short rows take far more in the store.
+    fn own_snapshot_bytes(&self) -> u64 {
+        /// What the store adds to a row.
+        const ROW_BYTES: u64 = 15;
+        let overhead_bytes =
+            lock(&self.log).sizes.bytes() + self.state.row_count() as u64 * ROW_BYTES;
+        self.state.disk_bytes().saturating_sub(overhead_bytes)
     }
 }
