@@ -236,15 +236,21 @@ mod tests {
     async fn the_view_ends_once_too_many_different_keys_have_changed() {
         let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
         let state = State::new(disk.clone(), Default::default());
-        state.set_memory_budget(2560);
         let mut writes = Writes::default();
         writes.put(Space::Meta, "earlier", "value");
         disk.commit(writes, Durability::Later).unwrap();
-        let source = Arc::new(Mutex::new(Some(SnapshotSource::new(disk.view(), Space::Meta, b""))));
-        for (keys, is_kept) in [(10, true), (10, true), (11, false)] {
+        let source = SnapshotSource::new(disk.view(), Space::Meta, b"");
+        let change = |keys: u8| {
             let mut writes = Writes::default();
-            (0..keys).for_each(|key: u8| writes.put(Space::Meta, [key], "value"));
+            (0..keys).for_each(|key| writes.put(Space::Meta, [key], "value"));
             disk.commit(writes, Durability::Later).unwrap();
+        };
+        change(10);
+        // A view may note half of the budget.
+        state.set_memory_budget(2 * source.noted_bytes() as u64);
+        let source = Arc::new(Mutex::new(Some(source)));
+        for (keys, is_kept) in [(10, true), (11, false)] {
+            change(keys);
             let limiting = limit_memory(&state, source.clone());
             let _ = tokio::time::timeout(2 * CHECK_INTERVAL, limiting).await;
             assert_eq!(lock(&source).is_some(), is_kept);
