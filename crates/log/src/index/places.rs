@@ -18,6 +18,8 @@ use crate::key::IndexKey;
 
 /// How many keys are passed in the hope of reaching the next one without a search.
 const NEAR_KEYS: usize = 4;
+/// How many keys a full node of a `BTreeMap` has.
+const NODE_KEYS: usize = 11;
 
 pub type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 pub type Entry<'a> = (Cow<'a, [u8]>, Place);
@@ -28,6 +30,9 @@ pub struct Places {
     whole: BTreeMap<IndexKey, Place>,
     /// The sum of [`whole_bytes`].
     whole_bytes: usize,
+    /// How many of those keys are in full nodes, and so take half as much of the tree. All are after
+    /// a bulk load. An insertion may split one such node, and a removal leaves a gap in one.
+    dense_keys: usize,
     packed: Table<HEAD_FIELDS, FIELDS>,
 }
 
@@ -53,7 +58,8 @@ impl Places {
 
     /// What it has allocated, apart from the names.
     pub fn memory_bytes(&self) -> usize {
-        self.whole_bytes + self.packed.memory_bytes()
+        let saved_bytes = self.dense_keys * tree_entry_bytes::<IndexKey, Place>() / 2;
+        self.whole_bytes - saved_bytes + self.packed.memory_bytes()
     }
 
     /// What a key that is held whole allocates for itself, on average.
@@ -115,23 +121,38 @@ impl Places {
             btree_map::Entry::Occupied(mut it) => Some(it.insert(change(Some(*it.get())))),
             btree_map::Entry::Vacant(it) => {
                 it.insert(change(None));
-                self.whole_bytes += whole_bytes(key.len());
+                self.count_insertion(key.len());
                 None
             }
         }
     }
 
+    fn count_insertion(&mut self, length: usize) {
+        self.whole_bytes += whole_bytes(length);
+        self.dense_keys = self.dense_keys.saturating_sub(NODE_KEYS);
+    }
+
+    fn count_removals(&mut self, keys: usize, bytes: usize) {
+        self.whole_bytes -= bytes;
+        self.dense_keys = self.dense_keys.saturating_sub(2 * keys);
+    }
+
     /// Adds keys that are in order and cannot be packed.
     pub fn extend_whole(&mut self, entries: impl Iterator<Item = (IndexKey, Place)>, count: usize) {
         if count > self.whole.len() / 8 {
-            self.whole.append(&mut entries.collect());
+            let mut entries = BTreeMap::from_iter(entries);
+            if entries.is_empty() {
+                return;
+            }
+            self.whole.append(&mut entries);
+            self.dense_keys = self.whole.len();
             self.whole_bytes = self.whole.keys().map(|key| whole_bytes(key.len())).sum();
             return;
         }
         for (key, place) in entries {
-            let bytes = whole_bytes(key.len());
+            let length = key.len();
             if self.whole.insert(key, place).is_none() {
-                self.whole_bytes += bytes;
+                self.count_insertion(length);
             }
         }
     }
@@ -141,7 +162,7 @@ impl Places {
             .and_then(|key| self.packed.remove_if(key.head, |it| key.matches(it, names)));
         let Some(record) = record else {
             let place = self.whole.remove(key)?;
-            self.whole_bytes -= whole_bytes(key.len());
+            self.count_removals(1, whole_bytes(key.len()));
             return Some(place);
         };
         name_id(&record).into_iter().for_each(|id| names.release(id));
@@ -158,8 +179,8 @@ impl Places {
         let rest = self.whole.split_off(key);
         let whole = std::mem::replace(&mut self.whole, rest);
         let removed_bytes = whole.keys().map(|key| whole_bytes(key.len())).sum();
-        self.whole_bytes -= removed_bytes;
-        Places { whole, whole_bytes: removed_bytes, packed }
+        self.count_removals(whole.len(), removed_bytes);
+        Places { whole, whole_bytes: removed_bytes, dense_keys: 0, packed }
     }
 
     /// The keys in a range, in order.

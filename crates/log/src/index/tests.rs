@@ -162,3 +162,24 @@ fn the_versions_of_a_key_share_its_name_in_all_spaces() {
     }
     assert_eq!(index.names.count(), 2);
 }
+
+#[test]
+fn loaded_keys_count_as_dense_until_changes_have_spread_them() {
+    let (mut names, place) = (Interner::default(), Place::new(1, 0, 99));
+    let key = |number: u32| number.to_be_bytes();
+    let [mut loaded, mut grown] = [Places::default(), Places::default()];
+    loaded.extend_whole((0..1100).map(|it| (key(it)[..].into(), place)), 1100);
+    for number in 0..1100 {
+        grown.update(&key(number), &mut names, |_| place);
+    }
+    let dense_bytes = loaded.memory_bytes();
+    assert_eq!(2 * dense_bytes, grown.memory_bytes());
+    loaded.remove(&key(0), &mut names);
+    grown.remove(&key(0), &mut names);
+    assert_eq!(loaded.memory_bytes(), dense_bytes, "a gap frees nothing");
+    for number in 1100..1200 {
+        loaded.update(&key(number), &mut names, |_| place);
+        grown.update(&key(number), &mut names, |_| place);
+    }
+    assert_eq!(loaded.memory_bytes(), grown.memory_bytes());
+}
