@@ -1,0 +1,152 @@
+//! A part of a budget that one message holds.
+
+use std::sync::{Arc, Mutex};
+
+use kv::Refusal;
+use raft::lock;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::Instant;
+
+use super::{Budget, LARGE_UNITS, UNIT_BYTES, large_units};
+use crate::clients::{Grant, Limit};
+
+/// Part of a budget, until it is dropped.
+pub struct Reservation {
+    pub(super) budget: Arc<Budget>,
+    pub(super) all: Option<Grant>,
+    /// As many units again, if it is large.
+    pub(super) large: Option<Grant>,
+    /// Its part of the budget's pool.
+    pub(super) pooled: Option<Box<Reservation>>,
+    pub(super) is_pooled: bool,
+}
+
+fn try_grow(grant: &mut Option<Grant>, limit: &Limit, units: usize) -> bool {
+    units == 0 || grant.get_or_insert_with(|| limit.nothing()).try_grow_to(units)
+}
+
+/// An empty grant is dropped, because its connection may have another user next time.
+fn shrink(grant: &mut Option<Grant>, units: usize) {
+    grant.take_if(|_| units == 0);
+    grant.iter_mut().for_each(|grant| grant.shrink_to(units));
+}
+
+impl Reservation {
+    pub fn budget(&self) -> &Arc<Budget> {
+        &self.budget
+    }
+
+    /// Changes its size without waiting. Shrinking always succeeds; a failure changes nothing.
+    #[must_use]
+    pub fn try_resize(&mut self, bytes: usize) -> bool {
+        let held_bytes = self.bytes();
+        if !self.try_resize_own(bytes) {
+            return false;
+        }
+        let Some(pool) = self.budget.pool().filter(|_| self.is_pooled) else { return true };
+        if bytes == 0 {
+            self.pooled = None;
+            return true;
+        }
+        let fits = self.pooled.get_or_insert_with(|| pool.nothing().into()).try_resize_own(bytes);
+        if !fits {
+            self.shrink_own(held_bytes);
+        }
+        fits
+    }
+
+    /// What it holds of its budget.
+    pub(crate) fn bytes(&self) -> usize {
+        self.all.as_ref().map_or(0, Grant::amount) * UNIT_BYTES
+    }
+
+    /// What it holds of the pool, if it takes from one.
+    pub(crate) fn pooled_bytes(&self) -> Option<usize> {
+        self.pooled.as_ref().map(|pooled| pooled.bytes())
+    }
+
+    /// Keeps only its part of the budget. It takes from the pool again when it is resized.
+    pub fn release_pool(&mut self) {
+        self.pooled = None;
+    }
+
+    /// Frees it, and waits until the deadline at most for these bytes instead.
+    pub(in crate::memory) async fn replace(
+        mut self,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<Self, Refusal> {
+        self.shrink_to(0);
+        let is_pooled = self.is_pooled;
+        let pooled_bytes = if is_pooled { bytes } else { 0 };
+        let replaced = self.budget.reserve_with_pool(bytes, pooled_bytes, deadline).await?;
+        Ok(Reservation { is_pooled, ..replaced })
+    }
+
+    pub(super) fn try_resize_own(&mut self, bytes: usize) -> bool {
+        let budget = &self.budget;
+        let held = self.all.as_ref().map_or(0, Grant::amount);
+        let units = budget.units_for(bytes);
+        if units <= held {
+            self.shrink_own(bytes);
+            return true;
+        }
+        let has_grown = try_grow(&mut self.large, &budget.large, large_units(units))
+            && try_grow(&mut self.all, &budget.all, units);
+        match has_grown {
+            true => budget.record_peak(),
+            false => shrink(&mut self.large, large_units(held)),
+        }
+        has_grown
+    }
+
+    /// The same, but a client that holds little may also use the room for small messages.
+    #[must_use]
+    pub fn try_resize_or_borrow(&mut self, bytes: usize) -> bool {
+        self.try_resize(bytes) || self.try_borrow(bytes)
+    }
+
+    pub(super) fn try_borrow(&mut self, bytes: usize) -> bool {
+        let budget = &self.budget;
+        if budget.kept_units == 0 {
+            return false;
+        }
+        let units = budget.units_for(bytes);
+        let grant = self.all.get_or_insert_with(|| budget.all.nothing());
+        let has_grown = units <= LARGE_UNITS && grant.try_borrow_to(units, budget.kept_units);
+        budget.record_peak();
+        has_grown
+    }
+
+    /// Frees what it holds beyond `bytes`.
+    pub fn shrink_to(&mut self, bytes: usize) {
+        self.shrink_with_pool(bytes, bytes);
+    }
+
+    /// The same for a message that will be copied before it is sent.
+    pub(crate) fn shrink_with_pool(&mut self, bytes: usize, pooled_bytes: usize) {
+        self.shrink_own(bytes);
+        self.pooled.iter_mut().for_each(|pooled| pooled.shrink_own(pooled_bytes));
+    }
+
+    fn shrink_own(&mut self, bytes: usize) {
+        let units = bytes.div_ceil(UNIT_BYTES);
+        shrink(&mut self.all, units);
+        shrink(&mut self.large, large_units(units));
+    }
+
+    /// The same reservation, as `gryadka::rpc::Held`. That public type is a semaphore's
+    /// permit, so a task keeps the reservation until the permit of a spare semaphore returns.
+    pub fn into_permit(mut self) -> Option<SemaphorePermit<'static>> {
+        static SPARE: Mutex<Vec<&Semaphore>> = Mutex::new(Vec::new());
+        self.all.as_ref()?;
+        self.large = None;
+        let semaphore = lock(&SPARE).pop().unwrap_or_else(|| Box::leak(Semaphore::new(1).into()));
+        let permit = semaphore.try_acquire().ok();
+        tokio::spawn(async move {
+            drop((semaphore.acquire().await, self));
+            lock(&SPARE).push(semaphore);
+        });
+        permit
+    }
+}
