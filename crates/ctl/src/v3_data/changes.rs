@@ -15,6 +15,20 @@ use client::v3::{Client, Duplex, Status};
 /// How long a watch may be silent although it has events to send.
 pub const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The client and the request for a watch whose revisions may be of any size.
+pub(super) fn prepare_watch(
+    client: &Client,
+    (key, range_end): (Bytes, Bytes),
+    start_revision: i64,
+    prev_kv: bool,
+) -> (Client, WatchCreateRequest) {
+    let fragment = true;
+    let create =
+        WatchCreateRequest { key, range_end, start_revision, prev_kv, fragment, ..<_>::default() };
+    // A partitioned node then ends the stream instead of stalling it.
+    (client.clone().with_metadata("hasleader", "true"), create)
+}
+
 /// Why a watch has ended.
 pub enum WatchEnd {
     /// The history now starts at this revision.
@@ -56,20 +70,11 @@ pub struct Changes {
 impl Changes {
     pub async fn open(
         client: &Client,
-        (key, range_end): (Bytes, Bytes),
+        range: (Bytes, Bytes),
         start_revision: i64,
         prev_kv: bool,
     ) -> Result<Changes, Status> {
-        // A partitioned node then ends the stream instead of stalling it.
-        let client = client.clone().with_metadata("hasleader", "true");
-        let create = WatchCreateRequest {
-            key,
-            range_end,
-            start_revision,
-            prev_kv,
-            fragment: true,
-            ..<_>::default()
-        };
+        let (client, create) = prepare_watch(client, range, start_revision, prev_kv);
         Ok(Changes { stream: client.watch(create).await?, fragments: Vec::new() })
     }
 

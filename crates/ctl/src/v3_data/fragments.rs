@@ -7,7 +7,7 @@ use bytes::Bytes;
 use etcd_proto::{Event, KeyValue, WatchCreateRequest, WatchRequest};
 use prost::Message;
 
-use super::changes::{WatchEnd, state_after};
+use super::changes::{WatchEnd, prepare_watch, state_after};
 use client::v3::{Bidirectional, Client, Duplex, Status, prefix_range};
 
 /// A `WatchRequest` that creates a watcher.
@@ -66,17 +66,7 @@ impl Fragments {
         start_revision: i64,
         prev_kv: bool,
     ) -> Result<Fragments, Status> {
-        let (key, range_end) = prefix_range("");
-        let request = WatchCreateRequest {
-            key,
-            range_end,
-            start_revision,
-            prev_kv,
-            fragment: true,
-            ..<_>::default()
-        };
-        // A partitioned node then ends the stream instead of stalling it.
-        let client = client.clone().with_metadata("hasleader", "true");
+        let (client, request) = prepare_watch(client, prefix_range(""), start_revision, prev_kv);
         client.open(Create { request: Some(request) }).await.map(Fragments)
     }
 
