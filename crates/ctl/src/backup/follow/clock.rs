@@ -82,7 +82,8 @@ impl<'a> Clock<'a> {
         if !self.is_set() && !self.was_missing.replace(true) {
             warn(
                 "warning: no member has sent a Date header, which a proxy may have removed; until \
-                 one does, the archive deletes no file before it has recorded a v3 change",
+                 one does, the archive deletes no file before it has recorded a v3 change with its \
+                 time, which etcd does not keep",
             );
         }
     }

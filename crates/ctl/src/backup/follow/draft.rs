@@ -74,13 +74,15 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Returns the synced file, and its last revision with that revision's time.
-    pub async fn finish(mut self) -> Result<(TempPath, TimeMark), Stop> {
+    /// Returns the synced file, its last revision with that revision's time, and whether that time
+    /// is the cluster's.
+    pub async fn finish(mut self) -> Result<(TempPath, TimeMark, bool), Stop> {
         self.write_part().await?;
         let (path, file) = self.file.expect("a part has been written");
         file.finish().and_then(|file| file.sync_all()).map_err(disk(self.directory))?;
         let revision = self.part.last();
-        Ok((path, TimeMark { revision, time_ms: self.part.time_of(revision) }))
+        let last = TimeMark { revision, time_ms: self.part.time_of(revision) };
+        Ok((path, last, self.part.has_cluster_times))
     }
 
     async fn write_part(&mut self) -> Result<(), Stop> {

@@ -169,10 +169,12 @@ impl<'a> Recording<'a> {
                     }
                 }
             }
-            let (staged, last) = draft.finish().await?;
+            let (staged, last, is_cluster_time) = draft.finish().await?;
             let name = self.head.get().name(Kind::Segment, last.revision, Time(last.time_ms), id);
             self.add(staged, &name).map_err(Stop::Disk)?;
-            self.clock.note_change(Time(last.time_ms));
+            if is_cluster_time {
+                self.clock.note_change(Time(last.time_ms));
+            }
         }
     }
 
