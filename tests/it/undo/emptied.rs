@@ -4,7 +4,7 @@ use std::fs;
 
 use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest};
 
-use super::gate::kill_before;
+use super::gate::{fail_one, kill_before};
 use super::{
     all_keys, call, command, contents, follow, has, keys, on_user, put, run, try_call,
     wait_for_archive,
@@ -63,6 +63,36 @@ fn its_own_backup_keeps_the_history_and_brings_back_users_but_no_lock() {
     has(&output, "because --bump-index says");
     assert_eq!(keys(&cluster, 0), saved);
     assert!(is_compacted(&cluster, today));
+}
+
+#[test]
+fn a_failed_request_for_the_cluster_id_costs_no_history() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    put(&cluster, "a", "saved", 0);
+    run(&cluster, "backup saved");
+    let good = put(&cluster, "newer", "only copy", 0);
+    for nth in 0.. {
+        delete_all(&cluster);
+        let has_failed =
+            fail_one(&cluster, command(&cluster, "restore saved"), "GET /version", nth);
+        assert_eq!(keys(&cluster, good)[1].value, "only copy", "request {nth}");
+        if !has_failed {
+            assert!(nth > 0 && contents(&cluster) == "a=saved");
+            return;
+        }
+    }
+}
+
+#[test]
+fn a_merge_from_another_cluster_says_that_old_watches_go_on() {
+    const WARNING: &str = "a merge ends no watches";
+    let [lost, rebuilt] = [1; 2].map(|size| Cluster::start(Protocol::Raft, size));
+    put(&lost, "a", "saved", 0);
+    run(&lost, "backup saved");
+    put(&rebuilt, "test", "", 0);
+    let merge = format!("restore {} --merge keep", lost.dir.path().join("saved").display());
+    has(&run(&rebuilt, &merge), WARNING);
+    assert!(!run(&lost, &merge).contains(WARNING));
 }
 
 #[test]

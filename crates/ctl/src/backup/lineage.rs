@@ -20,15 +20,15 @@ use client::Operator;
 /// What the backup that is made from an etcd snapshot has instead of a cluster ID.
 const SNAPSHOT_ID: &str = "etcd";
 
-/// Whether the backup names the target's cluster ID.
-pub async fn has_same_id(plan: &Plan, target: &Target<'_>) -> bool {
-    let Some(source) = &plan.origin.cluster_id else { return false };
+/// Whether the backup names the target's cluster ID. `None` if no node tells that.
+pub async fn has_same_id(plan: &Plan, target: &Target<'_>) -> Option<bool> {
+    let Some(source) = &plan.origin.cluster_id else { return Some(false) };
     for endpoint in target.endpoints {
         if let Ok(Some(id)) = Operator::new(endpoint.url()).cluster_id(START_TIMEOUT).await {
-            return id == *source;
+            return Some(id == *source);
         }
     }
-    false
+    None
 }
 
 /// The highest revision that clients may have seen. A `bump` is the operator's word that there were
@@ -48,7 +48,10 @@ pub async fn is_own(
     let is_identified = match plan.origin.cluster_id.as_deref() {
         // Without an ID, only the comparison of all keys at the same revision is proof.
         Some(SNAPSHOT_ID) => history.oldest() <= plan.saved_revision,
-        _ => has_same_id(plan, target).await,
+        _ => has_same_id(plan, target).await.ok_or_else(|| {
+            let why = "the cluster's ID could not be read, so no key was written; try again";
+            ControlError::NotNow(why.into())
+        })?,
     };
     if !is_identified || highest_seen(plan, bump) > history.revision {
         return Ok(false);

@@ -228,8 +228,14 @@ impl Restore<'_> {
         // Lines do not name their cluster. Merging them is how part of a backup is put back.
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
-            || lineage::has_same_id(&self.plan, &self.target).await;
+            || lineage::has_same_id(&self.plan, &self.target).await == Some(true);
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
+        if merges_v3 && !is_same && !self.plan.is_partial() {
+            warn(
+                "warning: the backup is not known to come from this cluster, and a merge ends no \
+                 watches; if this cluster replaces the backup's, restart the clients of that one",
+            );
+        }
         if let Some(status) = self.status.as_ref().filter(|_| merges_v3) {
             self.plan.revision = merge_floor(self.plan.revision, status.merges, is_same, bump)?;
         }
