@@ -1,8 +1,11 @@
 //! Responses and events, which all take their memory from one pool.
 
+use bytes::Bytes;
 use etcd_proto::range_request::{SortOrder, SortTarget};
-use etcd_proto::{LeaseLeasesRequest, LeaseTimeToLiveRequest, WatchCreateRequest};
+use etcd_proto::watch_request::RequestUnion;
+use etcd_proto::{LeaseLeasesRequest, LeaseTimeToLiveRequest, WatchCreateRequest, WatchRequest};
 use futures::future::join_all;
+use prost::Message;
 
 use super::*;
 
@@ -87,6 +90,42 @@ async fn watchers_that_reconnect_together_take_turns_and_then_hold_no_buffers() 
         process_status(&mut cluster, "RssAnon") < idle_kib + WATCHERS * 56
     });
     drop(watchers);
+}
+
+/// Opens a watch of the history of `k/` whose events are never read.
+async fn stalled_watch(cluster: &Cluster) -> impl Sized + use<> {
+    let (key, range_end) = prefix_range("k/");
+    let create = WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() };
+    let message = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
+    let frame = [&[0, 0, 0, 0, message.encoded_len() as u8][..], &message.encode_to_vec()].concat();
+    let socket = tokio::net::TcpStream::connect(cluster.host(0)).await.unwrap();
+    let (sender, connection) = h2::client::handshake(socket).await.unwrap();
+    tokio::spawn(connection);
+    let request = http::Request::post(cluster.url(0) + "/etcdserverpb.Watch/Watch");
+    let request = request.header("content-type", "application/grpc").body(()).unwrap();
+    let (response, mut body) = sender.ready().await.unwrap().send_request(request, false).unwrap();
+    body.send_data(Bytes::from(frame), false).unwrap();
+    (response.await.unwrap(), body)
+}
+
+#[tokio::test]
+async fn watchers_that_stall_leave_room_for_reads() {
+    const LIMIT_KIB: u64 = 96 << 10;
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, LIMIT_KIB, None);
+    let client = connect(&cluster).await;
+    for number in 0..300 {
+        client.put(format!("k/{number}"), vec![b'v'; 10_000]).await.unwrap();
+    }
+    client.put("large", vec![b'v'; 300_000]).await.unwrap();
+    let stalled = join_all((0..100).map(|_| stalled_watch(&cluster))).await;
+    wait_until("their pages are reserved", || {
+        metric(&cluster, r#"gryadka_memory_peak_bytes{share="pool"}"#) > f64::from(16 << 20)
+    });
+    assert_eq!(client.get("large").await.unwrap().unwrap().value.len(), 300_000);
+    assert!(client.call(LeaseLeasesRequest {}).await.unwrap().leases.is_empty());
+    assert_never_exceeded(&mut cluster, LIMIT_KIB);
+    drop(stalled);
 }
 
 #[tokio::test]
