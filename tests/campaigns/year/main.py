@@ -63,7 +63,13 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     for machine in site.machines:
         machine.end_life(stops=False)
     lives = [life for machine in site.machines for life in machine.lives]
+    kept = [it.get("revisions", {}).get("kept") for it in schedule.samples]
+    cuts = {
+        f"cuts in the history by the {it.name}": verdicts.shortened_history(kept, schedule.spans[it.name])
+        for it in schedule.incidents
+    }
     return {
+        **cuts,
         "quantities that did not level off": judge_levels(site, schedule.samples),
         "unexpected exits": verdicts.unexpected_exits(lives),
         **schedule.faults,

@@ -9,6 +9,7 @@ from year.verdicts import periods
 TITLES = {
     "memory": "Anonymous memory of the service, MiB",
     "disk": "Used disk space, including logs, MiB",
+    "window": "How far back undo can reach, seconds",
     "descriptors": "Open descriptors",
     "cpu": "CPU time of the host, seconds a day",
     "latency": "Latency of single writes, ms",
@@ -54,20 +55,22 @@ def panel(quantity: str, days: list[dict[str, float]], top: int) -> Iterator[str
 
 
 def draw(samples: list[Sample], spans: dict[str, range]) -> str:
-    day_width, bottom = WIDTH / len(samples), TOP + STEP * (len(TITLES) - 1) + HEIGHT
+    quantities = [it for it in TITLES if any(it in sample for sample in samples)]
+    day_width, bottom = WIDTH / len(samples), TOP + STEP * (len(quantities) - 1) + HEIGHT
     size = f'width="{LEFT + WIDTH + 65}" height="{bottom + 30}"'
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="sans-serif" font-size="12">',
         f'<rect {size} fill="white"/>',
     ]
     early, late = periods(len(samples))
-    for place, (name, span) in enumerate({"early period": early, **spans, "late period": late}.items()):
+    bands = {"early period": early, **spans, "late period": late}
+    for place, (name, span) in enumerate(sorted(bands.items(), key=lambda band: band[1].start)):
         x, width = LEFT + day_width * span.start, day_width * (span.stop - span.start)
         color, top = "#fbe3dc" if name in spans else "#f2f2f2", 20 + 14 * (place % 2)
         if width:
             parts.append(f'<path d="M{x:.0f} {top}h{width:.0f}V{bottom}H{x:.0f}" fill="{color}"/>')
             parts.append(text(x + width / 2, top - 4, name, "middle"))
-    for place, quantity in enumerate(TITLES):
+    for place, quantity in enumerate(quantities):
         parts += panel(quantity, [it.get(quantity, {}) for it in samples], TOP + STEP * place)
     for day in range(0, len(samples) + 1, 28):
         parts.append(text(LEFT + day_width * day, bottom + 20, day // 7 or "week 0", "middle"))

@@ -9,7 +9,8 @@ from harness import figure, p99, say
 from hosts.guides import OPERATOR
 from year.certificates import Renewals
 from year.clients import Client, Report
-from year.sites import Faults, Site
+from year.incidents import FullDisk, FullMemory, Incident, await_symptom
+from year.sites import EtcdSite, Faults, Site
 from year.verdicts import wrong_leak
 
 APPLICATION, LEAKER = 5, 6
@@ -32,6 +33,11 @@ class Schedule:
             "lost disk": range(leak_start - 7, leak_start - 6),
             "leak": self.leak_days,
         }
+        self.incidents: list[Incident] = []
+        if site.name == "etcd":
+            self.incidents = [FullDisk(site.members[1]), FullMemory(site.members[0])]
+        for incident, week in zip(self.incidents, (self.outage - 5, self.outage - 2), strict=False):
+            self.spans[incident.name] = range(7 * week + 2, 7 * week + 7)
         self.client = Client(site.lab, APPLICATION, site.name)
         self.leak: Client | None = None
         self.faults: Faults = {}
@@ -72,7 +78,7 @@ class Schedule:
             self.leak.order(count=self.options.leaked_keys // len(self.leak_days), seconds=seconds)
         if day % 7 == 0:
             self.begin_week(day // 7)
-        self.site.rotate_logs()
+        self.rotate_logs_or_cause_incident(day)
         if self.leak:
             self.leak.report()
             if day == self.leak_days[-1] or not self.client.is_done_within(LEAK_PATIENCE_SECONDS):
@@ -87,8 +93,25 @@ class Schedule:
         self.record(day, self.client.report())
         time.sleep(max(0, start + seconds - time.monotonic()))
 
+    def rotate_logs_or_cause_incident(self, day: int) -> None:
+        """During an incident, a host may have no room to rotate its logs or to renew certificates."""
+        incident = next((it for it in self.incidents if day in self.spans[it.name]), None)
+        if incident is None or not isinstance(self.site, EtcdSite):
+            self.site.rotate_logs()
+            return
+        days = self.spans[incident.name]
+        if day == days[0]:
+            self.renewals.pause()
+            incident.begin()
+        elif day == days[1]:
+            await_symptom(self.site, incident)
+        elif day == days[-1]:
+            time.sleep(self.options.day_seconds)
+            incident.end()
+            self.renewals.resume()
+
     def record(self, day: int, report: Report) -> None:
-        sample: Sample = {}
+        sample: Sample = self.site.history()
         for machine in self.site.machines:
             for quantity, value in machine.sample().items():
                 sample.setdefault(quantity, {})[machine.name] = value

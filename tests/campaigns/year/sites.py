@@ -2,6 +2,7 @@
 
 import base64
 import json
+import re
 from collections import Counter
 
 from harness import figure, say, wait_for
@@ -44,6 +45,25 @@ class EtcdSite:
         for member in self.members:
             member.run("logrotate --force /etc/logrotate.d/gryadka-etcd")
 
+    def metrics(self, member: Machine) -> dict[str, float]:
+        """Those without labels. A member that is not running has none."""
+        files = "--cacert ca.pem --cert root.pem --key root.key"
+        command = f"curl -fsS -m 10 {files} https://10.77.0.{member.host}:2379/metrics"
+        text = self.lab.attempt(OPERATOR, ETCD_SHELL + command).stdout
+        return {name: float(it) for name, it in re.findall(r"^(\w+) (\S+)$", text, re.MULTILINE)}
+
+    def history(self) -> dict[str, dict[str, float]]:
+        """How far back undo can reach, according to the member that no incident strikes."""
+        if not (metrics := self.metrics(self.members[2])):
+            return {}
+        current, compacted = (
+            metrics[f"etcd_debugging_mvcc_{it}_revision"] for it in ("current", "compact")
+        )
+        return {
+            "window": {"oldest": metrics.get("gryadka_v3_history_age_seconds", 0)},
+            "revisions": {"kept": current - compacted},
+        }
+
     def keys(self, host: int) -> dict[str, tuple[int, str, int, int]]:
         command = f"ETCDCTL_ENDPOINTS=10.77.0.{host}:2379 etcdctl get --prefix /app/ -w json"
         return {
@@ -74,6 +94,7 @@ class EtcdSite:
         guides.restore_from_archive(self.lab)
         return {
             "lost or wrong writes": lost,
+            "rejections of the application": verdicts.rejections(seen["errors"]),
             "wrong watch events": verdicts.wrong_events(diary, seen["events"]),
             "leases that ended early or never": verdicts.wrong_sessions(seen["sessions"]),
             "keys that the archive restored wrongly": verdicts.differences(final, self.keys(1)),
@@ -114,6 +135,10 @@ class LocksSite:
 
     def rotate_logs(self) -> None:
         """The guide sets up only the journal, which rotates itself."""
+
+    def history(self) -> dict[str, dict[str, float]]:
+        """CASPaxos keeps none."""
+        return {}
 
     def judge(self, seen: Report, ordered: int) -> Faults:
         holds = [Hold.of(*it) for it in seen["holds"]]

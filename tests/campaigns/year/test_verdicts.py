@@ -42,6 +42,16 @@ class Writes(unittest.TestCase):
         for leak in (0, full, 0), (100, ["EOF"], 0), (100, full, 1):
             self.assertTrue(verdicts.wrong_leak(*leak))
 
+    def test_the_application_may_see_any_error_but_a_rejection(self) -> None:
+        self.assertFalse(verdicts.rejections(["EOF"]))
+        self.assertTrue(verdicts.rejections(["etcdserver: mvcc: database space exceeded"]))
+
+    def test_an_incident_leaves_the_history_as_long_as_it_was(self) -> None:
+        sawtooth, incident = [1000 - 20 * (day % 4) for day in range(30)], range(10, 15)
+        self.assertFalse(verdicts.shortened_history(sawtooth, incident))
+        for kept in [*sawtooth[:16], 500, *sawtooth[17:]], sawtooth[:10] + 20 * [None]:
+            self.assertTrue(verdicts.shortened_history(kept, incident))
+
     def test_an_unknown_increment_counts_at_most_once(self) -> None:
         self.assertFalse(verdicts.wrong_counts([1, None, 2, 4]))
         for counts in [1, 2, 2], [1, None, 1], [1, 3], [None, 2, 4], [None]:

@@ -11,6 +11,8 @@ TIME_FACTOR = 1.5
 # The shares of events and leases that compactions and failed requests may hide from the checks.
 UNSEEN_EVENTS = 0.01
 UNSEEN_LEASES = 0.05
+# Each compaction takes a sixteenth of the history, and daily samples may miss its low point.
+KEPT_HISTORY = 0.9
 
 
 class Life(NamedTuple):
@@ -81,6 +83,21 @@ def wrong_leak(keys: int, errors: Iterable[str], days_left: int) -> list[str]:
         f"the leak stalled the application, and was ended {days_left} days early": days_left,
     }
     return [fault for fault, holds in faults.items() if holds]
+
+
+def rejections(errors: Iterable[str]) -> list[str]:
+    """The application only overwrites its keys, so a leak beside it must not stop it."""
+    return [it for it in errors if "space exceeded" in it]
+
+
+def shortened_history(kept: Sequence[float | None], incident: range) -> list[str]:
+    """Compares the kept revisions from an incident to a week after it with the week before it."""
+    before = [it for it in kept[incident.start - 7 : incident.start] if it is not None]
+    after = [it for it in kept[incident.start : incident.stop + 7] if it is not None]
+    if not before or len(after) < len(incident):
+        return ["the history was not sampled"]
+    is_whole = min(after) >= KEPT_HISTORY * min(before)
+    return [] if is_whole else [f"the history fell from {min(before):g} to {min(after):g} revisions"]
 
 
 def wrong_counts(counts: Iterable[int | None]) -> list[str]:
