@@ -32,11 +32,13 @@ pub struct RoomReport {
     /// Its present budget for history.
     budget: Option<Budget>,
     restraint: u8,
+    /// The memory that its data takes.
+    data_bytes: Option<u64>,
 }
 
 impl From<MemoryReport> for RoomReport {
     fn from(memory: MemoryReport) -> RoomReport {
-        RoomReport { memory, budget: None, restraint: 0 }
+        RoomReport { memory, budget: None, restraint: 0, data_bytes: None }
     }
 }
 
@@ -141,6 +143,7 @@ impl Accountant {
             memory: MemoryReport { stage: account.stage as u8, top_bytes },
             budget: Some(account.present_budget()),
             restraint: account.asked_restraint() as u8,
+            data_bytes: Some(account.memory.holdings.data_bytes()),
         }
     }
 
@@ -162,6 +165,7 @@ impl Accountant {
         let quorum_stage = Stage::of_majority(stages);
         self.ledger.update(|account| {
             account.quorum_stage = quorum_stage;
+            account.note_data(reports.iter().map(|it| it.and_then(|it| it.data_bytes)));
             let restraint = reports.iter().flatten().map(|it| it.restraint).max();
             account.peer_restraint = Restraint::from_number(restraint.unwrap_or(0));
         });

@@ -134,12 +134,13 @@ impl Memory {
         }
     }
 
-    /// Gives the pool the size that the account leaves for it.
+    /// Gives the pool and the large requests the room that the account leaves for them.
     pub(crate) fn resize_pool(&self, memory: &room::Memory) {
         let [bytes, idle_bytes] = [memory.pool_bytes(), memory.idle_pool_bytes()]
             .map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         self.pool.resize(bytes, large_part(bytes));
         self.small_pages.resize(bytes / 2, bytes / 2);
+        self.requests.throttle(usize::try_from(memory.request_bytes()).unwrap_or(usize::MAX));
         self.largest_bytes.store(large_part(idle_bytes), Relaxed);
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);
     }

@@ -65,8 +65,6 @@ impl Context {
     fn update_account(&self, change: impl FnOnce(&mut Account)) -> Account {
         let account = self.accountant.ledger.update(change);
         self.memory().resize_pool(&account.memory);
-        // A write is copied several times on its way to the disk and to the other members.
-        self.memory().requests.set_throttled(account.stage >= Stage::Low);
         account
     }
 

@@ -1,6 +1,6 @@
 //! The use and the limits of one member.
 
-use crate::limit::{Limit, Resource, limit_of};
+use crate::limit::{Limit, Resource, limit_of, of_majority};
 use crate::memory::{Cause, Memory};
 use crate::restraint::Restraint;
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
@@ -40,6 +40,8 @@ pub struct Account {
     pub stage: Stage,
     /// The lowest stage that some majority of the members is within, if that is known.
     pub quorum_stage: Option<Stage>,
+    /// The memory that the data takes on a majority of the members, if that is known.
+    pub quorum_data_bytes: Option<u64>,
 }
 
 impl Account {
@@ -116,6 +118,27 @@ impl Account {
     pub fn fits_second_state(&self, state_bytes: u64) -> bool {
         let spare_percent = Stage::Exhausted.backstop_percent() - Stage::Exhausted.percent();
         state_bytes <= self.memory.bytes_at(spare_percent)
+    }
+
+    /// Whether a follower takes a snapshot of this size, given the size of one of its own data.
+    ///
+    /// Values stay on the disk, so the size says little about memory, and the other members' counts
+    /// are used instead. A member asks for those while its memory is low. Once that is exhausted,
+    /// only a clearly smaller state is its way back.
+    pub fn takes_snapshot(&self, snapshot_bytes: u64, own_snapshot_bytes: u64) -> bool {
+        let Memory { measurement, holdings, .. } = self.memory;
+        let most_bytes = self.memory.bytes_at(Stage::Exhausted.backstop_percent());
+        let room_bytes = most_bytes.saturating_sub(measurement.base_bytes);
+        let is_too_large = self.stage > Stage::Ample
+            && self.quorum_data_bytes > Some(room_bytes.max(holdings.data_bytes()));
+        !is_too_large
+            && (self.stage < Stage::Exhausted || snapshot_bytes < own_snapshot_bytes / 4 * 3)
+    }
+
+    /// Takes the memory that the data takes on each member. One that has not reported may have any.
+    pub fn note_data(&mut self, members: impl Iterator<Item = Option<u64>>) {
+        let bytes = of_majority(members.map(|bytes| bytes.or(Some(u64::MAX))));
+        self.quorum_data_bytes = bytes.filter(|bytes| *bytes < u64::MAX);
     }
 
     /// What takes the most memory.

@@ -6,7 +6,7 @@
 //! Neither depends on the traffic or on the measured memory.
 
 use crate::account::{Account, Usage};
-use crate::limit::{Resource, kept_bytes, own_budget};
+use crate::limit::{Resource, kept_bytes, of_majority, own_budget};
 
 /// The history that fits, for each of [`Resource::ALL`]. It is `None` where even no history would.
 pub type Budget = [Option<u64>; 3];
@@ -53,11 +53,4 @@ impl Account {
         }
         None
     }
-}
-
-/// The largest budget that a majority has.
-fn of_majority(budgets: impl Iterator<Item = Option<u64>>) -> Option<u64> {
-    let mut budgets = Vec::from_iter(budgets);
-    budgets.sort_unstable_by(|one, other| other.cmp(one));
-    *budgets.get(budgets.len() / 2)?
 }

@@ -96,6 +96,13 @@ pub fn own_budget(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> O
     usual.or_else(|| following?.history_budget(live_bytes))
 }
 
+/// The largest amount that a majority of the members has.
+pub fn of_majority(amounts: impl Iterator<Item = Option<u64>>) -> Option<u64> {
+    let mut amounts = Vec::from_iter(amounts);
+    amounts.sort_unstable_by(|one, other| other.cmp(one));
+    *amounts.get(amounts.len() / 2)?
+}
+
 fn percent_of(bytes: u64, percent: u64) -> u64 {
     (u128::from(bytes) * u128::from(percent) / 100) as u64
 }

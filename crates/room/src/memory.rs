@@ -9,6 +9,10 @@ const MIN_POOL_BYTES: u64 = 16 << 20;
 /// encoded copy. It holds the largest value together with its previous one.
 const SURE_RESPONSE_BYTES: u64 = 4 << 20;
 
+/// What a large write takes at its entry and at the leader, as a multiple of its size. That includes
+/// the copies which the allocator has not returned yet.
+const REQUEST_COPIES: u64 = 16;
+
 /// What the environment says about the memory of the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measurement {
@@ -41,6 +45,11 @@ impl Holdings {
     /// What only deletes can free.
     pub fn live_bytes(self) -> u64 {
         self.key_bytes + self.lease_bytes + self.ttl_bytes
+    }
+
+    /// The same with the history.
+    pub fn data_bytes(self) -> u64 {
+        self.live_bytes() + self.history_bytes
     }
 }
 
@@ -106,7 +115,7 @@ impl Memory {
 
     /// What the process holds for its data, by the counts.
     pub fn held_bytes(&self) -> u64 {
-        self.measurement.base_bytes + self.holdings.live_bytes() + self.holdings.history_bytes
+        self.measurement.base_bytes + self.holdings.data_bytes()
     }
 
     /// The same with the traffic. This is the figure to compare with the measurement.
@@ -140,6 +149,12 @@ impl Memory {
         let counted = self.idle_pool_bytes().saturating_sub(self.traffic.queued_bytes);
         let backstop = self.bytes_at(Stage::Exhausted.backstop_percent());
         counted.min(backstop.saturating_sub(self.unpooled_bytes())).max(self.min_pool_bytes())
+    }
+
+    /// Large requests wait while others of this total size are being served. Each is copied many
+    /// times on its way to the disk and to the other members, and those copies must fit the pool.
+    pub fn request_bytes(&self) -> u64 {
+        self.pool_bytes() / REQUEST_COPIES
     }
 
     /// The size up to which a response is served even if the pool is smaller. It then runs alone.

@@ -172,6 +172,22 @@ fn a_follower_falls_behind_only_if_the_others_can_do_without_it() {
 }
 
 #[test]
+fn a_snapshot_is_judged_by_the_memory_of_those_who_have_its_data() {
+    let takes = |own: u64, others: [Option<u64>; 2], snapshot_bytes| {
+        let members = others.into_iter().chain([Some(own)]).map(|it| Some(it? * UNIT));
+        let account = changed(holding(own, 0, 0), |it| it.note_data(members));
+        account.takes_snapshot(snapshot_bytes, 1000)
+    };
+    assert!(takes(850, [Some(1), Some(1)], 50_000), "it holds a few large values");
+    assert!(takes(850, [Some(960), Some(960)], 1200));
+    assert!(!takes(850, [Some(980), Some(980)], 10));
+    assert!(!takes(850, [Some(980), None], 1200));
+    assert!(takes(850, [Some(980), Some(500)], 1200), "one member is behind with more");
+    assert!(takes(850, [None, None], 1200));
+    assert!(takes(990, [Some(10), None], 700) && !takes(990, [Some(990), None], 1000));
+}
+
+#[test]
 fn the_cause_is_the_largest_part() {
     assert_eq!(holding(500, 300, 0).cause(), Cause::Keys);
     assert_eq!(holding(300, 500, 0).cause(), Cause::History);

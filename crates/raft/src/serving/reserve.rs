@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use identity::ReplicaId;
-use room::{Account, Cost, Effect, Role, Shortage, Source, Stage};
+use room::{Account, Cost, Effect, Role, Shortage, Source};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
@@ -59,22 +59,6 @@ fn costs_of(entries: &[Entry]) -> Vec<Cost> {
         }
     }
     costs
-}
-
-/// Whether a member whose own snapshot has `own_bytes` takes one of `total_bytes`. A clearly smaller
-/// state is always its way back. Once memory is tight, a larger one must fit in proportion.
-fn fits_snapshot(account: &Account, own_bytes: u64, total_bytes: u64) -> bool {
-    if account.stage < Stage::Tight || total_bytes < own_bytes / 4 * 3 {
-        return true;
-    }
-    let memory = account.memory;
-    let data_bytes = memory.holdings.live_bytes() + memory.holdings.history_bytes;
-    let limit_bytes =
-        memory.available_bytes().unwrap_or(u64::MAX) / 100 * Stage::Exhausted.percent();
-    let room_bytes = limit_bytes.saturating_sub(memory.measurement.base_bytes);
-    account.stage < Stage::Exhausted
-        && u128::from(data_bytes) * u128::from(total_bytes)
-            <= u128::from(room_bytes) * u128::from(own_bytes)
 }
 
 /// Permission to append a command, which may include a part of the reserve.
@@ -227,7 +211,7 @@ impl Replica {
 
     /// Whether a follower takes a snapshot of this size.
     pub(super) fn has_memory_for_snapshot(&self, total_bytes: u64) -> bool {
-        fits_snapshot(&self.state.disk().account(), self.own_snapshot_bytes(), total_bytes)
+        self.state.disk().account().takes_snapshot(total_bytes, self.own_snapshot_bytes())
     }
 
     /// About the size of a snapshot of this replica's state. Short rows take far more in the store.

@@ -48,9 +48,9 @@ impl Limit {
         lock(&self.0).used()
     }
 
-    /// See [`Scheduler::set_throttled`].
-    pub(crate) fn set_throttled(&self, is_throttled: bool) {
-        self.change(|scheduler| scheduler.set_throttled(is_throttled));
+    /// See [`Scheduler::throttle`].
+    pub(crate) fn throttle(&self, threshold: usize) {
+        self.change(|scheduler| scheduler.throttle(threshold));
     }
 
     /// See [`Scheduler::set_capacity`].

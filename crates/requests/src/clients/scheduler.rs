@@ -40,7 +40,8 @@ pub enum Claim {
 /// The state of one limit. `W` is the way to tell a waiting request.
 pub struct Scheduler<W> {
     capacity: usize,
-    is_throttled: bool,
+    /// The use above which nothing is granted.
+    threshold: usize,
     max_waiting: usize,
     used: usize,
     clock: u64,
@@ -58,7 +59,7 @@ impl<W> Scheduler<W> {
         let (clients, connections, client_order, connection_order, waiting) = Default::default();
         Scheduler {
             capacity,
-            is_throttled: false,
+            threshold: usize::MAX,
             max_waiting,
             used: 0,
             clock: 0,
@@ -74,10 +75,10 @@ impl<W> Scheduler<W> {
         self.used
     }
 
-    /// While it is throttled, nothing is granted as long as over a quarter is in use. So every amount
-    /// still gets its turn, but fewer are held at once.
-    pub fn set_throttled(&mut self, is_throttled: bool) {
-        self.is_throttled = is_throttled;
+    /// Grants nothing as long as more than `threshold` is in use. So every amount still gets its
+    /// turn, but fewer are held at once.
+    pub fn throttle(&mut self, threshold: usize) {
+        self.threshold = threshold;
     }
 
     /// Changes the capacity. What is held stays, and no request waits for more than there is.
@@ -98,7 +99,7 @@ impl<W> Scheduler<W> {
 
     /// The use above which nothing is granted.
     fn threshold(&self) -> usize {
-        if self.is_throttled { self.capacity / 4 } else { self.capacity }
+        self.threshold.min(self.capacity)
     }
 
     pub fn held_by(&self, client: u64) -> usize {

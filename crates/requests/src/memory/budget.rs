@@ -110,9 +110,9 @@ impl Budget {
         self.all.used() * UNIT_BYTES + self.charged_bytes.load(Relaxed)
     }
 
-    /// Makes large reservations wait sooner. The room for small messages stays.
-    pub fn set_throttled(&self, is_throttled: bool) {
-        self.all.set_throttled(is_throttled);
+    /// Makes reservations wait while more than this is reserved. The room for small messages stays.
+    pub(super) fn throttle(&self, bytes: usize) {
+        self.all.throttle(to_units(bytes).max(self.kept_units));
     }
 
     pub(super) fn has_waiters(&self) -> bool {

@@ -30,8 +30,7 @@ impl State {
 
     /// Begins to receive a snapshot. It stays packed unless its rows fit beside the present ones.
     pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
-        let holdings = self.holdings();
-        let state_bytes = holdings.live_bytes() + holdings.history_bytes;
+        let state_bytes = self.holdings().data_bytes();
         let fits = self.catch_up_limits().fits_second_state(state_bytes)
             && self.disk.account().fits_second_state(state_bytes);
         match fits && !self.is_being_replaced() {

@@ -175,7 +175,7 @@ fn a_small_request_gets_past_a_full_limit_even_beside_its_own_clients_connection
 fn a_throttled_limit_grants_any_amount_but_only_while_little_is_in_use() {
     let [first, second] = [1, 2].map(|client| holder(client, client));
     let mut scheduler = Scheduler::new(100, 10);
-    scheduler.set_throttled(true);
+    scheduler.throttle(25);
     assert!(scheduler.try_take(first, 60));
     scheduler.enqueue(second, 10, ());
     assert_eq!(scheduler.serve_next(), None);
@@ -183,6 +183,6 @@ fn a_throttled_limit_grants_any_amount_but_only_while_little_is_in_use() {
     scheduler.release(first, 35);
     assert_eq!(scheduler.serve_next(), Some((second, 10, ())));
     assert!(!scheduler.try_take(second, 10));
-    scheduler.set_throttled(false);
+    scheduler.throttle(usize::MAX);
     assert!(scheduler.try_take(second, 10));
 }
