@@ -146,6 +146,7 @@ fn only_a_full_majority_stops_growth_and_nothing_else_stops(protocol: Protocol) 
     wait_until("reads go on", || v2("GET", "old?quorum=true", "") == 200);
     wait_until("renewals go on", || v2("PUT", "lock", "refresh=true&ttl=600") == 200);
     wait_until("deletes go on", || [200, 404].contains(&v2("DELETE", "old", "")));
+    wait_until("a delete finds that a key is absent", || v2("DELETE", "absent", "") == 404);
     assert_eq!(get(&format!("{url}/health")).json()["memory"], "full");
     wait_until("status gives the reason", || {
         let shown = status(&cluster);

@@ -43,6 +43,13 @@ impl Round<'_> {
             let asking = self.work.waiting.len();
             self.work.phase = Phase::Reading(Reading { asking, ..Reading::default() });
             self.start(RegisterRequest::Read);
+        } else if is_full && self.work.failures > 0 && self.work.waiting.may_need_no_write() {
+            // Full acceptors reject the prepare for a key that they lack, so a delete of an absent
+            // key could never end. It changes nothing, and is then answered as a read (rule 10).
+            let asking = self.work.waiting.len();
+            let reading = Reading { asking, needs_absence: true, ..Reading::default() };
+            self.work.phase = Phase::Reading(reading);
+            self.start(RegisterRequest::Read);
         } else if self.context.large_keys.needs_probe(self.key) {
             // This read answers no command.
             self.work.phase = Phase::Reading(Reading::default());
@@ -252,7 +259,16 @@ impl Round<'_> {
             return self.begin();
         }
         let is_chosen = accept.is_met_by(&reading.holders);
-        if (is_newest_seen && is_chosen) || context.is_planted(Bug::ReadsFromOne) {
+        if is_newest_seen && is_chosen && reading.needs_absence {
+            let asking = reading.asking;
+            if reading.highest.is_zero() && work.waiting.answer_for_absent_key(asking, context) {
+                return self.succeed();
+            }
+            return self.begin_change();
+        }
+        if (is_newest_seen && is_chosen)
+            || (context.is_planted(Bug::ReadsFromOne) && !reading.needs_absence)
+        {
             let Version { record, annotation } = match reading.highest.is_zero() {
                 true => Version::new(context.floor.record(), None),
                 false => std::mem::take(&mut reading.version),

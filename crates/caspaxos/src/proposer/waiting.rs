@@ -269,6 +269,31 @@ impl Waiting {
         self.0.iter().all(|pending| pending.submission.is_read())
     }
 
+    /// Whether they leave no trace unless they change the record: each is a client's, has not been
+    /// tried, and has no request ID to remember.
+    pub fn may_need_no_write(&self) -> bool {
+        self.0.iter().all(|pending| {
+            matches!(pending.asker, Asker::Client(_))
+                && pending.is_untried()
+                && pending.submission.id_to_remember().is_none()
+        })
+    }
+
+    /// Answers the first ones if none of them changes a key that has no register.
+    pub fn answer_for_absent_key(&mut self, count: usize, context: &mut Context) -> bool {
+        self.check_restore_mark(context);
+        let mut absent = Version::new(context.floor.record(), None);
+        let index = absent.record.modified_index.max(context.index_floor) + 1;
+        let apply =
+            |pending: &mut Pending| pending.apply(&mut absent, index, Ballot::ZERO, context);
+        let outcomes = Vec::from_iter(self.0.iter_mut().take(count).map(apply));
+        let is_unchanged = outcomes.iter().all(|outcome| outcome.before == outcome.after);
+        if is_unchanged {
+            self.answer_first(outcomes.into_iter(), context);
+        }
+        is_unchanged
+    }
+
     /// Whether one of them ends or renews a TTL, or is another task of the proposer itself.
     pub fn has_urgent(&self) -> bool {
         self.0.iter().any(|pending| {

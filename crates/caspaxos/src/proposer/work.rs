@@ -98,6 +98,8 @@ impl Work {
 pub struct Reading {
     /// How many of the waiting commands the read will answer.
     pub asking: usize,
+    /// Whether those are changes, which it can answer only if the key has no register.
+    pub needs_absence: bool,
     /// Who has answered.
     pub answered: Acceptors,
     /// The highest ballot that was reported.
@@ -143,8 +145,15 @@ impl Reading {
     pub fn only(&self, ballot: Ballot, version: Version) -> Reading {
         let holders = self.outdated.iter().filter(|(it, _)| *it == ballot);
         let holders: Acceptors = holders.map(|(_, id)| id.clone()).collect();
-        let (asking, answered) = (self.asking, holders.clone());
-        Reading { asking, answered, highest: ballot, version, holders, ..Reading::default() }
+        Reading {
+            asking: self.asking,
+            needs_absence: self.needs_absence,
+            answered: holders.clone(),
+            highest: ballot,
+            version,
+            holders,
+            ..Reading::default()
+        }
     }
 
     /// Whether an accept quorum may yet turn out to hold the highest value.

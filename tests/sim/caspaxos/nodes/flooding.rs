@@ -130,7 +130,9 @@ impl Flood {
             if self.outcome(id).is_some() {
                 self.served_at[at] = self.steps;
             } else if self.steps > self.served_at[at] + PATIENCE_STEPS {
-                return Err(format!("the modest client cannot {what}"));
+                let accounts =
+                    Vec::from_iter(self.nodes.iter().map(|it| it.context.accountant.account()));
+                return Err(format!("the modest client cannot {what}: {accounts:?}"));
             }
         }
         self.disturb();
