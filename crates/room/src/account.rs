@@ -131,8 +131,9 @@ impl Account {
         let room_bytes = most_bytes.saturating_sub(measurement.base_bytes);
         let is_too_large = self.stage > Stage::Ample
             && self.quorum_data_bytes > Some(room_bytes.max(holdings.data_bytes()));
-        !is_too_large
-            && (self.stage < Stage::Exhausted || snapshot_bytes < own_snapshot_bytes / 4 * 3)
+        let is_smaller = snapshot_bytes < own_snapshot_bytes / 4 * 3
+            || self.quorum_data_bytes.is_some_and(|bytes| bytes < holdings.data_bytes() / 4 * 3);
+        !is_too_large && (self.stage < Stage::Exhausted || is_smaller)
     }
 
     /// Takes the memory that the data takes on each member. One that has not reported may have any.

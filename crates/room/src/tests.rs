@@ -184,6 +184,7 @@ fn a_snapshot_is_judged_by_the_memory_of_those_who_have_its_data() {
     assert!(!takes(850, [Some(980), None], 1200));
     assert!(takes(850, [Some(980), Some(500)], 1200), "one member is behind with more");
     assert!(takes(850, [None, None], 1200));
+    assert!(takes(990, [Some(10), Some(10)], 50_000), "only large values are left");
     assert!(takes(990, [Some(10), None], 700) && !takes(990, [Some(990), None], 1000));
 }
 

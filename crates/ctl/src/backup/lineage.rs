@@ -31,6 +31,13 @@ pub async fn has_same_id(plan: &Plan, target: &Target<'_>) -> Option<bool> {
     None
 }
 
+/// The error if the ID is needed and [`has_same_id`] could not read it.
+pub fn unread_id() -> ControlError {
+    ControlError::NotNow(
+        "the cluster's ID could not be read, so no key was written; try again".into(),
+    )
+}
+
 /// The highest revision that clients may have seen. A `bump` is the operator's word that there were
 /// that many revisions after the backup.
 pub fn highest_seen(plan: &Plan, bump: Option<u64>) -> i64 {
@@ -48,10 +55,7 @@ pub async fn is_own(
     let is_identified = match plan.origin.cluster_id.as_deref() {
         // Without an ID, only the comparison of all keys at the same revision is proof.
         Some(SNAPSHOT_ID) => history.oldest() <= plan.saved_revision,
-        _ => has_same_id(plan, target).await.ok_or_else(|| {
-            let why = "the cluster's ID could not be read, so no key was written; try again";
-            ControlError::NotNow(why.into())
-        })?,
+        _ => has_same_id(plan, target).await.ok_or_else(unread_id)?,
     };
     if !is_identified || highest_seen(plan, bump) > history.revision {
         return Ok(false);

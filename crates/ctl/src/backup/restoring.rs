@@ -225,11 +225,14 @@ impl Restore<'_> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let Target { endpoints, pin } = &self.target;
         let origin = &self.plan.origin;
+        let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
         // Lines do not name their cluster. Merging them is how part of a backup is put back.
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
-            || lineage::has_same_id(&self.plan, &self.target).await == Some(true);
-        let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
+            || match lineage::has_same_id(&self.plan, &self.target).await {
+                None if merges_v3 && self.status.is_some() => return Err(lineage::unread_id()),
+                is_same => is_same == Some(true),
+            };
         if merges_v3 && !is_same && !self.plan.is_partial() {
             warn(
                 "warning: the backup is not known to come from this cluster, and a merge ends no \

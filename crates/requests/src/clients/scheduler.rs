@@ -124,12 +124,18 @@ impl<W> Scheduler<W> {
     /// Takes a small amount from a `reserve` beyond the capacity, whoever waits. The less a client holds,
     /// the more of the reserve it may use, so the last of it stays for the lightest. For the client
     /// that holds the majority, that applies to its connections and to half of the reserve.
+    ///
+    /// Under a throttle, the reserve begins at its threshold. Borrowers could stay above that for
+    /// ever, so they do not pass a waiter there.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
+        if self.threshold < self.used.min(self.capacity) && self.first().is_some() {
+            return false;
+        }
         let (held, reserve) = match self.held_by(holder.client) {
             held if 2 * held > self.used => (self.holdings(holder, holder).0, reserve / 2),
             held => (held, reserve),
         };
-        let overdraft = (self.used + amount).saturating_sub(self.capacity);
+        let overdraft = (self.used + amount).saturating_sub(self.threshold());
         let fits = overdraft + 2 * (held + amount) <= reserve;
         if fits {
             self.take(holder, amount);

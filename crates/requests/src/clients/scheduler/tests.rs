@@ -186,3 +186,19 @@ fn a_throttled_limit_grants_any_amount_but_only_while_little_is_in_use() {
     scheduler.throttle(usize::MAX);
     assert!(scheduler.try_take(second, 10));
 }
+
+#[test]
+fn borrowers_neither_pass_a_throttle_by_much_nor_starve_its_waiter() {
+    let mut scheduler = Scheduler::new(1000, 10);
+    scheduler.throttle(100);
+    (0..50).for_each(|client| _ = scheduler.try_borrow(holder(client, client), 10, 100));
+    assert_eq!(scheduler.used(), 180);
+    let large = holder(99, 99);
+    scheduler.enqueue(large, 500, ());
+    for client in 0..8 {
+        assert_eq!(scheduler.serve_next(), None);
+        assert!(!scheduler.try_borrow(holder(50, 50), 10, 100));
+        scheduler.release(holder(client, client), 10);
+    }
+    assert_eq!(scheduler.serve_next(), Some((large, 500, ())));
+}
