@@ -1,30 +1,36 @@
 """Other programs that take one member's disk or memory for a few days."""
 
 import re
+import time
 
-from harness import wait_for
 from year.machines import MEMORY_MIB, MIB, Machine
-from year.sites import EtcdSite
 
 # What the other program leaves to the kernel and to the page cache, so that nothing is killed.
-SPARED_MIB = 40
+SPARED_MIB = 36
+# A member sees a change in its limits within this time.
+NOTICE_SECONDS = 3
 
 
 class FullDisk:
-    name, symptom = "full disk", "gryadka_disk_full"
+    name = "full disk"
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
 
     def begin(self) -> None:
-        self.machine.run("fallocate -l $(df -B1 --output=avail /var | tail -1) /var/other.log")
+        # The call fails, but keeps the space that it has got.
+        self.machine.run(f"! fallocate -l {self.machine.disk_mib}M /var/other.log")
+        time.sleep(NOTICE_SECONDS)
+
+    def is_felt(self, metrics: dict[str, float]) -> bool:
+        return bool(metrics.get("gryadka_disk_full"))
 
     def end(self) -> None:
         self.machine.run("rm /var/other.log")
 
 
 class FullMemory:
-    name, symptom = "full memory", "gryadka_memory_low"
+    name = "full memory"
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
@@ -34,14 +40,18 @@ class FullMemory:
         held = sum(map(int, re.findall(r"^total_(?:rss|shmem) (\d+)", statistics, re.MULTILINE)))
         taken = (MEMORY_MIB - SPARED_MIB) * MIB - held
         self.machine.run(f"mount -t tmpfs -o size={taken} other /mnt; fallocate -l {taken} /mnt/other")
+        time.sleep(NOTICE_SECONDS)
+
+    def is_felt(self, metrics: dict[str, float]) -> bool:
+        """Whether the member would discard history if it judged by its own host alone."""
+        live, history, target = (
+            metrics.get(f'gryadka_room_{it}_bytes{{limit="memory"}}', 0)
+            for it in ("live", "history", "target")
+        )
+        return live + history > target
 
     def end(self) -> None:
         self.machine.run("umount /mnt")
 
 
 Incident = FullDisk | FullMemory
-
-
-def await_symptom(site: EtcdSite, incident: Incident) -> None:
-    """An incident that the member does not feel would prove nothing."""
-    wait_for(incident.symptom, lambda: site.metrics(incident.machine).get(incident.symptom), 1, 60)

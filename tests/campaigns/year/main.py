@@ -70,6 +70,7 @@ def judge(site: Site, schedule: Schedule) -> Faults:
     }
     return {
         **cuts,
+        "incidents that no member felt": sorted(schedule.unfelt),
         "quantities that did not level off": judge_levels(site, schedule.samples),
         "unexpected exits": verdicts.unexpected_exits(lives),
         **schedule.faults,

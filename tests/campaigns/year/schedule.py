@@ -9,7 +9,7 @@ from harness import figure, p99, say
 from hosts.guides import OPERATOR
 from year.certificates import Renewals
 from year.clients import Client, Report
-from year.incidents import FullDisk, FullMemory, Incident, await_symptom
+from year.incidents import FullDisk, FullMemory, Incident
 from year.sites import EtcdSite, Faults, Site
 from year.verdicts import wrong_leak
 
@@ -36,8 +36,9 @@ class Schedule:
         self.incidents: list[Incident] = []
         if site.name == "etcd":
             self.incidents = [FullDisk(site.members[1]), FullMemory(site.members[0])]
-        for incident, week in zip(self.incidents, (self.outage - 5, self.outage - 2), strict=False):
+        for incident, week in zip(self.incidents, (self.weeks // 10, self.weeks // 10 + 3), strict=False):
             self.spans[incident.name] = range(7 * week + 2, 7 * week + 7)
+        self.unfelt = {it.name for it in self.incidents}
         self.client = Client(site.lab, APPLICATION, site.name)
         self.leak: Client | None = None
         self.faults: Faults = {}
@@ -103,12 +104,14 @@ class Schedule:
         if day == days[0]:
             self.renewals.pause()
             incident.begin()
-        elif day == days[1]:
-            await_symptom(self.site, incident)
-        elif day == days[-1]:
+        # An incident that the member does not feel would prove nothing.
+        if incident.is_felt(self.site.metrics(incident.machine)):
+            self.unfelt.discard(incident.name)
+        if day == days[-1]:
             time.sleep(self.options.day_seconds)
             incident.end()
             self.renewals.resume()
+            say(f"the {incident.name} ends on day {day}; felt: {incident.name not in self.unfelt}")
 
     def record(self, day: int, report: Report) -> None:
         sample: Sample = self.site.history()

@@ -46,11 +46,11 @@ class EtcdSite:
             member.run("logrotate --force /etc/logrotate.d/gryadka-etcd")
 
     def metrics(self, member: Machine) -> dict[str, float]:
-        """Those without labels. A member that is not running has none."""
+        """A member that is not running has none."""
         files = "--cacert ca.pem --cert root.pem --key root.key"
         command = f"curl -fsS -m 10 {files} https://10.77.0.{member.host}:2379/metrics"
         text = self.lab.attempt(OPERATOR, ETCD_SHELL + command).stdout
-        return {name: float(it) for name, it in re.findall(r"^(\w+) (\S+)$", text, re.MULTILINE)}
+        return {name: float(it) for name, it in re.findall(r"^(\w\S*) (\S+)$", text, re.MULTILINE)}
 
     def history(self) -> dict[str, dict[str, float]]:
         """How far back undo can reach, according to the member that no incident strikes."""
