@@ -17,7 +17,6 @@ class Renewals:
         self.lab, self.renew, self.period = lab, renew, period
         self.hosts_up = threading.Lock()
         self.ending = threading.Event()
-        self.is_paused = False
         self.expiries: list[float] = []
         # The generations of certificates that a member has rejected as expired.
         self.expired = 0
@@ -34,15 +33,6 @@ class Renewals:
         )
         self.expiries.append(time.time() + lifetime + 1)
 
-    def pause(self) -> None:
-        """Renews now, and then not until `resume`."""
-        with self.hosts_up:
-            self.issue()
-            self.is_paused = True
-
-    def resume(self) -> None:
-        self.is_paused = False
-
     def is_rejected(self, generation: int) -> bool:
         command = f"curl -sS -m 5 --cacert ca.pem --cert app-{generation}.pem https://10.77.0.3:2379"
         done = self.lab.attempt(OPERATOR, "cd /shared; " + command)
@@ -52,7 +42,7 @@ class Renewals:
     def run(self) -> None:
         while not self.ending.wait(2):
             with self.hosts_up:
-                if time.time() >= self.due and not self.is_paused:
+                if time.time() >= self.due:
                     self.issue()
-                if self.expired < len(self.expiries) and time.time() > self.expiries[self.expired]:
+                if time.time() > self.expiries[self.expired]:
                     self.expired += self.is_rejected(self.expired)

@@ -1,14 +1,11 @@
-"""Other programs that take one member's disk or memory for a few days."""
+"""Other programs that take one member's disk or memory for a while."""
 
 import re
-import time
 
 from year.machines import MEMORY_MIB, MIB, Machine
 
 # What the other program leaves to the kernel and to the page cache, so that nothing is killed.
 SPARED_MIB = 36
-# A member sees a change in its limits within this time.
-NOTICE_SECONDS = 3
 
 
 class FullDisk:
@@ -20,7 +17,6 @@ class FullDisk:
     def begin(self) -> None:
         # The call fails, but keeps the space that it has got.
         self.machine.run(f"! fallocate -l {self.machine.disk_mib}M /var/other.log")
-        time.sleep(NOTICE_SECONDS)
 
     def is_felt(self, metrics: dict[str, float]) -> bool:
         return bool(metrics.get("gryadka_disk_full"))
@@ -40,7 +36,6 @@ class FullMemory:
         held = sum(map(int, re.findall(r"^total_(?:rss|shmem) (\d+)", statistics, re.MULTILINE)))
         taken = (MEMORY_MIB - SPARED_MIB) * MIB - held
         self.machine.run(f"mount -t tmpfs -o size={taken} other /mnt; fallocate -l {taken} /mnt/other")
-        time.sleep(NOTICE_SECONDS)
 
     def is_felt(self, metrics: dict[str, float]) -> bool:
         """Whether the member would discard history if it judged by its own host alone."""

@@ -16,6 +16,7 @@ from year.verdicts import wrong_leak
 APPLICATION, LEAKER = 5, 6
 # A leak that stops the application also stops the calendar, so it is then ended, as a fault.
 LEAK_PATIENCE_SECONDS = 60
+INCIDENT_SECONDS = 30
 # A day's measurements, by quantity and then by the name of a line in its plot.
 Sample = dict[str, dict[str, float]]
 
@@ -37,7 +38,7 @@ class Schedule:
         if site.name == "etcd":
             self.incidents = [FullDisk(site.members[1]), FullMemory(site.members[0])]
         for incident, week in zip(self.incidents, (self.weeks // 10, self.weeks // 10 + 3), strict=False):
-            self.spans[incident.name] = range(7 * week + 2, 7 * week + 7)
+            self.spans[incident.name] = range(7 * week + 2, 7 * week + 3)
         self.unfelt = {it.name for it in self.incidents}
         self.client = Client(site.lab, APPLICATION, site.name)
         self.leak: Client | None = None
@@ -79,7 +80,10 @@ class Schedule:
             self.leak.order(count=self.options.leaked_keys // len(self.leak_days), seconds=seconds)
         if day % 7 == 0:
             self.begin_week(day // 7)
-        self.rotate_logs_or_cause_incident(day)
+        self.site.rotate_logs()
+        for incident in self.incidents:
+            if day in self.spans[incident.name] and isinstance(self.site, EtcdSite):
+                self.cause(incident, self.site)
         if self.leak:
             self.leak.report()
             if day == self.leak_days[-1] or not self.client.is_done_within(LEAK_PATIENCE_SECONDS):
@@ -94,24 +98,17 @@ class Schedule:
         self.record(day, self.client.report())
         time.sleep(max(0, start + seconds - time.monotonic()))
 
-    def rotate_logs_or_cause_incident(self, day: int) -> None:
-        """During an incident, a host may have no room to rotate its logs or to renew certificates."""
-        incident = next((it for it in self.incidents if day in self.spans[it.name]), None)
-        if incident is None or not isinstance(self.site, EtcdSite):
-            self.site.rotate_logs()
-            return
-        days = self.spans[incident.name]
-        if day == days[0]:
-            self.renewals.pause()
+    def cause(self, incident: Incident, site: EtcdSite) -> None:
+        """It lasts by the clock, because a full member slows the calendar down."""
+        with self.renewals.hosts_up:
             incident.begin()
-        # An incident that the member does not feel would prove nothing.
-        if incident.is_felt(self.site.metrics(incident.machine)):
-            self.unfelt.discard(incident.name)
-        if day == days[-1]:
-            time.sleep(self.options.day_seconds)
+            end = time.monotonic() + INCIDENT_SECONDS
+            while time.monotonic() < end:
+                time.sleep(3)
+                if incident.is_felt(site.metrics(incident.machine)):
+                    self.unfelt.discard(incident.name)
             incident.end()
-            self.renewals.resume()
-            say(f"the {incident.name} ends on day {day}; felt: {incident.name not in self.unfelt}")
+        say(f"the {incident.name} has ended; the member felt it: {incident.name not in self.unfelt}")
 
     def record(self, day: int, report: Report) -> None:
         sample: Sample = self.site.history()

@@ -94,7 +94,7 @@ def shortened_history(kept: Sequence[float | None], incident: range) -> list[str
     """Compares the kept revisions from an incident to a week after it with the week before it."""
     before = [it for it in kept[incident.start - 7 : incident.start] if it is not None]
     after = [it for it in kept[incident.start : incident.stop + 7] if it is not None]
-    if not before or len(after) < len(incident):
+    if not before or not after:
         return ["the history was not sampled"]
     is_whole = min(after) >= KEPT_HISTORY * min(before)
     return [] if is_whole else [f"the history fell from {min(before):g} to {min(after):g} revisions"]
