@@ -229,6 +229,29 @@ async fn the_mode_fit_takes_overwrites_while_it_rejects_new_keys() {
 }
 
 #[tokio::test]
+async fn a_client_that_overwrote_its_keys_while_there_was_room_is_not_taken_for_the_flood() {
+    crate::support::deadlines::lengthen();
+    let cluster = start(Protocol::Raft, 1, 96 << 10, Some(json!({ "mode": "fit" })));
+    let [application, flooder] = [connect(&cluster).await, connect(&cluster).await];
+    let name = |name: String| put_of(name + &"x".repeat(4000));
+    for _ in 0..1000 {
+        application.call(name("own".into())).await.unwrap();
+    }
+    let mut number = 0;
+    while flooder.call(name(format!("{number}{}", "x".repeat(26_000)))).await.is_ok() {
+        number += 1;
+        assert!(number < 4000, "the keys alone exceed the limit");
+        // On a busy machine, the flood must not outrun the measurements.
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+    let began = Instant::now();
+    while let Err(error) = application.call(put_of("new")).await {
+        assert!(began.elapsed() < TIMEOUT, "{error}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test]
 async fn periodic_compaction_runs_although_no_process_lives_for_the_retention() {
     let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "retention": "5s" })));
     let client = connect(&cluster).await;

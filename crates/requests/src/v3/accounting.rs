@@ -2,7 +2,7 @@
 
 use etcd_proto::Error;
 use mvcc::{Command, Proposal, Status};
-use room::{Account, Cost, Role, Shortage, Stage, Usage};
+use room::{Account, Cost, Role, Shortage, Usage};
 
 use super::{V3, v3_error};
 
@@ -38,12 +38,9 @@ impl V3 {
         self.context().accountant.admit(self.cost_of(command)).map_err(v3_error)
     }
 
-    /// What a command needs of the memory. Its keys are looked up only once that can matter.
+    /// What a command needs of the memory. An overwrite must never count as a new key, because its
+    /// client would then rank among those that add the most.
     fn cost_of(&self, command: &Command) -> Cost {
-        let account = self.context().accountant.account();
-        if account.stage == Stage::Ample && !account.limits_clients() {
-            return command.cost(&mut |_| None);
-        }
         let moment = self.replica().state().pin_v3();
         let mut lookups = 0;
         command.cost(&mut |key| {
