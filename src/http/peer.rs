@@ -16,6 +16,7 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use requests::clients::{Grant, Holder};
 use requests::context::context;
 use requests::{clocks, shard_of};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
@@ -25,7 +26,7 @@ use crate::caspaxos::{AcceptorId, Call};
 use crate::chaos::Chaos;
 use crate::identity::FeatureLevel;
 use crate::operations::AcceptorAdmin;
-use crate::raft::ReplicaId;
+use crate::raft::{self, Message, ReplicaId};
 use crate::rpc::{
     Batch, BatchCalls, BatchReplies, CHECK_DEPLOYMENTS, Held, MAX_OVERSIZED_BYTES,
     MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER,
@@ -241,10 +242,22 @@ async fn serve(
         }
         BatchCalls::Replica { from, to, calls } => {
             let replica = wanted("replica", &to, &state.replica, &sender, &state.node)?;
+            let _turn = await_turn_of_renewals(from, &calls).await;
             let served = replica.send(ServeReplica { from, calls, held }).await;
             served.ok().map(BatchReplies::Replica)
         }
     })
+}
+
+/// Waits until there is memory for the renewals among the calls. Members take turns.
+async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Grant> {
+    let renews = |it: &&Message| match &it.call {
+        raft::Call::Execute { command, .. } => command.is_renewal(),
+        _ => false,
+    };
+    let count = Some(calls.iter().filter(renews).count()).filter(|count| *count > 0)?;
+    let holder = Holder { client: from, connection: from };
+    context().forwarded_renewals.take_for(holder, count).await.ok()
 }
 
 /// The actor that a sender wants, if it is the one that runs here.

@@ -55,13 +55,13 @@ pub struct Admitter {
 impl Admitter {
     pub fn new(context: Arc<Context>) -> Arc<Admitter> {
         Arc::new(Admitter {
-            context,
-            commands: Limit::new(MAX_COMMANDS),
-            refreshes: Limit::new(MAX_COMMANDS),
-            values: AdmissionLimit::default(),
+            commands: context.calls.track(Limit::new(MAX_COMMANDS)),
+            refreshes: context.calls.track(Limit::new(MAX_COMMANDS)),
+            values: AdmissionLimit::tracked_by(&context.calls),
             listings: Limit::new(MAX_LISTINGS),
             queue: Queue::new("requests in flight".into()),
             is_closed: AtomicBool::new(false),
+            context,
         })
     }
 

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::clients::{Limit, Rejected};
-use crate::memory::SMALL_BYTES;
+use crate::memory::{Calls, SMALL_BYTES};
 
 /// The bytes of values under way. Clones share it.
 #[derive(Clone, Default)]
@@ -99,6 +99,12 @@ impl AdmissionLimit {
             }
             released.await;
         }
+    }
+
+    /// A limit whose waiting values count among a node's calls.
+    pub(crate) fn tracked_by(calls: &Calls) -> Self {
+        let lines = [1, 1].map(|capacity| calls.track(Limit::new(capacity)));
+        AdmissionLimit(Arc::new(Shared { lines, ..Shared::default() }))
     }
 
     fn line(bytes: usize) -> usize {

@@ -16,7 +16,7 @@ use crate::clients::{Limit, Registry, SlowLog};
 use crate::clocks::Clocks;
 use crate::distances::Distances;
 use crate::environment::{Environment, System};
-use crate::memory::{self, Memory};
+use crate::memory::{self, Calls, Memory};
 
 /// How long a command may take by default, and at most.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
@@ -47,6 +47,9 @@ pub struct Context {
     pub distances: Distances,
     memory: OnceLock<Memory>,
     pub accountant: Accountant,
+    pub calls: Calls,
+    /// The renewals that other members have forwarded. Those may have far more memory.
+    pub forwarded_renewals: Limit,
     /// The watchers of all APIs.
     pub watchers: Limit,
     /// gRPC streams and waiting calls.
@@ -76,7 +79,10 @@ pub struct Settings {
 
 impl Context {
     pub fn new(environment: Arc<dyn Environment>) -> Arc<Context> {
+        let calls = Calls::default();
         Arc::new(Context {
+            forwarded_renewals: calls.track(Limit::with_unbounded_queue(u32::MAX as usize)),
+            calls,
             clocks: Clocks::new(environment.clone()),
             environment,
             settings: Settings::default(),

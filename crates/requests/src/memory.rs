@@ -12,6 +12,7 @@
 //! several takes them in the order requests, responses, listings, pool. So waiting cannot deadlock.
 
 mod budget;
+mod calls;
 pub(crate) mod machine;
 pub(crate) mod meter;
 mod outgoing;
@@ -31,6 +32,7 @@ use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 pub use self::budget::{Budget, Reservation};
+pub use self::calls::Calls;
 pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
 pub use self::read_steps::Encoding;
@@ -38,7 +40,7 @@ pub use self::spool::Spool;
 use crate::clients::Registry;
 
 /// Messages up to this size need no reservation, so that large ones cannot keep them out. The
-/// limits on connections and calls bound them.
+/// limits on connections and on [`Calls`] bound them.
 pub const SMALL_BYTES: usize = 16 << 10;
 /// How long a v3 response may wait for memory. A client's own deadline ends the wait earlier.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);

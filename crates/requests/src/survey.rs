@@ -23,7 +23,8 @@ impl Context {
     pub fn measure_memory(&self) -> Account {
         let measurement = self.environment.memory();
         let connection_bytes = self.clients.connection_count() as u64 * CONNECTION_BYTES;
-        let traffic = Traffic { connection_bytes, ..self.memory().traffic() };
+        let mut traffic = Traffic { connection_bytes, ..self.memory().traffic() };
+        traffic.queued_bytes += self.calls.bytes();
         self.update_account(|account| {
             account.memory.measurement = measurement.unwrap_or(account.memory.measurement);
             account.memory.traffic = traffic;
@@ -65,6 +66,7 @@ impl Context {
     fn update_account(&self, change: impl FnOnce(&mut Account)) -> Account {
         let account = self.accountant.ledger.update(change);
         self.memory().resize_pool(&account.memory);
+        self.calls.fit(account.memory.pool_bytes());
         account
     }
 

@@ -3,7 +3,10 @@
 use bytes::Bytes;
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::watch_request::RequestUnion;
-use etcd_proto::{LeaseLeasesRequest, LeaseTimeToLiveRequest, WatchCreateRequest, WatchRequest};
+use etcd_proto::{
+    LeaseKeepAliveRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, WatchCreateRequest,
+    WatchRequest,
+};
 use futures::future::join_all;
 use prost::Message;
 
@@ -90,6 +93,33 @@ async fn watchers_that_reconnect_together_take_turns_and_then_hold_no_buffers() 
         process_status(&mut cluster, "RssAnon") < idle_kib + WATCHERS * 56
     });
     drop(watchers);
+}
+
+#[tokio::test]
+async fn a_storm_of_renewals_at_a_follower_takes_turns() {
+    const LIMIT_KIB: u64 = 64 << 10;
+    const RENEWALS: usize = 10_000;
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 3, LIMIT_KIB, None);
+    while cluster.leader() == Some(0) {
+        cluster.kill(0);
+        wait_until("another leads", || put(&format!("{}/k", cluster.url(1)), b"v").status == 204);
+        cluster.launch(0);
+        cluster.wait_ready(0);
+    }
+    let client = connect(&cluster).await;
+    let id = client.call(LeaseGrantRequest { id: 0, ttl: 3600 }).await.unwrap().id;
+    let renew = async |_| {
+        let mut stream = client.open(LeaseKeepAliveRequest { id }).await.unwrap();
+        for _ in 1..RENEWALS {
+            stream.send(LeaseKeepAliveRequest { id }).await.unwrap();
+        }
+        for _ in 0..RENEWALS {
+            assert_eq!(stream.next().await.unwrap().ttl, 3600);
+        }
+    };
+    join_all((0..2).map(renew)).await;
+    assert_never_exceeded(&mut cluster, LIMIT_KIB);
 }
 
 /// Opens a watch of the history of `k/` whose events are never read.

@@ -58,6 +58,16 @@ impl Limit {
         self.change(|scheduler| scheduler.set_capacity(capacity));
     }
 
+    /// See [`Scheduler::narrow`].
+    pub(crate) fn narrow(&self, ceiling: usize) {
+        self.change(|scheduler| scheduler.narrow(ceiling));
+    }
+
+    /// See [`Scheduler::demand`].
+    pub(crate) fn demand(&self) -> usize {
+        lock(&self.0).demand()
+    }
+
     pub(crate) fn held_by(&self, client: u64) -> usize {
         lock(&self.0).held_by(client)
     }

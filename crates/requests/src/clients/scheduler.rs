@@ -43,6 +43,8 @@ pub struct Scheduler<W> {
     /// The use above which nothing is granted.
     threshold: usize,
     max_waiting: usize,
+    /// A further bound on the use, and on a queue that has a bound.
+    ceiling: usize,
     used: usize,
     clock: u64,
     clients: HashMap<u64, Share>,
@@ -61,6 +63,7 @@ impl<W> Scheduler<W> {
             capacity,
             threshold: usize::MAX,
             max_waiting,
+            ceiling: usize::MAX,
             used: 0,
             clock: 0,
             clients,
@@ -86,6 +89,16 @@ impl<W> Scheduler<W> {
         self.capacity = capacity;
     }
 
+    /// Acts as a throttle, and also shortens the queue, unless that has no bound. Whoever is in it stays.
+    pub fn narrow(&mut self, ceiling: usize) {
+        self.ceiling = ceiling;
+    }
+
+    /// What is held, and one for each request that waits.
+    pub fn demand(&self) -> usize {
+        self.used + self.waiting.len()
+    }
+
     /// What a waiting request gets.
     fn amount_of(&self, ticket: &Ticket) -> usize {
         self.waiting[ticket].0.min(self.capacity)
@@ -93,7 +106,7 @@ impl<W> Scheduler<W> {
 
     /// How much must be released before an amount can be granted.
     fn lacking(&self, amount: usize) -> usize {
-        let excess = self.used.saturating_sub(self.threshold());
+        let excess = self.used.saturating_sub(self.threshold().min(self.ceiling - 1));
         excess.max((self.used + amount).saturating_sub(self.capacity))
     }
 
@@ -159,7 +172,8 @@ impl<W> Scheduler<W> {
             share.waiting += 1;
         });
         self.waiting.insert((holder, now), (amount, waiter));
-        if self.waiting.len() <= self.max_waiting {
+        let is_bounded = self.max_waiting < usize::MAX;
+        if !is_bounded || self.waiting.len() <= self.max_waiting.min(self.ceiling) {
             return ((holder, now), None);
         }
         let most = self.most(holder, |share| share.waiting);

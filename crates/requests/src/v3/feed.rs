@@ -69,6 +69,8 @@ impl V3Feed {
     ) -> Self {
         let FeedSettings { watch_limits, progress_interval, lease_grace, lease_clock, bug } =
             settings;
+        let timers = LeaseTimers::new(Lessor::new(lease_grace, bug), lease_clock);
+        let leases = Leases::new(timers, &context.calls);
         let watches = Watches::new(Shared {
             common: Common::default(),
             pages: Pages::new(context, store.state().clone()),
@@ -80,7 +82,7 @@ impl V3Feed {
         let feed = V3Feed {
             bug,
             watches,
-            leases: Leases::new(LeaseTimers::new(Lessor::new(lease_grace, bug), lease_clock)),
+            leases,
             contenders: Arc::default(),
             auth_changes: watch::Sender::new(()),
             activity,

@@ -3,8 +3,9 @@
 use raft::LeaseTimers;
 
 use crate::clients::{Grant, Holder, Limit};
+use crate::memory::Calls;
 
-/// How many renewals a member has in flight. Other requests do not count.
+/// How many renewals a member has in flight at most. Other requests do not count.
 const MAX_RENEWALS: usize = 16_384;
 
 /// A handle for any thread.
@@ -17,9 +18,9 @@ pub struct Leases {
 }
 
 impl Leases {
-    pub(super) fn new(timers: LeaseTimers) -> Self {
+    pub(super) fn new(timers: LeaseTimers, calls: &Calls) -> Self {
         let [renewals, starting] = [MAX_RENEWALS, 1].map(Limit::with_unbounded_queue);
-        Leases { timers, renewals, starting }
+        Leases { timers, renewals: calls.track(renewals), starting }
     }
 
     /// Waits until this many renewals may be in flight.
