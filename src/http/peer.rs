@@ -16,10 +16,12 @@ use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
+use futures::FutureExt;
 use requests::clients::{Grant, Holder};
 use requests::context::context;
 use requests::{clocks, shard_of};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::task::spawn_local;
 
 use crate::actors::{Preempted, overhear};
 use crate::caspaxos::{AcceptorId, Call};
@@ -242,9 +244,14 @@ async fn serve(
         }
         BatchCalls::Replica { from, to, calls } => {
             let replica = wanted("replica", &to, &state.replica, &sender, &state.node)?;
-            let _turn = await_turn_of_renewals(from, &calls).await;
-            let served = replica.send(ServeReplica { from, calls, held }).await;
-            served.ok().map(BatchReplies::Replica)
+            let turn = await_turn_of_renewals(from, &calls).await;
+            let served = replica.send(ServeReplica { from, calls, held }).map(Result::ok);
+            let replies = match turn {
+                // The calls keep their memory even if the sender stops waiting.
+                Some(turn) => spawn_local(served.inspect(|_| drop(turn))).await.ok().flatten(),
+                None => served.await,
+            };
+            replies.map(BatchReplies::Replica)
         }
     })
 }

@@ -56,7 +56,7 @@ impl Admitter {
     pub fn new(context: Arc<Context>) -> Arc<Admitter> {
         Arc::new(Admitter {
             commands: context.calls.track(Limit::new(MAX_COMMANDS)),
-            refreshes: context.calls.track(Limit::new(MAX_COMMANDS)),
+            refreshes: context.calls.track(Limit::with_unbounded_queue(MAX_COMMANDS)),
             values: AdmissionLimit::tracked_by(&context.calls),
             listings: Limit::new(MAX_LISTINGS),
             queue: Queue::new("requests in flight".into()),
@@ -152,10 +152,12 @@ impl Admitter {
     }
 
     pub(crate) async fn drained(&self, timeout: Duration) {
-        let commands = self.commands.take(MAX_COMMANDS);
-        let listings = self.listings.take(MAX_LISTINGS);
-        let refreshes = self.refreshes.take(MAX_COMMANDS);
-        let all = futures::future::join3(commands, listings, refreshes);
+        let limits = [&self.commands, &self.listings, &self.refreshes];
+        let all = async {
+            while limits.iter().any(|limit| limit.used() > 0) {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
         if tokio::time::timeout(timeout, all).await.is_err() {
             let under_way = self.commands.used();
             log::warn!("{under_way} commands are still in flight after {timeout:?}");

@@ -190,9 +190,12 @@ impl Service {
         timeout: Duration,
     ) -> Result<Answer, Refusal> {
         let submission = submission.into();
-        self.admit_cost(key.as_str(), submission.command.cost(key.as_str().len())).await?;
+        let cost = submission.command.cost(key.as_str().len());
+        self.admit_cost(key.as_str(), cost).await?;
         let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
-        self.send(key, submission, admission).await
+        let answer = self.send(key, submission, admission).await?;
+        nodes::settle(cost, answer.outcome.before.is_live());
+        Ok(answer)
     }
 
     /// Reads a key.

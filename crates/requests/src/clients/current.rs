@@ -170,6 +170,11 @@ pub fn note_growth(bytes: u64) {
     with(|it| it.account.growth.add(&it.session.added, bytes));
 }
 
+/// Takes back what was counted for a key that turned out to exist.
+pub fn forget_growth(bytes: u64) {
+    with(|it| it.account.growth.subtract(&it.session.added, bytes));
+}
+
 /// Whether the client may add data while memory is tight.
 pub fn may_grow(allowance: Allowance, bytes: u64) -> bool {
     let is_admitted = with(|Current { session, account, .. }| {

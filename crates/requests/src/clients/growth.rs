@@ -31,6 +31,10 @@ impl Added {
         self.0.fetch_add(bytes, Relaxed) + bytes
     }
 
+    fn subtract(&self, bytes: u64) {
+        let _ = self.0.fetch_update(Relaxed, Relaxed, |it| Some(it.saturating_sub(bytes)));
+    }
+
     pub fn decay(&self) {
         self.0.store(decayed(self.bytes()), Relaxed);
     }
@@ -58,6 +62,11 @@ impl Growth {
     pub fn add(&self, connection: &Added, bytes: u64) {
         self.total.add(bytes);
         self.busiest_connection.0.fetch_max(connection.add(bytes), Relaxed);
+    }
+
+    /// Undoes [`Growth::add`].
+    pub fn subtract(&self, connection: &Added, bytes: u64) {
+        [&self.total, connection].into_iter().for_each(|added| added.subtract(bytes));
     }
 
     /// Whether a connection of this age may add `bytes`. Programs on one host may count as one

@@ -38,7 +38,7 @@ pub use current::{
     end_request, fork, holder, identify, note_bytes, note_key, note_leases, note_login_attempt,
     note_rejection, note_stream_bytes, scope, update_audit,
 };
-pub(crate) use current::{may_grow, note_growth};
+pub(crate) use current::{forget_growth, may_grow, note_growth};
 pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed};
 pub use limit::{Grant, Limit, Rejected};
 pub use registry::{RedisState, Registry, Session};

@@ -9,10 +9,8 @@ use crate::clients::Limit;
 
 /// What a call takes at a follower, which is more than at the leader.
 const CALL_BYTES: u64 = 8 << 10;
-/// Each limit and each queue may fill this part of the pool.
-const PARTS_OF_POOL: u64 = 4;
-/// A whole batch of calls always fits.
-const MIN_CALLS: u64 = 256;
+/// Two whole batches always fit.
+const MIN_CALLS: u64 = 512;
 
 /// The limits on the calls that a node has in progress.
 #[derive(Default)]
@@ -30,9 +28,9 @@ impl Calls {
         lock(&self.0).iter().map(|limit| limit.demand() as u64 * CALL_BYTES).sum()
     }
 
-    /// Allows as many calls as a pool of this size has room for.
+    /// Allows as many calls as a pool of this size has room for: half of it runs, and half waits.
     pub(crate) fn fit(&self, pool_bytes: u64) {
-        let calls = (pool_bytes / PARTS_OF_POOL / CALL_BYTES).max(MIN_CALLS);
+        let calls = (pool_bytes / 2 / CALL_BYTES).max(MIN_CALLS);
         let calls = usize::try_from(calls).unwrap_or(usize::MAX);
         lock(&self.0).iter().for_each(|limit| limit.narrow(calls));
     }
@@ -47,19 +45,19 @@ mod tests {
     #[tokio::test]
     async fn a_small_pool_bounds_the_running_and_the_waiting_calls_until_it_grows() {
         let calls = Calls::default();
-        let limit = calls.track(Limit::new(1000));
+        let limit = calls.track(Limit::new(2000));
         calls.fit(0);
         let running = Vec::from_iter(std::iter::from_fn(|| limit.try_take(1)));
-        let mut waiting = Vec::from_iter((0..300).map(|_| Box::pin(limit.take(1))));
+        let mut waiting = Vec::from_iter((0..600).map(|_| Box::pin(limit.take(1))));
         let mut rejected = 0;
         for call in &mut waiting {
             rejected += usize::from(poll!(call).is_ready());
         }
-        assert_eq!((running.len(), rejected, calls.bytes()), (256, 44, 512 * CALL_BYTES));
+        assert_eq!((running.len(), rejected, calls.bytes()), (512, 88, 1024 * CALL_BYTES));
 
         calls.fit(1 << 30);
-        assert_eq!(limit.used(), 512);
-        assert_eq!(Vec::from_iter(std::iter::from_fn(|| limit.try_take(1))).len(), 488);
+        assert_eq!(limit.used(), 1024);
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| limit.try_take(1))).len(), 976);
     }
 
     #[tokio::test]
@@ -68,7 +66,7 @@ mod tests {
         let limit = calls.track(Limit::with_unbounded_queue(1));
         calls.fit(0);
         let _running = limit.try_take(1);
-        let mut waiting = Vec::from_iter((0..300).map(|_| Box::pin(limit.take(1))));
+        let mut waiting = Vec::from_iter((0..600).map(|_| Box::pin(limit.take(1))));
         for call in &mut waiting {
             assert!(poll!(call).is_pending());
         }

@@ -32,12 +32,15 @@ impl Service {
         wait: Option<Duration>,
     ) -> Result<Indexed<Event>, Failure> {
         if self.has_keyspace() || !write.is_plain() {
-            self.admit_cost(&write.name, write.cost()).await?;
+            let cost = write.cost();
+            self.admit_cost(&write.name, cost).await?;
             let admission = match write.is_renewal() {
                 true => self.admitter.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
                 false => self.admitter.admit(write.size_bytes()).await?,
             };
-            return self.keyspace()?.write(write, admission).await;
+            let event = self.keyspace()?.write(write, admission).await?;
+            settle(cost, event.value.prev_node.is_some());
+            return Ok(event);
         }
         let key = Key::try_from(write.name.as_str()).expect("a plain write names a key");
         let submission = Submission::new(write.command(), write.request_id);
@@ -211,4 +214,11 @@ impl Service {
 fn to_listing(Listed { records, index, position }: Listed) -> Indexed<Listing> {
     let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
     Indexed::new(Listing::new(None, nodes.collect()), index, position)
+}
+
+/// Only the result of a write shows whether its key is new. An overwrite does not count against its client.
+pub(super) fn settle(cost: Cost, has_existed: bool) {
+    if has_existed && cost.live_bytes > 0 {
+        crate::clients::forget_growth(cost.live_bytes);
+    }
 }
