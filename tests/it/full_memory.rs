@@ -25,7 +25,7 @@ use crate::support::{
 };
 
 on_both_protocols! {
-    only_a_full_majority_stops_growth_and_nothing_else_stops,
+    only_a_full_majority_stops_growth_and_nothing_else_stops
     overwrites_of_raw_and_v2_keys_do_not_count_against_a_client
 }
 
@@ -164,7 +164,7 @@ fn only_a_full_majority_stops_growth_and_nothing_else_stops(protocol: Protocol) 
 fn overwrites_of_raw_and_v2_keys_do_not_count_against_a_client(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = start(protocol, 1, AMPLE_KIB, None);
-    let (url, name) = (cluster.url(0), "k".repeat(1000));
+    let (url, name) = (cluster.url(0), "k".repeat(3500));
     let write = |name: &str| {
         assert_eq!(put(&format!("{url}/{name}"), b"v").status, 204);
         assert!(form_request("PUT", &format!("{url}/v2/keys/2{name}"), "value=v").status < 300);
@@ -175,9 +175,10 @@ fn overwrites_of_raw_and_v2_keys_do_not_count_against_a_client(protocol: Protoco
         set_limit(cluster, 0, AMPLE_KIB);
         client
     };
-    (0..200).for_each(|_| write(&name));
+    // These keys are too few to single a client out, but take more memory than its connection.
+    (0..150).for_each(|number| write(&format!("{}{name}", number % 15)));
     assert_eq!(top_client(&mut cluster), Value::Null);
-    (0..200).for_each(|number| write(&format!("{number}{name}")));
+    (0..150).for_each(|number| write(&format!("{number}{name}")));
     wait_until("new keys count", || top_client(&mut cluster) != Value::Null);
 }
 
