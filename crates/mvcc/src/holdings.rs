@@ -7,6 +7,9 @@ use crate::rows::Position;
 
 /// What a key takes in the tree of counts.
 const COUNT_BYTES: u64 = 4;
+/// When many leases end, their attachments leave gaps that the allocator can neither return nor fill
+/// with tombstones. One of this many parts of their size is set aside for that.
+const ATTACHMENT_PARTS: u64 = 4;
 
 /// What the store's index has allocated for the rows of the keyspace.
 #[derive(Clone, Copy, Debug, Default)]
@@ -50,7 +53,7 @@ impl Moment {
             history_bytes: old_bytes as u64
                 + (name_bytes - live_name_bytes)
                 + (store.row_bytes - live_row_bytes),
-            set_aside_bytes: keys * SET_ASIDE_BYTES,
+            set_aside_bytes: keys * SET_ASIDE_BYTES + attachment_bytes as u64 / ATTACHMENT_PARTS,
         }
     }
 
