@@ -114,10 +114,11 @@ impl Account {
         Some(counted.min(room(Stage::Tight.backstop_percent(), self.memory.unpooled_bytes())))
     }
 
-    /// Whether data of this size may stay in memory while the snapshot that replaces it is loaded.
-    pub fn fits_second_state(&self, state_bytes: u64) -> bool {
+    /// Whether data of this size may stay in memory while the snapshot that replaces it is loaded,
+    /// given the memory budget for data in transit.
+    pub fn fits_second_state(&self, state_bytes: u64, budget_bytes: u64) -> bool {
         let spare_percent = Stage::Exhausted.backstop_percent() - Stage::Exhausted.percent();
-        state_bytes <= self.memory.bytes_at(spare_percent)
+        state_bytes <= self.memory.bytes_at(spare_percent).min(budget_bytes / 8)
     }
 
     /// Whether a follower takes a snapshot of this size, given the size of one of its own data.

@@ -12,11 +12,6 @@ pub struct CatchUpLimits {
 impl CatchUpLimits {
     pub const UNLIMITED: CatchUpLimits = CatchUpLimits { budget_bytes: u64::MAX };
 
-    /// Whether a state of this size may stay in memory while the one that replaces it is loaded.
-    pub fn fits_second_state(self, state_bytes: u64) -> bool {
-        state_bytes <= self.budget_bytes / 8
-    }
-
     /// How many entries the log may keep for a member that is behind. A state with more rows takes
     /// longer to send, and the entries of that time must stay.
     pub fn max_kept_entries(self, rows: u64) -> u64 {

@@ -31,8 +31,8 @@ impl State {
     /// Begins to receive a snapshot. It stays packed unless its rows fit beside the present ones.
     pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
         let state_bytes = self.holdings().data_bytes();
-        let fits = self.catch_up_limits().fits_second_state(state_bytes)
-            && self.disk.account().fits_second_state(state_bytes);
+        let budget_bytes = self.catch_up_limits().budget_bytes;
+        let fits = self.disk.account().fits_second_state(state_bytes, budget_bytes);
         match fits && !self.is_being_replaced() {
             true => SnapshotSink::new(&self.disk, total_bytes),
             false => SnapshotSink::packed(&self.disk, total_bytes),
