@@ -45,10 +45,10 @@
 //! | [`demo`] | three local nodes under load | |
 //! | [`process`] | arguments, logging, signals and exit codes for all binaries | what a node does |
 //!
-//! `tests/contract/layers.rs` checks imports against this table. Seven more crates lie below
+//! `tests/contract/layers.rs` checks imports against this table. Eight more crates lie below
 //! all of it: `crates/log` (the storage engine), `crates/packed` (compact indexes),
 //! `crates/room` (the account of memory, disk and quota), `crates/system` (all unsafe code),
-//! `crates/address` (server addresses),
+//! `crates/health` (whether a member serves), `crates/address` (server addresses),
 //! `crates/node-status` (a node's status) and `crates/etcd-proto` (etcd v3's messages).
 //! `crates/migrate` is a separate tool.
 //!

@@ -9,6 +9,7 @@ mod directories;
 mod disk;
 mod error;
 mod front;
+mod health;
 mod listeners;
 mod memory;
 mod repair;
@@ -18,6 +19,7 @@ mod security;
 mod systemd;
 mod threads;
 mod users;
+mod voters;
 
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -32,6 +34,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 #[doc(hidden)]
+pub use self::health::survey_peers;
+#[doc(hidden)]
 pub use data_directory::{REPAIR_RECORD, read_facts};
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
@@ -42,16 +46,18 @@ pub use listeners::try_addresses;
 pub use listeners::{listen_while_founding, try_endpoints};
 pub use security::{check_security, secure_connections, tls_files};
 #[doc(hidden)]
-pub use systemd::notify_systemd;
+pub use systemd::{SystemdReports, notify_systemd, systemd_listens};
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
+use self::health::HealthWatch;
 use self::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers, try_addresses_with};
 use self::memory::MemoryWatch;
 use self::repair::Repair;
 use self::replica::start_replica;
 use self::security::{Security, reload_when_replaced};
 use self::threads::Pool;
+use self::voters::Voters;
 use crate::actors::{end_with_broken_disk, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
@@ -103,13 +109,16 @@ pub(crate) fn start_and_run(
     let runtime = threads::new_runtime()
         .map_err(|error| StartError::Thread { of: "the event loop".into(), error })?;
     actix::System::with_tokio_rt(|| runtime).block_on(async {
-        let node = Node::start(&deployment, options, front, &mut threads).await?;
+        let mut node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
             actix::spawn(v3.clone().watch_quota());
             actix::spawn(v3.clone().watch_untimed_revisions());
             actix::spawn(v3.compact_automatically(options.auto_compaction));
         }
-        notify_systemd("READY=1");
+        match node.health.take() {
+            Some(health) => drop(actix::spawn(health.run())),
+            None => notify_systemd("READY=1"),
+        }
         node.run_until(stop).await
     })?;
     // The actors are gone with their system, so the storage threads end after the connection threads.
@@ -150,6 +159,8 @@ struct Node {
     /// The event loops of acceptors and shards.
     arbiters: Vec<Arbiter>,
     load: Option<LoadHandle>,
+    /// A node that serves no clients has no health.
+    health: Option<HealthWatch>,
 }
 
 impl Node {
@@ -172,7 +183,9 @@ impl Node {
         };
         let actors = &deployment.actors;
         let mut disk = NodeDisk::new(&deployment.data_dir);
+        let was_empty = read_facts(&deployment.data_dir).store_id.is_none();
         safety_copies::review(&deployment.data_dir);
+        actix::spawn(safety_copies::watch(deployment.data_dir.clone()));
         context().memory().spool.set_directory(&deployment.data_dir);
         let chaos = match deployment.chaos {
             ChaosAccess::Nobody => Chaos::default(),
@@ -266,14 +279,12 @@ impl Node {
                 actix::spawn(health_checks::compare_after_compactions(v3, interval));
             }
         }
-        let watch = MemoryWatch {
+        let voters = Voters {
             deployment: deployment.clone(),
             services: services.clone(),
-            disk: disk.opened(),
             acceptors: acceptors.clone(),
-            chaos,
         };
-        watch.start();
+        MemoryWatch { voters: voters.clone(), disk: disk.opened(), chaos }.start();
         for arbiter in &arbiters {
             arbiter.spawn(context().keep_releasing());
         }
@@ -285,6 +296,8 @@ impl Node {
             state.await_restore();
         }
         clients.iter().for_each(|state| state.require_users());
+        let awaits_rebuild = was_empty && !options.self_repair;
+        let health = clients.clone().map(|state| HealthWatch { state, voters, awaits_rebuild });
         let replacement = front.as_ref().map(|front| front.replacement.clone());
         let mut listeners = Vec::new();
         if let Some(front) = front {
@@ -312,7 +325,18 @@ impl Node {
         actix::spawn(security.reload_at(hangup));
         let load = actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();
-        Ok(Node { name, services, replica, repair, replacement, listeners, pool, arbiters, load })
+        Ok(Node {
+            name,
+            services,
+            replica,
+            repair,
+            replacement,
+            listeners,
+            pool,
+            arbiters,
+            load,
+            health,
+        })
     }
 
     async fn run_until(self, stop: impl Future<Output = &'static str>) -> Result<(), StartError> {

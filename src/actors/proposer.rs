@@ -188,7 +188,10 @@ impl Proposer {
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
             ctx.run_interval(MARK_EVERY, |proposer, ctx| {
-                proposer.handle_events([Event::MarkDue], ctx);
+                // The marks then show whether the others are full too, even if nobody writes.
+                let full = proposer.view.store_problems.own_if_full();
+                let full = full.map(|by| Event::TurnedAway { by, reply: caspaxos::Reply::Full });
+                proposer.handle_events(full.into_iter().chain([Event::MarkDue]), ctx);
                 proposer.report_stall();
             });
             proposer

@@ -37,14 +37,11 @@ struct Problems {
 }
 
 impl StoreProblems {
-    pub const FULL_DISK: &str = "its disk is full";
-    pub const FULL_MEMORY: &str = "its memory is full";
-
     /// What is full, if anything.
     fn of_disk(disk: &Disk) -> Option<&'static str> {
         match disk.account().shortage()? {
-            room::Shortage::Disk => Some(Self::FULL_DISK),
-            _ => Some(Self::FULL_MEMORY),
+            room::Shortage::Disk => Some("its disk is full"),
+            _ => Some("its memory is full"),
         }
     }
 
@@ -68,6 +65,11 @@ impl StoreProblems {
             counts_in: *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner),
             reach: self.reach.lock().unwrap_or_else(PoisonError::into_inner).clone(),
         })
+    }
+
+    /// The embedded acceptor, if it takes no new data.
+    pub fn own_if_full(&self) -> Option<AcceptorId> {
+        self.own.get().filter(|(_, disk)| disk.rejects_growth()).map(|(id, _)| id.clone())
     }
 
     /// Wraps an external store so that its failures are recorded here.

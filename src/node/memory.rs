@@ -12,9 +12,8 @@ use system::release_freed_memory;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use super::voters::{Voter, Voters};
 use crate::chaos::Chaos;
-use crate::config::Deployment;
-use crate::operations::{AcceptorAdmin, Location};
 use crate::raft::Replica;
 use crate::rpc::InquiryClient;
 use crate::store::Disk;
@@ -30,19 +29,9 @@ const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// The parts of a node that hold data or know its peers.
 pub struct MemoryWatch {
-    pub deployment: Deployment,
-    pub services: Vec<Service>,
+    pub voters: Voters,
     pub disk: Option<Disk>,
-    pub acceptors: Option<AcceptorAdmin>,
     pub chaos: Chaos,
-}
-
-/// A member whose memory matters for a quorum.
-enum Voter {
-    Own,
-    Peer(String),
-    /// A Redis server, which does not report.
-    External,
 }
 
 impl MemoryWatch {
@@ -65,10 +54,10 @@ impl MemoryWatch {
 
     async fn keep_counting(self: Rc<Self>) {
         loop {
-            match self.services.iter().find_map(Service::v3) {
+            match self.voters.services.iter().find_map(Service::v3) {
                 Some(v3) => v3.count_data(),
                 None => {
-                    let ttls = self.services.iter().map(|it| it.ttl_counts().tracked).sum();
+                    let ttls = self.voters.services.iter().map(|it| it.ttl_counts().tracked).sum();
                     context().count_registers(self.disk.as_ref(), ttls)
                 }
             };
@@ -93,39 +82,22 @@ impl MemoryWatch {
     }
 
     fn replica(&self) -> Option<Replica> {
-        self.services.iter().find_map(Service::v3).map(|v3| v3.replica().clone())
-    }
-
-    fn voters(&self) -> Vec<Voter> {
-        if let Some(v3) = self.services.iter().find_map(Service::v3) {
-            let is_voter = !v3.replica().state().members().is_learner(v3.member_id());
-            let others = v3.replica().other_voters().into_iter().map(|(url, _)| Voter::Peer(url));
-            return others.chain(is_voter.then_some(Voter::Own)).collect();
-        }
-        let Some(admin) = &self.acceptors else { return Vec::new() };
-        let configuration = admin.configuration();
-        let own = self.deployment.actors.acceptor.as_ref().map(|acceptor| &acceptor.id);
-        let voters = configuration.acceptors().map(|id| {
-            let address = admin.deployed_address(id).or(configuration.addresses.get(id));
-            match address.and_then(|address| address.0.parse().ok()) {
-                _ if Some(id) == own => Voter::Own,
-                Some(Location::Peer(url)) => Voter::Peer(url.to_string()),
-                Some(Location::Redis { .. }) | None => Voter::External,
-            }
-        });
-        voters.collect()
+        self.voters.services.iter().find_map(Service::v3).map(|v3| v3.replica().clone())
     }
 
     /// The latest report of each voter. It waits for none, so a hung member delays nothing.
     fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<RoomReport>> {
         let mut known = std::mem::take(peers);
-        let reports = self.voters().into_iter().map(|voter| match voter {
+        let reports = self.voters.list().into_iter().map(|voter| match voter {
             Voter::Own => Some(context().accountant.report()),
             Voter::External => None,
             Voter::Peer(url) => {
                 let peer = known.remove(&url).unwrap_or_else(|| {
-                    let client =
-                        InquiryClient::new(&self.deployment.cluster, &url, self.chaos.clone());
+                    let client = InquiryClient::new(
+                        &self.voters.deployment.cluster,
+                        &url,
+                        self.chaos.clone(),
+                    );
                     Peer { client: client.into(), request: None, report: None }
                 });
                 peers.entry(url).or_insert(peer).refresh()
@@ -135,10 +107,10 @@ impl MemoryWatch {
     }
 
     fn warn(&self, warned: &mut Option<Warned>) {
-        let node = &self.deployment.node;
+        let node = &self.voters.deployment.node;
         let Some(memory) = context().accountant.describe() else { return };
         let keeps_history =
-            self.services.iter().filter_map(Service::v3).any(|v3| !v3.fits_history());
+            self.voters.services.iter().filter_map(Service::v3).any(|v3| !v3.fits_history());
         let Some(warning) = memory.warning(keeps_history) else {
             if warned.take_if(|it| it.seen_at.elapsed() >= CALM_TIME).is_some() {
                 log::info!("{node}: its memory has room again");

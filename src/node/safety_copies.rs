@@ -7,10 +7,13 @@ use std::fs;
 use std::io::BufWriter;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use requests::context::context;
 
+use super::data_directory::read_facts;
 use crate::caspaxos::AcceptorId;
 use crate::caspaxos::safety_copy::Cause;
 use crate::store::{EmbeddedStore, RedisStore, SaveCopy, sync_directory};
@@ -33,6 +36,23 @@ pub fn review(data_dir: &Path) {
             log::warn!("{} cannot be deleted: {error}", path.display());
         }
     }
+}
+
+/// Keeps telling the node's health whether a data directory has a complete copy, of an acceptor's
+/// store or of a replica's.
+pub async fn watch(data_dir: PathBuf) {
+    loop {
+        let data_dir = data_dir.clone();
+        let has_copy = context().blocking((), move || has_copy(&data_dir)).await;
+        context().keeps_safety_copy.store(has_copy == Ok(true), Relaxed);
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+fn has_copy(data_dir: &Path) -> bool {
+    let mut entries = fs::read_dir(data_dir.join(DIRECTORY)).into_iter().flatten().flatten();
+    entries.any(|entry| !entry.file_name().to_string_lossy().starts_with(INCOMPLETE))
+        || read_facts(data_dir).kept().next().is_some()
 }
 
 /// Saves the copies of one acceptor.

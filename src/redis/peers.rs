@@ -122,7 +122,10 @@ impl Peers {
             let address = self.known.borrow().get(&name).cloned();
             let has_subscribers = || self.announcements.receiver_count() > 0;
             if let Some(Some(address)) = address.clone().filter(|_| has_subscribers()) {
-                let health = async { Some(get("/health").await.ok()?.status().is_success()) };
+                // A full node still serves reads, and releases locks.
+                let health = async {
+                    Some(get("/health?exclude=NOSPACE").await.ok()?.status().is_success())
+                };
                 if has_responded && timeout(REQUEST_TIMEOUT, health).await == Ok(Some(true)) {
                     (failures, is_announced) = (0, false);
                 } else {

@@ -7,6 +7,7 @@ pub mod connection;
 pub mod credentials;
 pub mod error;
 pub mod guard;
+pub(crate) mod health;
 pub mod idempotency;
 pub mod metrics;
 pub mod outcome;

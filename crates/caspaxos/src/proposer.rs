@@ -244,6 +244,18 @@ impl Proposer {
         }
     }
 
+    /// The acceptors that have rejected a write for lack of room, and have not taken a mark since.
+    #[doc(hidden)]
+    pub fn full_acceptors(&self) -> &[AcceptorId] {
+        &self.context.full
+    }
+
+    /// Whether it rejects new data because every quorum includes one of those.
+    #[doc(hidden)]
+    pub fn is_quorum_full(&self) -> bool {
+        self.context.full_quorum().is_some()
+    }
+
     /// Whether the round or task of a token is under way. If not, it never is again, and its
     /// timers may be dropped.
     pub fn is_under_way(&self, token: &Token) -> bool {

@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use health::{Cause, Health};
 use node_status::{NodeStatus, read};
 use serde_json::{Value, json};
 
@@ -255,6 +256,17 @@ async fn complete(
         Some(Err(error @ OperatorError::Refused { .. })) => (Value::Null, Some(error.to_string())),
         Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
     };
+    let status: NodeStatus = read(&told);
+    // A node that lacks room is still ready if it serves reads.
+    let is_read_only =
+        status.health.as_ref().is_some_and(|it| it.serves_reads && it.lack_of_space().is_some());
+    let health = match health {
+        Err(error @ OperatorError::Refused { .. }) if is_read_only => {
+            let ready = client.download("/readyz", TIMEOUT, |_| Ok(())).await;
+            ready.map(|_| Value::Null).map_err(|_| error)
+        }
+        health => health,
+    };
     // Without its cluster ID a node cannot be called ready.
     let health = health.and_then(|health| version.clone().map(|_| health));
     let version = version.unwrap_or_default();
@@ -280,13 +292,21 @@ async fn complete(
         true => alarm_of_probe(client).await,
         false => told["v3"]["alarms"].clone(),
     };
-    for field in ["memoryUse", "room"] {
+    for field in ["memoryUse", "room", "health"] {
         shown[field] = told[field].clone();
     }
     shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
-    let status: NodeStatus = read(&told);
     let mut troubles = Vec::from_iter(refused);
+    // The other faults have lines with more details.
+    let is_shown = |cause| match cause {
+        Cause::DiskLow => !status.is_disk_full(),
+        _ => {
+            matches!(cause, Cause::Quota | Cause::OthersFull | Cause::QuotaLow | Cause::SafetyCopy)
+        }
+    };
+    let findings = status.health.iter().flat_map(Health::findings);
+    troubles.extend(findings.filter(|it| is_shown(it.cause)).map(|it| it.message.clone()));
     troubles.extend(status.is_disk_full().then(|| "its disk is full".to_owned()));
     let keeps_history = status.v3.as_ref().is_some_and(|v3| !v3.fits_history);
     troubles.extend(status.memory_use.as_ref().and_then(|memory| memory.warning(keeps_history)));

@@ -9,6 +9,7 @@ mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use health::Health;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
@@ -44,6 +45,8 @@ pub struct NodeStatus {
     pub memory: Value,
     pub configuration: Value,
     pub repair: Repair,
+    #[serde(skip_serializing_if = "is_default")]
+    pub health: Option<Health>,
     pub redundancy: Option<Redundancy>,
     /// For how long each member, such as `replica 2`, has owed this node a response.
     pub silent_seconds: BTreeMap<String, f64>,
@@ -149,6 +152,14 @@ pub struct Redundancy {
     pub members: BTreeMap<String, Member>,
     /// Negative if that many members are missing for a quorum.
     pub fault_tolerance: Option<i64>,
+}
+
+impl Redundancy {
+    /// Whether too few members serve reads. A full member still does.
+    pub fn lacks_quorum(&self) -> bool {
+        let full = self.members.values().filter(|member| member.is_full).count() as i64;
+        self.fault_tolerance.is_some_and(|spare| spare + full < 0)
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -264,6 +275,12 @@ pub struct ProposerStatus {
     pub counts: Value,
     pub round_trip_ms: f64,
     pub acceptors: BTreeMap<String, AcceptorLink>,
+    /// Whether every quorum includes an acceptor that has rejected a write for lack of room.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_quorum_full: bool,
+    /// Whether writes keep failing although a quorum answers reads.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_stalled: bool,
     /// All shards, if there are several. The other fields are those of the first.
     #[serde(skip_serializing_if = "is_default")]
     pub shards: Vec<ProposerStatus>,
@@ -278,6 +295,8 @@ pub struct AcceptorLink {
     pub problem: Option<String>,
     pub silent_ms: f64,
     pub blocks_writes: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_full: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

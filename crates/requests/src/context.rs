@@ -4,6 +4,7 @@
 //! one, so it asks for that of its thread with [`context`].
 
 use std::cell::RefCell;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 
@@ -60,6 +61,7 @@ pub struct Context {
     pub backups: Limit,
     pub rescans: Limit,
     pub scrub: Mutex<node_status::Scrub>,
+    pub keeps_safety_copy: AtomicBool,
     /// On a learner that has been current once, the moment before which it has every write.
     pub complete_until: Mutex<Option<SystemTime>>,
 }
@@ -97,6 +99,7 @@ impl Context {
             backups: Limit::new(2),
             rescans: Limit::new(1),
             scrub: Mutex::default(),
+            keeps_safety_copy: AtomicBool::default(),
             complete_until: Mutex::default(),
         })
     }

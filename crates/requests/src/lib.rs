@@ -13,7 +13,7 @@
 //! | `redis`, `registers` | the queues of Redis requests, and the CASPaxos commands that they become |
 //! | `raft_loop`, `raft_keyspace` | the messages to the replica actor, and the v2 keys on top of them |
 //! | `handoff` | carries messages from connection threads to a consensus loop, in batches |
-//! | `quorum_monitor` | whether the node can serve |
+//! | `quorum_monitor`, `health_facts` | whether the node has a quorum; what else its health depends on |
 //! | `clocks`, `distances`, `pauses` | what is known of peers' clocks, of their distance, and of pauses |
 //!
 //! Only the items that `gryadka` re-exports are a public API.
@@ -36,6 +36,7 @@ pub mod environment;
 mod failed_proposals;
 #[doc(hidden)]
 pub mod handoff;
+mod health_facts;
 #[doc(hidden)]
 pub mod keyspace;
 mod local_view;

@@ -8,6 +8,7 @@ mod counters;
 mod errors;
 mod feed;
 mod fitting;
+mod health_facts;
 mod leases;
 mod login;
 mod pages;
@@ -105,6 +106,8 @@ struct Member {
     fits_history: AtomicBool,
     /// The largest write that waits for room in the quota.
     awaited_bytes: AtomicU64,
+    /// See [`health::Quota::rejected_bytes`].
+    rejected_bytes: AtomicU64,
     /// The last revision without a stored time, and since when this member has had it.
     untimed: Mutex<Option<TimeMark>>,
 }
@@ -162,6 +165,7 @@ impl V3 {
             fits_history: AtomicBool::default(),
             untimed: Mutex::default(),
             awaited_bytes: AtomicU64::default(),
+            rejected_bytes: AtomicU64::default(),
             etcd,
         };
         (
@@ -279,11 +283,13 @@ impl V3 {
             Box::pin(self.catch_up()).await?;
             level().map_err(|low| Error::new(Code::FailedPrecondition, low.to_string()))?;
         }
-        match self.exceeds_quota(proposal) {
+        let admitted = match self.exceeds_quota(proposal) {
             false => Ok(()),
             true if self.fits_history() => Box::pin(self.await_quota(proposal)).await,
             true => Err(Box::pin(self.report_quota()).await),
-        }
+        };
+        self.note_admission(proposal, admitted.is_ok());
+        admitted
     }
 
     async fn propose_admitted(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {

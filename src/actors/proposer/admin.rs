@@ -238,6 +238,7 @@ impl Handler<Describe> for Proposer {
     fn handle(&mut self, Describe { answer }: Describe, _: &mut Context<Self>) {
         let links = self.links.iter().filter(|(id, _)| self.is_member(id));
         let blocking = self.blocking_acceptors(self.now());
+        let full_own = self.view.store_problems.own_if_full();
         let acceptors = links.map(|(id, link)| {
             let load = link.load();
             let shown = AcceptorLink {
@@ -247,6 +248,7 @@ impl Handler<Describe> for Proposer {
                 problem: self.view.store_problems.current(id),
                 silent_ms: load.silence.as_secs_f64() * 1000.0,
                 blocks_writes: blocking.contains(id),
+                is_full: self.core.full_acceptors().contains(id) || full_own.as_ref() == Some(id),
             };
             (id.to_string(), shown)
         });
@@ -261,6 +263,8 @@ impl Handler<Describe> for Proposer {
             queues: json!({ "keys": load.keys, "commands": load.commands, "backingOff": load.backing_off }),
             round_trip_ms: load.round_trip.as_secs_f64() * 1000.0,
             acceptors: acceptors.collect(),
+            is_quorum_full: self.core.is_quorum_full(),
+            is_stalled: self.stalls.stops_only_writes(self.now(), self.core.configuration()),
             counts: json!({
                 "phases": counts.phases,
                 "reads": counts.reads,

@@ -20,6 +20,16 @@ struct Unanswered {
     first: Duration,
     latest: Duration,
     calls: u32,
+    /// Whether it has answered a read since the stall began, and whether a write was tried after
+    /// that. Only then is the stall no trace of an outage that has ended.
+    has_read: bool,
+    is_selective: bool,
+}
+
+impl Unanswered {
+    fn is_stalled(&self) -> bool {
+        self.calls >= MIN_CALLS && self.latest - self.first >= STALL_TIME
+    }
 }
 
 /// What each acceptor owes of each phase.
@@ -44,26 +54,37 @@ impl WriteStalls {
         let owed = &mut self.0[at].1[phase];
         let earlier = owed.filter(|it| now - it.latest < FORGET_AFTER);
         let (first, calls) = earlier.map_or((now, 1), |it| (it.first, it.calls.saturating_add(1)));
-        *owed = Some(Unanswered { first, latest: now, calls });
+        let has_read = earlier.is_some_and(|it| it.has_read);
+        *owed = Some(Unanswered { first, latest: now, calls, has_read, is_selective: has_read });
     }
 
     pub fn note_reply(&mut self, from: &AcceptorId, reply: &Reply) {
         let Some((_, owed)) = self.0.iter_mut().find(|(id, _)| id == from) else { return };
         match reply {
             Reply::Prepared { .. } => owed[PREPARE] = None,
-            // A conflict shows a rival, and says nothing against the acceptor.
-            Reply::Accepted | Reply::Conflict { .. } => *owed = [None; 2],
-            _ => {}
+            // A conflict shows a rival, and says nothing against the acceptor. A full one is named as such.
+            Reply::Accepted | Reply::Conflict { .. } | Reply::Full => *owed = [None; 2],
+            _ => owed.iter_mut().flatten().for_each(|it| it.has_read = it.is_stalled()),
         }
     }
 
     /// The acceptors that have taken no write for [`STALL_TIME`], if the others are no quorum.
     pub fn blocking(&self, now: Duration, configuration: &Configuration) -> Vec<AcceptorId> {
-        let is_stalled = |it: &Unanswered| {
-            it.calls >= MIN_CALLS
-                && it.latest - it.first >= STALL_TIME
-                && now - it.latest < FORGET_AFTER
-        };
+        self.blocking_by(now, configuration, Unanswered::is_stalled)
+    }
+
+    /// Whether writes keep failing although the acceptors that block them answer reads.
+    pub fn stops_only_writes(&self, now: Duration, configuration: &Configuration) -> bool {
+        !self.blocking_by(now, configuration, |it| it.is_selective).is_empty()
+    }
+
+    fn blocking_by(
+        &self,
+        now: Duration,
+        configuration: &Configuration,
+        counts: fn(&Unanswered) -> bool,
+    ) -> Vec<AcceptorId> {
+        let is_stalled = |it: &Unanswered| counts(it) && now - it.latest < FORGET_AFTER;
         let stalled = self.0.iter().filter(|(id, owed)| {
             owed.iter().flatten().any(is_stalled) && configuration.acceptors().any(|it| it == id)
         });
@@ -95,5 +116,17 @@ mod tests {
         assert_eq!(stalls.blocking(at(40), &configuration), [], "nobody writes any more");
         stalls.note_reply(&ids[2], &Reply::Accepted);
         assert_eq!(stalls.blocking(at(10), &configuration), []);
+    }
+
+    #[test]
+    fn an_outage_that_has_ended_does_not_stop_writes() {
+        let ids = [AcceptorId::from("a1")];
+        let configuration = Configuration::uniform(Epoch(1), &ids, 1, 1);
+        let (mut stalls, at) = (WriteStalls::default(), Duration::from_secs);
+        (0..=10).for_each(|second| stalls.note_phase(at(second), &ids[0], PREPARE));
+        stalls.note_reply(&ids[0], &Reply::Behind);
+        assert!(!stalls.stops_only_writes(at(11), &configuration));
+        stalls.note_phase(at(11), &ids[0], PREPARE);
+        assert!(stalls.stops_only_writes(at(11), &configuration));
     }
 }

@@ -78,7 +78,8 @@ impl Bootstrapping<'_> {
             Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
         let (inquirer, mut saved) = (Rc::<Inquirer>::default(), self.member_urls.clone());
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
-        let (began, mut has_notified) = (Instant::now(), false);
+        let (began, mut is_announcing) = (Instant::now(), false);
+        let urls = Rc::<RefCell<Vec<Option<HttpUrl>>>>::default();
         // When the candidate or the number of other candidates changed last.
         let (mut since, mut count) = (began, 0);
         shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
@@ -128,8 +129,9 @@ impl Bootstrapping<'_> {
                 Some(Step::Wait(why)) if began.elapsed() >= self.patience() => {
                     warning.say(&format_args!("no cluster yet: {why}"));
                     // Operators start one member after another, and `systemctl start` waits.
-                    if !std::mem::replace(&mut has_notified, true) {
-                        node::notify_systemd("READY=1");
+                    urls.replace(Vec::from_iter(asked.iter().cloned().map(Some)));
+                    if !std::mem::replace(&mut is_announcing, true) {
+                        actix::spawn(announce_wait(urls.clone()));
                     }
                     sleep(STEP_PAUSE).await;
                     continue;
@@ -195,6 +197,20 @@ impl Bootstrapping<'_> {
         let members = members.filter(|(id, urls)| **id != me.id || urls.len() > 1);
         let initial = self.initial_urls.iter().filter(|_| !me.origin.members.contains_key(&me.id));
         members.flat_map(|(_, urls)| urls).chain(initial).cloned().collect()
+    }
+}
+
+/// Tells systemd that a member without a cluster is ready, unless a running peer rejects it.
+async fn announce_wait(urls: Rc<RefCell<Vec<Option<HttpUrl>>>>) {
+    let (inquirer, mut reports) = (Inquirer::default(), node::SystemdReports::default());
+    while node::systemd_listens() {
+        let urls = urls.borrow().clone();
+        let mut start = node::survey_peers(&inquirer, &urls).await;
+        (start.obstacle, start.is_new) = (Some("it has no cluster yet".into()), true);
+        if reports.announce_start(start) {
+            return;
+        }
+        sleep(SILENCE_PAUSE).await;
     }
 }
 

@@ -1,7 +1,9 @@
 //! The Maintenance service, except for snapshots.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ::health::Cause;
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Code, DefragmentRequest,
@@ -27,7 +29,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
         (replica.metrics(), replica.leader().filter(|_| replica.hears_leader()));
     let describe =
         |it: AlarmMember| format!("memberID:{} alarm:{}", it.member_id, it.alarm().as_str_name());
-    let alarms = active_alarms(&call).into_iter().map(describe);
+    let alarms = active_alarms(&call).await.into_iter().map(describe);
     let (allocated_bytes, used_bytes) = call.v3().reported_sizes();
     let applied = replica.state().summary().applied.index().unwrap_or_default();
     Ok(ExtendedStatusResponse {
@@ -47,7 +49,8 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     })
 }
 
-/// Besides the replicated alarms, NOSPACE is reported for exactly as long as a member is full.
+/// Besides the replicated alarms, NOSPACE is reported for exactly as long as writes through this
+/// member fail for lack of room. `etcdctl endpoint health` fails on any alarm that a member lists.
 pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let action = AlarmAction::try_from(request.action).map_err(malformed)?;
     let kind = AlarmType::try_from(request.alarm).map_err(malformed)?;
@@ -61,7 +64,7 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, E
     let mut alarms = Vec::new();
     match action {
         AlarmAction::Get => {
-            alarms = active_alarms(&call);
+            alarms = active_alarms(&call).await;
             alarms.retain(|it| [AlarmType::None, it.alarm()].contains(&kind));
         }
         AlarmAction::Activate if kind == AlarmType::None => {}
@@ -71,11 +74,11 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, E
             alarms.push(named);
         }
         AlarmAction::Deactivate => {
-            let mut full = v3.replica().full_members().into_iter();
+            let mut full = members_without_room(&call).await.into_iter();
             let full = full.find(|id| [0, *id].contains(&request.member_id));
             if let Some(id) = full.filter(|_| kind != AlarmType::Corrupt) {
                 let why = format!(
-                    "member {id} is still out of disk space or memory; freeing some clears the alarm"
+                    "member {id} is still out of quota, disk space or memory; freeing some clears the alarm"
                 );
                 return Err(Error::new(Code::FailedPrecondition, why));
             }
@@ -90,9 +93,19 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, E
     Ok(AlarmResponse { header: Some(call.header()), alarms })
 }
 
-fn active_alarms(call: &Call) -> Vec<AlarmMember> {
+/// The members whose lack of room stops writes through this one, until they have room again.
+async fn members_without_room(call: &Call) -> BTreeSet<u64> {
+    let (v3, health) = (call.v3(), call.state().observe_health(None).await);
+    let mut members = BTreeSet::from_iter(health.has(Cause::Quota).then(|| v3.member_id()));
+    if [Cause::Disk, Cause::Memory, Cause::OthersFull].into_iter().any(|it| health.has(it)) {
+        members.extend(v3.replica().full_members());
+    }
+    members
+}
+
+async fn active_alarms(call: &Call) -> Vec<AlarmMember> {
     let mut alarms = call.v3().alarms();
-    for member_id in call.v3().replica().full_members() {
+    for member_id in members_without_room(call).await {
         let full = AlarmMember { member_id, alarm: AlarmType::Nospace.into() };
         if !alarms.contains(&full) {
             alarms.push(full);

@@ -6,7 +6,8 @@ use std::time::Duration;
 use actix_web::{HttpResponse, web};
 use etcd_proto::AlarmType;
 use node_status::{
-    Alarms, DiskStatus, NodeStatus, Progress, Repair, ReplicaStatus, Room, V3Status, read,
+    Alarms, DiskStatus, NodeStatus, Progress, Redundancy, Repair, ReplicaStatus, Room, V3Status,
+    read,
 };
 use requests::V3;
 use requests::context::context;
@@ -22,7 +23,8 @@ use crate::store::Usage;
 /// What is not shown among all: it reads all keys.
 const LOG: &str = "log";
 
-/// Measured only on request, because it may wait for other nodes.
+/// Measured only on request, because they may wait for other nodes.
+const HEALTH: &str = "health";
 const REDUNDANCY: &str = "redundancy";
 
 /// How many pairs `log` shows, and how many bytes of values, at most.
@@ -37,8 +39,7 @@ pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
 }
 
 pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
-    let redundancy = redundancy::measure(state).await;
-    NodeStatus { redundancy, ..status(state).await }
+    status(state, redundancy::measure(state).await).await
 }
 
 /// `GET /debug/{variable}`: one thing.
@@ -46,10 +47,13 @@ pub async fn one(
     variable: web::Path<String>,
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
+    if *variable == HEALTH {
+        return Ok(HttpResponse::Ok().json(with_redundancy(&state).await.health));
+    }
     if *variable == REDUNDANCY {
         return Ok(HttpResponse::Ok().json(redundancy::measure(&state).await));
     }
-    let mut variables: Map<String, Value> = read(&json!(status(&state).await));
+    let mut variables: Map<String, Value> = read(&json!(status(&state, None).await));
     if *variable == LOG {
         return Ok(HttpResponse::Ok().json(log(&state, variables.remove(LOG)).await));
     }
@@ -95,8 +99,7 @@ fn pairs(listed: Listed) -> (Map<String, Value>, usize) {
     (shown, left)
 }
 
-/// All but the redundancy.
-async fn status(state: &ClientState) -> NodeStatus {
+async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStatus {
     // A tool that checks for room right after a deletion must see it.
     state.service.v3().as_ref().map(V3::count_data);
     let mut all = NodeStatus {
@@ -116,6 +119,8 @@ async fn status(state: &ClientState) -> NodeStatus {
         disk: describe_disk(state),
         memory_use: context().accountant.describe(),
         room: describe_room(state),
+        health: Some(state.observe_health(redundancy.as_ref()).await),
+        redundancy,
         repair: health_checks::describe(state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
         ..NodeStatus::default()

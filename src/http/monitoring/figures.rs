@@ -9,6 +9,7 @@
 //! Times and counts of requests are in [`Metrics`](crate::http::Metrics),
 //! those of calls to other nodes in `src/rpc/link.rs`.
 
+use ::health::Cause;
 use actix_web::{HttpResponse, web};
 use node_status::{NodeStatus, ProposerStatus, ReplicaStatus, read};
 use prometheus::core::Collector;
@@ -73,6 +74,12 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     let protocol = status.protocol.as_str().unwrap_or_default();
     all["build"] = json!({ status.node: { status.release: { protocol: 1 } } });
     all["addressProblemCount"] = status.address_problems.len().into();
+    if let Some(health) = &status.health {
+        for (kind, causes) in [("fault", &Cause::FAULTS[..]), ("warning", &Cause::WARNINGS)] {
+            let shown = causes.iter().map(|cause| (cause.name(), health.has(*cause)));
+            all["health"][kind] = Value::from_iter(shown);
+        }
+    }
     all["account"] = context().accountant.figures();
     if let Some(start_ms) = status.v3.and_then(|v3| v3.history_start_ms) {
         all["v3"]["historyAgeMs"] = (context().environment.unix_ms() - start_ms).max(0).into();
@@ -197,6 +204,10 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_address_problems", "addressProblemCount", &[], "Names that do not resolve, and addresses at which the wrong server responds."),
     figure(Kind::Gauge, "gryadka_address_problem", "addressProblems/*/*", &["number", "problem"], "1 for each name that does not resolve, and each address at which the wrong server responds."),
     figure(Kind::Time, "gryadka_peer_clock_difference_seconds", "clockLeadMs/*", &["peer"], "How far a peer's clock is ahead of this node's; negative if it is behind."),
+    figure(Kind::Gauge, "gryadka_serves_reads", "health/servesReads", &[], "1 if linearizable reads through this node succeed."),
+    figure(Kind::Gauge, "gryadka_serves_writes", "health/servesWrites", &[], "1 if writes through this node succeed."),
+    figure(Kind::Gauge, "gryadka_health_fault", "health/fault/*", &["cause"], "1 for each reason why they fail."),
+    figure(Kind::Gauge, "gryadka_health_warning", "health/warning/*", &["cause"], "1 for each thing that will need an operator."),
     figure(Kind::Gauge, "gryadka_restoring", "restoring", &[], "1 if clients are rejected because a restore is unfinished."),
     figure(Kind::Gauge, "gryadka_killed", "killed", &[], "1 if fault injection is simulating a crash of this node."),
     figure(Kind::Gauge, "gryadka_chaos_in_force", "chaosInForce", &[], "1 if fault injection is active."),

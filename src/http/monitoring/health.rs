@@ -1,38 +1,32 @@
 //! Whether a node lives, serves, and which release it is.
 
-use std::time::{Duration, Instant};
-
 use actix_web::{HttpRequest, HttpResponse, web};
 use node_status::Redundancy;
 use requests::context::context;
 use serde_json::{Value, json};
 
 use super::redundancy;
-use crate::http::{ClientState, Configurations};
+use crate::http::ClientState;
 use crate::kv::Refusal;
 use crate::raft::TREE_LEVEL;
+use crate::serving::health::quorum_timeout;
 use crate::store::Disk;
 
-/// How long a nearby quorum may take to answer a health check.
-const TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a distant one may take at most, which is less than `gryadkactl status` waits.
-const MAX_TIMEOUT: Duration = Duration::from_millis(2500);
-/// How long a check waits for a store that has just been opened to count.
-const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
-
-/// `GET /health`, `GET /readyz`: whether a read through the protocol works, and clients
-/// that ask for the members first find this node among them. With `?verbose` it says what
-/// was looked at, a line each. `/readyz` also fails while this node's own store does not count.
+/// `GET /health`: whether clients can read and write through this node. `GET /readyz`: whether they
+/// can read, and this node's own store counts. With `?verbose` it says what was looked at, a line each.
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    let timeout = MAX_TIMEOUT.min(TIMEOUT + 3 * context().distances.farthest());
-    let mut checked = check_quorum(&state, timeout).await;
-    let store = if checked.is_ok() { check_store(&state).await } else { Ok(()) };
-    if request.path() == "/readyz" {
-        checked = checked.and(store.clone().map_err(Refusal::Failed));
-    }
+    let health = state.probe_health(quorum_timeout()).await;
+    let store = if health.serves_reads { state.check_store().await } else { Ok(()) };
+    let mut reads = health.check_reads();
+    let checked = if request.path() == "/readyz" {
+        reads = reads.and(store.clone().map_err(|why| Refusal::Failed(why).to_string()));
+        reads.clone()
+    } else {
+        health.check_writes()
+    };
     if form_urlencoded::parse(request.query_string().as_bytes()).any(|(name, _)| name == "verbose")
     {
-        return checks(checked, &state).await;
+        return checks(reads, checked, &state).await;
     }
     match checked {
         Ok(()) => {
@@ -42,45 +36,23 @@ pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> Http
             }
             HttpResponse::Ok().json(with_troubles(shown, &state))
         }
-        Err(refusal) => {
-            let reason = refusal.to_string();
+        Err(reason) => {
             let shown = json!({ "health": "false", "node": state.node, "reason": reason });
             HttpResponse::ServiceUnavailable().json(with_troubles(shown, &state))
         }
     }
 }
 
-/// Whether this node serves linearizable reads, and is listed among the members.
-pub(super) async fn check_quorum(state: &ClientState, timeout: Duration) -> Result<(), Refusal> {
-    state.service.check_quorum(timeout).await?;
-    state.check_no_restore_began(true)?;
-    if state.service.v3().is_some_and(|v3| v3.awaits_users()) {
-        return Err(Refusal::Failed(
-            "clients are rejected until --root-password-file has been applied".into(),
-        ));
-    }
-    let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
-    state.service.is_shown().then_some(()).ok_or_else(unlisted)
-}
-
-/// Fails while the cluster lacks the copy or the vote that this node is meant to give it.
-pub(super) async fn check_store(state: &ClientState) -> Result<(), String> {
-    let problem = || match &state.configuration {
-        Configurations::Acceptors { acceptors, .. } => acceptors.own_problem(),
-        Configurations::Fixed(_) => state.service.v3()?.replica().why_not_ready().map(Into::into),
-    };
-    let began = Instant::now();
-    while problem().is_some() && began.elapsed() < CONFIRMATION_TIME {
-        tokio::time::sleep(CONFIRMATION_TIME / 25).await;
-    }
-    problem().map_or(Ok(()), Err)
-}
-
 /// Each check in a line, in the form of etcd 3.5.
-async fn checks(checked: Result<(), Refusal>, state: &ClientState) -> HttpResponse {
-    let mut lines = match &checked {
-        Ok(()) => vec!["[+]quorum ok".to_owned()],
-        Err(refusal) => vec![format!("[-]quorum failed: {refusal}")],
+async fn checks(
+    reads: Result<(), String>,
+    checked: Result<(), String>,
+    state: &ClientState,
+) -> HttpResponse {
+    let mut lines = match (reads, &checked) {
+        (Ok(()), Ok(())) => vec!["[+]quorum ok".to_owned()],
+        (Ok(()), Err(why)) => vec!["[+]quorum ok".to_owned(), format!("[-]writes failed: {why}")],
+        (Err(why), _) => vec![format!("[-]quorum failed: {why}")],
     };
     lines.push(match state.disk.as_ref().is_some_and(Disk::is_full) {
         true => "[-]disk full: changes are refused".into(),

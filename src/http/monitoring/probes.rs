@@ -5,8 +5,8 @@
 
 use std::fmt::Write;
 
+use ::health::Cause;
 use actix_web::{HttpRequest, HttpResponse, web};
-use etcd_proto::AlarmType;
 use requests::Service;
 use requests::v3::COUNTERS;
 use serde_json::json;
@@ -14,7 +14,6 @@ use serde_json::json;
 use super::health;
 use crate::http::{ApiError, ClientState};
 use crate::kv::Key;
-use crate::store::Disk;
 
 const LIVENESS: &[Check] = &[Check::SerializableRead];
 const READINESS: &[Check] =
@@ -41,7 +40,9 @@ impl Check {
     async fn run(self, state: &ClientState) -> Result<(), String> {
         let v3 = state.service.v3();
         match (self, &v3) {
-            (Check::DataCorruption, _) if alarms(state).contains(&AlarmType::Corrupt) => {
+            (Check::DataCorruption, _)
+                if state.observe_health(None).await.has(Cause::CorruptAlarm) =>
+            {
                 Err("alarm activated: CORRUPT".into())
             }
             // It passes even before the member has caught up, since a restart would not help.
@@ -54,14 +55,14 @@ impl Check {
                 }
             }
             (Check::LinearizableRead, _) => {
-                health::check_quorum(state, Service::TIMEOUT).await.map_err(|it| it.to_string())
+                state.probe_health(Service::TIMEOUT).await.check_reads()
             }
             (Check::NonLearner, Some(v3))
                 if v3.replica().state().members().is_learner(v3.header(0).member_id) =>
             {
                 Err("not supported for learner".into())
             }
-            (Check::NonLearner, _) => health::check_store(state).await,
+            (Check::NonLearner, _) => state.check_store().await,
             _ => Ok(()),
         }
     }
@@ -111,8 +112,14 @@ pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> Http
 }
 
 async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<(), String> {
-    let mut names = alarms(state).into_iter().map(|alarm| alarm.as_str_name());
-    if let Some(name) = names.find(|name| parameters.includes(name)) {
+    let health = state.observe_health(None).await;
+    let alarms = [
+        ("CORRUPT", health.has(Cause::CorruptAlarm)),
+        ("NOSPACE", health.lack_of_space().is_some()),
+    ];
+    if let Some((name, _)) =
+        alarms.iter().find(|(name, is_active)| *is_active && parameters.includes(name))
+    {
         return Err(format!("ALARM {name}"));
     }
     let check = match parameters.serializable {
@@ -122,7 +129,9 @@ async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<()
         }
         _ => Check::LinearizableRead,
     };
-    check.run(state).await.map_err(|why| format!("RANGE ERROR:{why}"))
+    check.run(state).await.map_err(|why| format!("RANGE ERROR:{why}"))?;
+    let stall = health.faults.into_iter().find(|fault| fault.cause == Cause::Stalled);
+    stall.filter(|_| parameters.serializable != Some(true)).map_or(Ok(()), |it| Err(it.message))
 }
 
 /// `GET /readyz`.
@@ -174,12 +183,4 @@ async fn report(checks: &[Check], parameters: &Parameters, state: &ClientState) 
         false => (HttpResponse::Ok(), "ok\n".into()),
     };
     response.content_type("text/plain; charset=utf-8").body(body)
-}
-
-/// The replicated alarms, and NOSPACE if this node's disk or memory is full. Another member does
-/// not count, since a quorum may still take writes.
-fn alarms(state: &ClientState) -> Vec<AlarmType> {
-    let replicated = state.service.v3().map(|v3| v3.alarms()).unwrap_or_default();
-    let full = state.disk.as_ref().is_some_and(Disk::rejects_growth).then_some(AlarmType::Nospace);
-    replicated.iter().map(|it| it.alarm()).chain(full).collect()
 }

@@ -10,7 +10,6 @@ use node_status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatu
 use requests::context::context;
 use tokio::time::timeout;
 
-use crate::actors::StoreProblems;
 use crate::caspaxos::AcceptorStatus;
 use crate::http::ClientState;
 use crate::identity::ClusterId;
@@ -76,8 +75,7 @@ fn acceptor_problem(
     ours: Option<ClusterId>,
 ) -> Option<Member> {
     if let Some(problem) = link.problem {
-        let is_full = [StoreProblems::FULL_DISK, StoreProblems::FULL_MEMORY].contains(&&*problem);
-        return Some(Member { is_full, ..failed(problem) });
+        return Some(Member { is_full: link.is_full, ..failed(problem) });
     }
     let Some(status) = status else { return silence(link.silent_ms).or(Some(failed(UNREACHABLE))) };
     match (status.cluster, ours) {
@@ -86,13 +84,14 @@ fn acceptor_problem(
         (Some(held), Some(ours)) if held != ours => {
             Some(failed(format!("it belongs to cluster {held}")))
         }
+        (Some(_), _) if link.is_full => Some(full()),
         (Some(_), _) => (!status.is_confirmed).then(|| failed(UNCONFIRMED)),
     }
 }
 
 fn replica_problem(replica: &ReplicaStatus, id: u64) -> Option<Member> {
     if replica.full_members.contains(&id) {
-        return Some(Member { is_full: true, ..failed("its disk is full, or its memory is") });
+        return Some(full());
     }
     if replica.unfit_members.contains(&id) {
         return Some(failed("it is being repaired, or cannot reach a quorum"));
@@ -113,6 +112,10 @@ fn silence(silent_ms: f64) -> Option<Member> {
 
 fn serving() -> Member {
     Member { serving: Some(true), ..Member::default() }
+}
+
+fn full() -> Member {
+    Member { is_full: true, ..failed("its disk is full, or its memory is") }
 }
 
 fn failed(problem: impl Into<String>) -> Member {

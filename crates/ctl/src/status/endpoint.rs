@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use health::{Cause, Finding};
 use node_status::{Alarms, Member, MemoryUse, NodeStatus, Redundancy, Room, V3Status};
 
 use super::TIMEOUT;
@@ -93,6 +94,15 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
             leases: count("gryadka_v3_leases"),
             watchers: count("gryadka_v3_watchers"),
             ..V3Status::default()
+        }),
+        health: get("gryadka_serves_writes").map(|_| {
+            let kinds = [("fault", &Cause::FAULTS[..]), ("warning", &Cause::WARNINGS)];
+            let causes =
+                kinds.into_iter().flat_map(|(kind, all)| all.iter().map(move |it| (kind, it)));
+            let causes = causes.filter(|(kind, cause)| {
+                is_set(&format!("gryadka_health_{kind}{{cause=\"{}\"}}", cause.name()))
+            });
+            causes.map(|(_, cause)| Finding::from(*cause)).collect()
         }),
         memory_use: memory_use(text, count),
         room: Room {

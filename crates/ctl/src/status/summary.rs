@@ -94,16 +94,21 @@ pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
     }
 }
 
-/// An active alarm, or a full node. A script that waits for the nodes may be about to free space,
+/// An active alarm, or a lack of room. A script that waits for the nodes may be about to free space,
 /// so for it only CORRUPT counts.
 pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> {
     let full = statuses.iter().find(|it| it.status.is_disk_full());
     let full = full.map(|it| format!("the disk of {} is full", it.node));
     let no_memory = statuses.iter().find(|it| it.status.is_memory_full());
     let full = full.or(no_memory.map(|it| format!("the memory of {} is full", it.node)));
+    let fault = statuses.iter().find_map(|it| {
+        Some(format!("{}: {}", it.node, it.status.health.as_ref()?.lack_of_space()?.message))
+    });
+    // As a health check of one node, it must pass while that node serves.
+    let serves = matches!(statuses, [only] if only.status.health.is_some() && fault.is_none());
     match has_waited {
         true => corruption(statuses),
-        false => alarms(statuses).chain(full).next(),
+        false => alarms(statuses).chain(full.filter(|_| !serves)).chain(fault).next(),
     }
 }
 
@@ -165,10 +170,9 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
     let line =
         |(member, name, problem): (String, _, _)| about(&member, name, &format!(": {problem}"));
     let mut lines = Vec::from_iter(problems(statuses).into_iter().map(line));
-    let full = members.values().filter(|member| member.is_full).count() as i64;
     let verdict = match view.fault_tolerance? {
-        spare @ ..0 if spare + full >= 0 => "too many are full, so new data is rejected".to_owned(),
-        ..0 => "no quorum".to_owned(),
+        ..0 if view.lacks_quorum() => "no quorum".to_owned(),
+        ..0 => "too many are full, so new data is rejected".to_owned(),
         0 => "the next failure stops the cluster".to_owned(),
         1 => "tolerates 1 more failure".to_owned(),
         more => format!("tolerates {more} more failures"),

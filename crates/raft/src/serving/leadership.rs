@@ -41,6 +41,12 @@ impl Replica {
         })
     }
 
+    /// The voters that respond to this replica, and say that they cannot call it.
+    #[doc(hidden)]
+    pub fn cut_off_voters(&self) -> BTreeSet<ReplicaId> {
+        self.quorum.reachability.cut_off(Instant::now())
+    }
+
     /// The members known to be out of disk space or memory, including this one.
     pub fn full_members(&self) -> BTreeSet<ReplicaId> {
         let mut full = self.quorum.reachability.full(Instant::now());

@@ -188,6 +188,13 @@ impl Replica {
         self.state.disk().account().admit(role, Cost::of(Effect::Adds)).is_err()
     }
 
+    /// Whether new data is rejected, because the leader is full or no quorum has room.
+    #[doc(hidden)]
+    pub fn is_cluster_full(&self) -> bool {
+        let full = self.full_members();
+        self.leader().is_some_and(|leader| full.contains(&leader)) || self.full_quorum().is_some()
+    }
+
     /// Whether a follower takes entries.
     pub(super) fn has_room_for(&self, rpc: &AppendRequest) -> bool {
         // Only a follower that rejects some entries needs to look at them.

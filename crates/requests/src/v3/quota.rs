@@ -1,5 +1,6 @@
 //! Alarms, and the quota that raises one.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use etcd_proto::alarm_request::AlarmAction;
@@ -52,6 +53,16 @@ impl V3 {
             {
                 self.report_quota().await;
             }
+        }
+    }
+
+    /// Remembers whether the latest write that needs room in the quota has got it.
+    pub(super) fn note_admission(&self, proposal: &Proposal, is_admitted: bool) {
+        let rejected_bytes = &self.member.rejected_bytes;
+        if !is_admitted {
+            rejected_bytes.store(proposal.cost().quota_bytes, Relaxed);
+        } else if rejected_bytes.load(Relaxed) > 0 && proposal.cost().quota_bytes > 0 {
+            rejected_bytes.store(0, Relaxed);
         }
     }
 

@@ -1,0 +1,104 @@
+//! The kinds of faults and warnings.
+
+use serde::{Deserialize, Serialize};
+
+/// Why requests fail, or soon may.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// The member reaches no quorum, or does not keep up with one.
+    NoQuorum,
+    /// The protocol works, but clients are turned away, as during a restore.
+    Closed,
+    /// The replicated alarm CORRUPT is active.
+    CorruptAlarm,
+    /// The replicated alarm NOSPACE is active.
+    NospaceAlarm,
+    /// Live data fills the quota, in the compaction mode `fit`.
+    Quota,
+    /// The member's own disk is full, and writes through it need that.
+    Disk,
+    /// The same for its memory.
+    Memory,
+    /// The member has room, but its leader is full, or every quorum includes a full member.
+    OthersFull,
+    /// A quorum answers reads, but does not store writes.
+    Stalled,
+    /// The quota is nearly used.
+    QuotaLow,
+    /// The disk is nearly full.
+    DiskLow,
+    /// A repair or a resumption has set data aside.
+    SafetyCopy,
+}
+
+impl Cause {
+    /// Those that stop writes.
+    pub const FAULTS: [Cause; 9] = [
+        Self::NoQuorum,
+        Self::Closed,
+        Self::CorruptAlarm,
+        Self::NospaceAlarm,
+        Self::Quota,
+        Self::Disk,
+        Self::Memory,
+        Self::OthersFull,
+        Self::Stalled,
+    ];
+    /// The others.
+    pub const WARNINGS: [Cause; 3] = [Self::QuotaLow, Self::DiskLow, Self::SafetyCopy];
+
+    /// Its name in JSON and in the labels of metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::NoQuorum => "no_quorum",
+            Self::Closed => "closed",
+            Self::CorruptAlarm => "corrupt_alarm",
+            Self::NospaceAlarm => "nospace_alarm",
+            Self::Quota => "quota",
+            Self::Disk => "disk",
+            Self::Memory => "memory",
+            Self::OthersFull => "others_full",
+            Self::Stalled => "stalled",
+            Self::QuotaLow => "quota_low",
+            Self::DiskLow => "disk_low",
+            Self::SafetyCopy => "safety_copy",
+        }
+    }
+
+    pub(crate) fn stops_reads(self) -> bool {
+        matches!(self, Self::NoQuorum | Self::Closed)
+    }
+
+    pub(crate) fn is_lack_of_space(self) -> bool {
+        matches!(
+            self,
+            Self::NospaceAlarm | Self::Quota | Self::Disk | Self::Memory | Self::OthersFull
+        )
+    }
+
+    pub(crate) fn message(self) -> &'static str {
+        match self {
+            Self::NoQuorum => "it has no quorum",
+            Self::Closed => "it does not admit clients yet",
+            Self::CorruptAlarm => "the alarm CORRUPT is active, so v3 writes are rejected",
+            Self::NospaceAlarm => "the alarm NOSPACE is active, so v3 puts are rejected",
+            Self::Quota => {
+                "live data fills its quota, so v3 puts are rejected; delete keys or raise the \
+                 quota, and puts resume by themselves"
+            }
+            Self::Disk => "its disk is full, so writes through it fail; free some space there",
+            Self::Memory => "its memory is full, so writes through it fail",
+            Self::OthersFull => {
+                "writes fail because the disks or the memory of other members are full"
+            }
+            Self::Stalled => "no quorum stores its writes; check the disks and the links",
+            Self::QuotaLow => "its quota is nearly used; delete keys or raise the quota",
+            Self::DiskLow => "its disk is running out of space",
+            Self::SafetyCopy => {
+                "it keeps a safety copy, which may hold acknowledged writes; see \
+                 docs/run/safety-copies.md"
+            }
+        }
+    }
+}

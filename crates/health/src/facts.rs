@@ -1,0 +1,178 @@
+//! What a member knows about itself, and the health that follows from it.
+
+use crate::{Cause, Finding, Health};
+
+/// The part of a quota or a disk that is still free when its warning begins.
+const LOW_PERCENT: u64 = 20;
+/// A large disk warns only below this much room, or below the size of the data if that is more.
+const AMPLE_DISK_BYTES: u64 = 2 << 30;
+/// A quota with less room than this takes hardly any put.
+const SMALL_WRITE_BYTES: u64 = 256;
+
+/// The quota of a member.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Quota {
+    /// Its size.
+    pub limit_bytes: u64,
+    /// What only deletes can free.
+    pub live_bytes: u64,
+    /// What a compaction can free.
+    pub history_bytes: u64,
+    /// Whether the compaction mode `fit` frees that as needed. Otherwise a full quota raises an alarm.
+    pub fits_history: bool,
+    /// The size of the latest write that needed room, if that was rejected, or else 0.
+    pub rejected_bytes: u64,
+}
+
+impl Quota {
+    fn finding(self) -> Option<Cause> {
+        let used_bytes = self.live_bytes + if self.fits_history { 0 } else { self.history_bytes };
+        let room_bytes = self.limit_bytes.saturating_sub(used_bytes);
+        // One huge write that does not fit says little about the others.
+        let needed_bytes = self.rejected_bytes.min(self.limit_bytes / 100).max(SMALL_WRITE_BYTES);
+        if self.fits_history && room_bytes < needed_bytes {
+            Some(Cause::Quota)
+        } else {
+            (room_bytes < self.limit_bytes / 100 * LOW_PERCENT).then_some(Cause::QuotaLow)
+        }
+    }
+}
+
+/// The file system of a member's store.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DiskSpace {
+    /// Its size.
+    pub limit_bytes: u64,
+    /// What the store can take until it is full.
+    pub room_bytes: u64,
+    /// The size of the store.
+    pub data_bytes: u64,
+}
+
+impl DiskSpace {
+    fn is_low(self) -> bool {
+        let ample_bytes = AMPLE_DISK_BYTES.max(self.data_bytes);
+        self.room_bytes < (self.limit_bytes / 100 * LOW_PERCENT).min(ample_bytes)
+    }
+}
+
+/// The default is a member that serves and has no limits.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// Why a linearizable read fails in the protocol.
+    pub read_error: Option<String>,
+    /// Why clients are turned away even if it succeeds.
+    pub closure: Option<String>,
+    /// The replicated alarm CORRUPT.
+    pub has_corrupt_alarm: bool,
+    /// The replicated alarm NOSPACE.
+    pub has_nospace_alarm: bool,
+    /// Its quota, if it has one.
+    pub quota: Option<Quota>,
+    /// Its disk, if that has a size.
+    pub disk: Option<DiskSpace>,
+    /// Whether its disk takes no new data.
+    pub is_disk_full: bool,
+    /// Whether its memory takes no new data.
+    pub is_memory_full: bool,
+    /// Whether it is a Raft replica that takes no entries, and so cannot apply its clients' writes.
+    pub falls_behind: bool,
+    /// Whether the leader is full, or every quorum includes a full member.
+    pub is_cluster_full: bool,
+    /// Whether writes have waited for a quorum's disks or links for a long time.
+    pub is_stalled: bool,
+    /// Whether its data directory holds a safety copy.
+    pub keeps_safety_copy: bool,
+}
+
+impl Facts {
+    /// Decides whether clients can read and write through the member.
+    pub fn assess(self) -> Health {
+        let shortage = match self {
+            Facts { falls_behind: false, is_cluster_full: false, .. } => None,
+            Facts { is_disk_full: true, .. } => Some(Cause::Disk),
+            Facts { is_memory_full: true, .. } => Some(Cause::Memory),
+            _ => Some(Cause::OthersFull),
+        };
+        let is_disk_low = self.is_disk_full || self.disk.is_some_and(DiskSpace::is_low);
+        let causes = [
+            self.has_corrupt_alarm.then_some(Cause::CorruptAlarm),
+            self.has_nospace_alarm.then_some(Cause::NospaceAlarm),
+            self.quota.and_then(Quota::finding),
+            shortage.or(self.is_stalled.then_some(Cause::Stalled)),
+            (is_disk_low && shortage != Some(Cause::Disk)).then_some(Cause::DiskLow),
+            self.keeps_safety_copy.then_some(Cause::SafetyCopy),
+        ];
+        let explained = [(Cause::NoQuorum, self.read_error), (Cause::Closed, self.closure)]
+            .map(|(cause, message)| Some(Finding { cause, message: message? }));
+        explained
+            .into_iter()
+            .chain(causes.map(|cause| cause.map(Finding::from)))
+            .flatten()
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn causes(facts: Facts) -> Vec<Cause> {
+        facts.assess().findings().map(|it| it.cause).collect()
+    }
+
+    #[test]
+    fn a_full_member_fails_only_if_writes_need_its_room() {
+        let full = Facts { is_memory_full: true, ..Facts::default() };
+        assert!(full.clone().assess().serves_writes);
+        assert_eq!(causes(Facts { falls_behind: true, ..full.clone() }), [Cause::Memory]);
+        assert_eq!(causes(Facts { is_cluster_full: true, ..full }), [Cause::Memory]);
+        assert_eq!(causes(Facts { is_disk_full: true, ..Facts::default() }), [Cause::DiskLow]);
+        let health = Facts { is_cluster_full: true, ..Facts::default() }.assess();
+        assert!(health.serves_reads && !health.serves_writes && health.has(Cause::OthersFull));
+    }
+
+    #[test]
+    fn a_quota_is_full_only_if_no_compaction_can_make_room() {
+        let quota = Quota { limit_bytes: 1_000_000, fits_history: true, ..Quota::default() };
+        for (live_bytes, history_bytes, rejected_bytes, expected) in [
+            (100_000, 900_000, 5000, None),
+            (850_000, 0, 200_000, Some(Cause::QuotaLow)),
+            (996_000, 0, 0, Some(Cause::QuotaLow)),
+            (996_000, 0, 5000, Some(Cause::Quota)),
+            (994_000, 0, 5000, Some(Cause::QuotaLow)),
+            (999_900, 0, 0, Some(Cause::Quota)),
+        ] {
+            let quota = Quota { live_bytes, history_bytes, rejected_bytes, ..quota };
+            assert_eq!(quota.finding(), expected, "{quota:?}");
+        }
+        let with_alarm = Quota { history_bytes: 1_000_000, fits_history: false, ..quota };
+        assert_eq!(with_alarm.finding(), Some(Cause::QuotaLow));
+    }
+
+    #[test]
+    fn a_large_disk_warns_only_when_little_is_left_for_its_data() {
+        for (limit_gib, room_mib, data_gib, expected) in [
+            (1, 300, 0, false),
+            (1, 100, 0, true),
+            (1000, 9000, 1, false),
+            (1000, 9000, 10, true),
+            (1000, 1000, 0, true),
+        ] {
+            let disk = DiskSpace {
+                limit_bytes: limit_gib << 30,
+                room_bytes: room_mib << 20,
+                data_bytes: data_gib << 30,
+            };
+            assert_eq!(disk.is_low(), expected, "{disk:?}");
+        }
+    }
+
+    #[test]
+    fn a_failed_read_is_the_first_reason() {
+        let read_error = Some("no leader".to_owned());
+        let health = Facts { read_error, has_nospace_alarm: true, ..Facts::default() }.assess();
+        assert_eq!(health.check_reads(), Err("no leader".into()));
+        assert_eq!(health.lack_of_space().map(|it| it.cause), Some(Cause::NospaceAlarm));
+    }
+}

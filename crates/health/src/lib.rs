@@ -1,0 +1,81 @@
+//! Whether clients can read and write through one member, and if not, why. It is internal to gryadka.
+//!
+//! [`Facts::assess`] decides that for both protocols, without I/O. The probes, the alarm list, the
+//! metrics, `gryadkactl status`, the dashboard, systemd and the log only render its result. Another
+//! member's trouble counts only as far as it stops requests through this one. How many members may
+//! still fail is a separate value, `node_status::Redundancy`.
+
+mod cause;
+mod facts;
+mod start;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::cause::Cause;
+pub use self::facts::{DiskSpace, Facts, Quota};
+pub use self::start::{Start, Verdict};
+
+/// A fault or a warning.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// Its kind.
+    pub cause: Cause,
+    /// What an operator reads.
+    pub message: String,
+}
+
+impl From<Cause> for Finding {
+    fn from(cause: Cause) -> Finding {
+        Finding { cause, message: cause.message().into() }
+    }
+}
+
+/// The health of one member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Health {
+    /// Whether linearizable reads through it succeed.
+    pub serves_reads: bool,
+    /// Whether writes that add data do.
+    pub serves_writes: bool,
+    /// Why they fail. Those that stop reads come first.
+    pub faults: Vec<Finding>,
+    /// What will need an operator.
+    pub warnings: Vec<Finding>,
+}
+
+impl FromIterator<Finding> for Health {
+    fn from_iter<I: IntoIterator<Item = Finding>>(findings: I) -> Health {
+        let (faults, warnings): (Vec<_>, _) =
+            findings.into_iter().partition(|it| Cause::FAULTS.contains(&it.cause));
+        let serves_reads = !faults.iter().any(|it| it.cause.stops_reads());
+        Health { serves_reads, serves_writes: faults.is_empty(), faults, warnings }
+    }
+}
+
+impl Health {
+    /// The faults, and then the warnings.
+    pub fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.faults.iter().chain(&self.warnings)
+    }
+
+    /// Whether it has this fault or warning.
+    pub fn has(&self, cause: Cause) -> bool {
+        self.findings().any(|it| it.cause == cause)
+    }
+
+    /// Fails with the reason why reads fail.
+    pub fn check_reads(&self) -> Result<(), String> {
+        if self.serves_reads { Ok(()) } else { self.check_writes() }
+    }
+
+    /// Fails with the first reason why writes fail.
+    pub fn check_writes(&self) -> Result<(), String> {
+        self.faults.first().map_or(Ok(()), |fault| Err(fault.message.clone()))
+    }
+
+    /// The first fault that etcd reports as its alarm NOSPACE.
+    pub fn lack_of_space(&self) -> Option<&Finding> {
+        self.faults.iter().find(|it| it.cause.is_lack_of_space())
+    }
+}

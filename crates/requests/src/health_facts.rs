@@ -1,0 +1,28 @@
+//! Collects the facts from which a node's [health](health::Health) follows. The server and the
+//! simulators add the result of a read, and assess them.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use disk::Disk;
+use health::{DiskSpace, Facts};
+use room::Stage;
+
+use crate::context::Context;
+
+impl Context {
+    /// The facts that both protocols have.
+    pub fn health_facts(&self, disk: Option<&Disk>) -> Facts {
+        let account = disk.map_or_else(|| self.accountant.account(), Disk::account);
+        let space = |disk: &Disk| {
+            let (limit_bytes, room_bytes) = (account.disk.limit_bytes?, disk.room_bytes()?);
+            Some(DiskSpace { limit_bytes, room_bytes, data_bytes: disk.size_bytes() })
+        };
+        Facts {
+            disk: disk.and_then(space),
+            is_disk_full: account.is_disk_full,
+            is_memory_full: account.stage >= Stage::Full,
+            keeps_safety_copy: self.keeps_safety_copy.load(Relaxed),
+            ..Facts::default()
+        }
+    }
+}

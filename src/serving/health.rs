@@ -1,0 +1,83 @@
+//! The health of this node, which all probes and reports render.
+
+use std::time::{Duration, Instant};
+
+use health::{Facts, Health};
+use node_status::{ProposerStatus, Redundancy, read};
+use requests::context::context;
+
+use super::{ClientState, Configurations};
+use crate::kv::Refusal;
+
+/// How long a nearby quorum may take to answer a health check.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a distant one may take at most, which is less than `gryadkactl status` waits.
+const MAX_TIMEOUT: Duration = Duration::from_millis(2500);
+/// How long a check waits for a store that has just been opened to count.
+const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
+
+/// How long a quick check waits for a quorum.
+pub(crate) fn quorum_timeout() -> Duration {
+    MAX_TIMEOUT.min(TIMEOUT + 3 * context().distances.farthest())
+}
+
+impl ClientState {
+    /// The health as a linearizable read finds it.
+    pub(crate) async fn probe_health(&self, timeout: Duration) -> Health {
+        let read_error = self.service.check_quorum(timeout).await.err().map(|it| it.to_string());
+        Facts { read_error, ..self.health_facts().await }.assess()
+    }
+
+    /// The health as far as it is known without a read, so that no report has to wait. An idle
+    /// CASPaxos node knows that it has no quorum only from its acceptors' `redundancy`.
+    pub(crate) async fn observe_health(&self, redundancy: Option<&Redundancy>) -> Health {
+        let facts = self.health_facts().await;
+        let outage = self.service.quorum.outage().map(|lag| Refusal::from(lag).to_string());
+        let is_alone = self.acceptors().and(redundancy).is_some_and(Redundancy::lacks_quorum);
+        let read_error = outage.or(is_alone.then(|| "too few acceptors respond to it".into()));
+        Facts { read_error: facts.read_error.clone().or(read_error), ..facts }.assess()
+    }
+
+    async fn health_facts(&self) -> Facts {
+        let mut facts = match self.service.v3() {
+            Some(v3) => v3.health_facts(),
+            None => context().health_facts(self.disk.as_ref()),
+        };
+        if let Some(acceptors) = self.acceptors() {
+            let first: ProposerStatus = read(&acceptors.describe().await.unwrap_or_default());
+            for shard in first.shards.iter().chain([&first]) {
+                facts.is_cluster_full |= shard.is_quorum_full;
+                facts.is_stalled |= shard.is_stalled;
+            }
+        }
+        Facts { closure: self.check_open().err().map(|why| why.to_string()), ..facts }
+    }
+
+    /// Fails while clients are turned away, or do not find this node among the members.
+    fn check_open(&self) -> Result<(), Refusal> {
+        self.check_no_restore_began(true)?;
+        if self.service.v3().is_some_and(|v3| v3.awaits_users()) {
+            return Err(Refusal::Failed(
+                "clients are rejected until --root-password-file has been applied".into(),
+            ));
+        }
+        let unlisted =
+            || Refusal::Failed("the members do not show this node's client URL yet".into());
+        self.service.is_shown().then_some(()).ok_or_else(unlisted)
+    }
+
+    /// Fails while the cluster lacks the copy or the vote that this node is meant to give it.
+    pub(crate) async fn check_store(&self) -> Result<(), String> {
+        let problem = || match &self.configuration {
+            Configurations::Acceptors { acceptors, .. } => acceptors.own_problem(),
+            Configurations::Fixed(_) => {
+                self.service.v3()?.replica().why_not_ready().map(Into::into)
+            }
+        };
+        let began = Instant::now();
+        while problem().is_some() && began.elapsed() < CONFIRMATION_TIME {
+            tokio::time::sleep(CONFIRMATION_TIME / 25).await;
+        }
+        problem().map_or(Ok(()), Err)
+    }
+}
