@@ -84,6 +84,15 @@ fn a_node_without_space_refuses_changes_until_it_has_some(protocol: Protocol) {
     let serving: Vec<usize> = (0..3).filter(|node| Some(*node) != leader).collect();
     load.expect_service(&cluster, &serving);
     load.wait_for_answers(100);
+    for url in serving.iter().map(|node| cluster.url(*node)) {
+        wait_until("the others are healthy", || get(&format!("{url}/health")).status == 200);
+        let (alarms, none) =
+            (format!("{url}/v3/maintenance/alarm"), ("application/json", &b"{}"[..]));
+        wait_until("they list no alarm", || {
+            let listed = request("POST", &alarms, Some(none)).unwrap();
+            leader.is_none() || listed.status == 200 && listed.json()["alarms"].is_null()
+        });
+    }
     load.excuse_all();
     (0..3).filter(|node| *node != first).for_each(|node| fill(&mut cluster, node));
     for node in serving {
@@ -97,7 +106,11 @@ fn a_node_without_space_refuses_changes_until_it_has_some(protocol: Protocol) {
         assert!(answer.text().contains("no space is left on the disk of"), "{answer:?}");
         // Leadership may pass on once more to one that was not full a moment ago.
         wait_until("reads, which need no space, go on", || {
-            get(&format!("{}/health", cluster.url(node))).status == 200
+            get(&format!("{}/readyz", cluster.url(node))).status == 200
+        });
+        wait_until("its health check fails", || {
+            let health = get(&format!("{}/health", cluster.url(node)));
+            health.status == 503 && health.text().contains("its disk is full")
         });
     }
     for node in 0..3 {
@@ -107,6 +120,7 @@ fn a_node_without_space_refuses_changes_until_it_has_some(protocol: Protocol) {
         // Keys of each of its event loops.
         let takes = |key: u8| put(&format!("{}/own{key}", cluster.url(node)), b"v").status == 204;
         wait_until("a node takes changes again", || (0..8).all(takes));
+        wait_until("it is healthy", || get(&format!("{}/health", cluster.url(node))).status == 200);
     }
     load.expect_service(&cluster, &[0, 1, 2]);
     load.wait_for_answers(100);

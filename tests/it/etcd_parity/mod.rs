@@ -6,6 +6,7 @@ mod certificates;
 mod clients;
 mod directories;
 mod failures;
+mod health;
 mod limits;
 mod members;
 mod rescues;

@@ -29,8 +29,9 @@ fn a_launcher_gets_any_port_a_unix_socket_and_both_signs_of_readiness() {
     let mut member = site.launch(1, command);
     let mut message = [0; 8];
     systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
-    systemd.recv(&mut message).unwrap();
-    assert_eq!(&message, b"READY=1\n");
+    while &message != b"READY=1\n" {
+        systemd.recv(&mut message).unwrap();
+    }
     wait_until_ready(&member);
 
     let log = member.log();

@@ -71,6 +71,10 @@ fn a_proposer_that_can_only_read_names_the_acceptors_that_hold_up_its_writes() {
     });
     wait_until("the log tells", || cluster.log(0).contains("stored by acceptor a2 or acceptor a3"));
     wait_for_status(&cluster, "acceptor a3 has not acknowledged its writes");
+    wait_until("its health says so", || {
+        let _ = request("PUT", &key, None);
+        get(&format!("{}/health", cluster.url(0))).text().contains("no quorum stores its writes")
+    });
 
     drop(hangs);
     wait_until("the stall ends", || request("PUT", &key, None).is_ok() && blockers() == 0);

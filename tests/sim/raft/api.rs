@@ -80,6 +80,11 @@ impl Api {
         self.v3.as_ref().expect("the seed uses v3, or has a liveness phase")
     }
 
+    /// `None` unless the seed uses v3, or has a liveness phase.
+    pub fn health_facts(&self) -> Option<health::Facts> {
+        self.v3.as_ref().map(V3::health_facts)
+    }
+
     pub async fn submit(
         &self,
         key: Key,

@@ -57,6 +57,7 @@ pub async fn fill_disks(world: &Rc<World>, voters: &[ReplicaId]) -> bool {
             limit(world, id, Some(LEFT_BYTES));
         }
         serve_reads(world, voters).await;
+        super::health::check(world, voters).await.unwrap_or_else(|why| world.fail(why));
         is_over.set(true);
     };
     tokio::join!(filling, futures::future::join_all(writers));

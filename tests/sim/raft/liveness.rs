@@ -7,7 +7,8 @@
 //!   each restart or command of an operator;
 //! - a leader in the quorum keeps serving, except briefly after it has asked a successor to campaign,
 //!   or once a faulty successor has ended its term;
-//! - [renewed leases](super::renewals) live, and abandoned ones end.
+//! - [renewed leases](super::renewals) live, and abandoned ones end;
+//! - the [health](super::health) of each member, faulty or not, says whether writes through it work.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -111,7 +112,8 @@ impl Phase<'_> {
         if self.faults.are_only_cuts() && !self.majority_serves().await {
             return Err("a majority is connected and serves no longer".into());
         }
-        self.until_served().await
+        self.until_served().await?;
+        super::health::check(self.world, &self.faults.voters()).await
     }
 
     fn draw_event(&self) -> Event {

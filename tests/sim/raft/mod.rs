@@ -31,6 +31,7 @@ mod fitting;
 mod flooding;
 mod focus;
 mod healing;
+mod health;
 mod hosting;
 mod identities;
 mod invariants;

@@ -241,6 +241,10 @@ impl Flood {
         self.world.request(0, "lock", Command::Set("".into()), Lifetime::Ttl(TTL));
         self.world.request(0, "modest", Command::Set("".into()), Lifetime::Permanent);
         let names = self.fill()?;
+        for at in self.world.nodes() {
+            let facts = self.nodes[at].context.health_facts(None);
+            self.world.check_health(at, &facts)?;
+        }
         self.empty(names)?;
         let deadline = self.steps + PATIENCE_STEPS;
         while !self.batch(vec!["again".into()], &Command::Set("v".into()))?.is_empty() {

@@ -198,7 +198,8 @@ impl Scenario {
             }
         }
         self.seen.expired_objections += u64::from(self.world.now > began + OBJECTION_TIME);
-        self.check_service()
+        self.check_service()?;
+        self.world.nodes().try_for_each(|node| self.world.check_health(node, &Default::default()))
     }
 
     /// Each member reads what the previous one has committed, on a key that all nodes compete for.

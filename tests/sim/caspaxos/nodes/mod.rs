@@ -5,6 +5,7 @@
 
 mod clients;
 mod flooding;
+mod health;
 mod identities;
 mod links;
 mod liveness;
