@@ -16,7 +16,7 @@ use super::ApiError;
 use super::admin::page::Viewer;
 use super::api::v2;
 use super::request::authorization::Authorization;
-use super::routes::{RAW_KEYS, Route, V2_KEYS};
+use super::routes::{RAW_KEYS, Route, V2_KEYS, is_balancer_check};
 use crate::config::{Role, User, Users};
 use crate::serving::{body, credentials};
 use crate::tls::Caller;
@@ -39,6 +39,9 @@ impl Access {
     pub fn check(&self, request: &ServiceRequest) -> Result<(), ApiError> {
         // As the routes see it, which may be written otherwise in the request.
         let path = request.match_info().as_str();
+        if is_balancer_check(request.method(), path) {
+            return Ok(());
+        }
         let route = Route::find(self.routes, path);
         let needed = route.map_or(Some(Role::Admin), |route| route.role(request.method()));
         let Some(needed) = needed else { return Ok(()) };
@@ -154,6 +157,10 @@ mod tests {
         // Without a token, with a wrong one, and each of the roles.
         for (method, path, expected) in [
             (Method::GET, "/health", [200, 200, 200, 200, 200]),
+            (Method::OPTIONS, "/health", [200, 200, 200, 200, 200]),
+            (Method::OPTIONS, "/", [200, 200, 200, 200, 200]),
+            (Method::OPTIONS, "/k", [401, 401, 403, 403, 200]),
+            (Method::GET, "/", [401, 401, 200, 200, 200]),
             (Method::GET, "/k", [401, 401, 200, 200, 200]),
             (Method::PUT, "/k", [401, 401, 403, 200, 200]),
             (Method::DELETE, "/v2/keys/k", [401, 401, 403, 200, 200]),

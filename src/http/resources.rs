@@ -2,6 +2,7 @@
 
 use actix_web::body::BoxBody;
 use actix_web::dev::ServiceRequest;
+use actix_web::http::Method;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::{FromRequest, Handler, HttpRequest, Resource, Responder, web};
 
@@ -21,6 +22,18 @@ where
         .route(web::get().to(handler.clone()))
         .route(web::head().to(handler))
         .default_service(otherwise("GET, HEAD", JSON))
+}
+
+/// A readable resource that treats OPTIONS as GET, because HAProxy's checks send that by default.
+pub fn probed<F, Args>(path: &str, handler: F) -> Resource
+where
+    F: Handler<Args> + Clone,
+    Args: FromRequest + 'static,
+    F::Output: Responder + 'static,
+{
+    readable(path, handler.clone())
+        .route(web::method(Method::OPTIONS).to(handler))
+        .default_service(otherwise("GET, HEAD, OPTIONS", JSON))
 }
 
 /// A resource that takes POST of JSON, and nothing else.

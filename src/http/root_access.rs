@@ -17,7 +17,7 @@ use requests::v3::{Login, Requirement};
 
 use super::access::DISCOVERY;
 use super::api::v2_answer::refuse;
-use super::routes::Route;
+use super::routes::{Route, is_balancer_check};
 use super::{ApiError, ClientState};
 use crate::kv::Refusal;
 use crate::tls::Caller;
@@ -108,6 +108,7 @@ fn requirement(request: &HttpRequest) -> Option<Requirement> {
     let (path, method) = (request.match_info().as_str(), request.method());
     let is_read = is_read(request);
     match route(request) {
+        _ if is_balancer_check(method, path) => None,
         Some(route) if route.role(method).is_none() || is_read && route.path == "/metrics" => None,
         Some(route) if is_read && route.is_page() => Some(Requirement::User),
         _ if is_read && DISCOVERY.contains(&path) => Some(Requirement::User),

@@ -6,10 +6,10 @@
 pub(crate) mod etcd;
 
 use actix_web::dev::HttpServiceFactory;
-use actix_web::guard::{Post, fn_guard};
+use actix_web::guard::{Options, Post, fn_guard};
 use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
-use actix_web::{FromRequest, Handler, Resource, Responder, web};
+use actix_web::{FromRequest, Handler, HttpResponse, Resource, Responder, web};
 
 use super::admin::{
     acceptors, backup, chaos, clients, configuration, copies, load, page, restore, upgrade,
@@ -17,7 +17,7 @@ use super::admin::{
 use super::api::{gryadka, member_changes, members, raw, stats, v2};
 use super::monitoring::{debug, figures, health, probes};
 use super::peer;
-use super::resources::{JSON, json, otherwise, readable, writable};
+use super::resources::{JSON, json, otherwise, probed, readable, writable};
 use crate::config::Role::{self, Admin, Read, Write};
 use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
 use crate::serving::guard;
@@ -51,16 +51,15 @@ const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, |_, _| {});
 const V2_OTHERS: Route = keys("/v2/*", Write, |_, _| {});
 const METRICS: Route =
     route("/metrics", Read, Admin, |config, path| add(config, readable(path, figures::all)));
-const HEALTH: Route = open("/health", |config, path| add(config, readable(path, probes::health)));
-const READY: Route = open("/readyz", |config, path| add(config, readable(path, probes::ready)));
-const LIVE: Route = open("/livez", |config, path| add(config, readable(path, probes::live)));
+const HEALTH: Route = open("/health", |config, path| add(config, probed(path, probes::health)));
+const READY: Route = open("/readyz", |config, path| add(config, probed(path, probes::ready)));
+const LIVE: Route = open("/livez", |config, path| add(config, probed(path, probes::live)));
 // Not where raw keys are served, which have had these paths.
 const READY_CHECK: Route =
-    open("/readyz/{check}", |config, path| add(config, readable(path, probes::one)));
+    open("/readyz/{check}", |config, path| add(config, probed(path, probes::one)));
 const LIVE_CHECK: Route =
-    open("/livez/{check}", |config, path| add(config, readable(path, probes::one)));
-const VERSION: Route =
-    open("/version", |config, path| add(config, readable(path, health::version)));
+    open("/livez/{check}", |config, path| add(config, probed(path, probes::one)));
+const VERSION: Route = open("/version", |config, path| add(config, probed(path, health::version)));
 
 // The dashboard.
 const NODES: Route =
@@ -226,15 +225,22 @@ impl Route {
     pub fn role(&self, method: &Method) -> Option<Role> {
         match *method {
             Method::GET | Method::HEAD => self.read,
+            Method::OPTIONS if self.is_open() => None,
             Method::PUT => Some(self.put),
             _ => Some(self.other),
         }
     }
 }
 
+/// Whether a request is HAProxy's default check. As in etcd, everybody gets an empty 200.
+pub(super) fn is_balancer_check(method: &Method, path: &str) -> bool {
+    *method == Method::OPTIONS && path == "/"
+}
+
 /// Adds the routes of a listener.
 pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
     config.app_data(routes.to_vec());
+    config.service(web::resource("/").guard(Options()).to(HttpResponse::Ok));
     routes.iter().for_each(|route| (route.add)(config, route.path));
 }
 

@@ -1,6 +1,7 @@
 //! What etcd accepts and rejects, in its settings, certificates and changes of members.
 
 mod applications;
+mod automation;
 mod balancers;
 mod certificates;
 mod clients;

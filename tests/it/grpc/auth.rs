@@ -128,6 +128,9 @@ fn backups_carry_users_and_no_other_api_bypasses_them() {
     for (method, url, expected) in [
         ("GET", format!("{client}/metrics"), [200, 200, 200]),
         ("GET", format!("{client}/health"), [200, 200, 200]),
+        ("OPTIONS", format!("{client}/health"), [200, 200, 200]),
+        ("OPTIONS", format!("{client}/"), [200, 200, 200]),
+        ("OPTIONS", format!("{client}/k"), [401, 403, 405]),
         ("GET", format!("{client}/v2/members"), [401, 200, 200]),
         ("GET", format!("{client}/health/k"), [401, 403, 404]),
         ("PUT", format!("{client}/v2/keys/k"), [401, 403, 201]),

@@ -1,0 +1,68 @@
+//! What load balancers, scripts and monitoring templates that were written for etcd rely on.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+
+use serde_json::json;
+
+use super::{Site, wait_until_ready};
+use crate::support::{Cluster, Protocol, TIMEOUT, request, request_with, wait_until};
+
+const PROBES: [&str; 4] = ["/health", "/readyz", "/livez", "/version"];
+
+on_both_protocols!(haproxys_checks_follow_the_quorum);
+
+/// The status of a check as HAProxy sends it, without any header.
+fn check(url: &str, method: &str, path: &str) -> u16 {
+    let mut socket = TcpStream::connect(url.trim_start_matches("http://")).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    socket.write_all(format!("{method} {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+    let mut line = String::new();
+    BufReader::new(socket).read_line(&mut line).unwrap();
+    line.split(' ').nth(1).expect("a status line").parse().unwrap()
+}
+
+fn assert_passes_checks(url: &str) {
+    assert_eq!(check(url, "OPTIONS", "/"), 200);
+    for path in PROBES {
+        for method in ["OPTIONS", "HEAD"] {
+            wait_until(&format!("{method} {path} passes"), || check(url, method, path) == 200);
+        }
+        assert_eq!(check(url, "DELETE", path), 405, "{path}");
+    }
+    let preflight = [("origin", "http://page.example"), ("access-control-request-method", "PUT")];
+    for path in ["/", "/health"] {
+        let response = request_with("OPTIONS", &format!("{url}{path}"), &preflight, None).unwrap();
+        assert_eq!((response.status, response.header("access-control-allow-origin")), (403, None));
+    }
+}
+
+fn assert_fails_only_health(url: &str) {
+    for method in ["GET", "OPTIONS", "HEAD"] {
+        wait_until(&format!("{method} fails"), || check(url, method, "/health") == 503);
+        assert_eq!(check(url, method, "/livez"), 200, "{method}");
+    }
+    assert_eq!(check(url, "OPTIONS", "/"), 200);
+}
+
+fn haproxys_checks_follow_the_quorum(protocol: Protocol) {
+    let mut cluster = Cluster::start(protocol, 3);
+    let urls = [cluster.url(0), cluster.admin_url(0)];
+    urls.iter().for_each(|url| assert_passes_checks(url));
+    assert_eq!(request("GET", &urls[1], None).unwrap().status, 200, "the dashboard stays");
+    (1..3).for_each(|node| cluster.kill(node));
+    assert_fails_only_health(&urls[0]);
+}
+
+#[test]
+fn haproxys_checks_pass_until_an_alarm_is_raised() {
+    let site = Site::new();
+    let (member, url) = (site.start(1, ""), site.url(1));
+    wait_until_ready(&member);
+    assert_passes_checks(&url);
+    assert_eq!(check(&url, "GET", "/"), 404);
+    let id = &site.call(1, "kv/put", &json!({ "key": "aw==" }))["header"]["member_id"];
+    let alarm = json!({ "action": "ACTIVATE", "memberID": id, "alarm": "NOSPACE" });
+    site.call(1, "maintenance/alarm", &alarm);
+    assert_fails_only_health(&url);
+}
