@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{ApiError, Metrics};
 use crate::chaos::Chaos;
 use crate::config::{ChaosNode, EtcdOptions, HttpUrl};
-use crate::identity::{FeatureLevel, OwnCluster, RestoreMark};
+use crate::identity::{FeatureLevel, OwnCluster, ReplicaId, RestoreMark};
 use crate::kv::{Consistency, Refusal};
 use crate::operations::{AcceptorAdmin, CollectorView, Upgrader};
 use crate::store::Disk;
@@ -47,6 +47,23 @@ impl ClientState {
     /// How this node serves etcd's API.
     pub(crate) fn etcd(&self) -> &EtcdOptions {
         &self.service.etcd
+    }
+
+    /// The ID of a member that is added without one.
+    ///
+    /// etcd hashes the peer URLs and the time. Scripts rely only on an ID being long and unique to
+    /// its cluster, so a random one does as well. The other servers take the lowest, because their
+    /// operators type it into flags and files.
+    pub(crate) fn new_member_id(&self, is_used: impl Fn(ReplicaId) -> bool) -> ReplicaId {
+        /// The lowest ID with 16 hexadecimal digits.
+        const FIRST_LONG_ID: ReplicaId = 1 << 60;
+        let is_unused = |id: &ReplicaId| !is_used(*id);
+        let generate = || rand::random_range(FIRST_LONG_ID..=ReplicaId::MAX);
+        let found = match self.etcd().is_etcd {
+            true => std::iter::repeat_with(generate).find(is_unused),
+            false => (1..=ReplicaId::MAX).find(is_unused),
+        };
+        found.expect("not all ids are in memory")
     }
 
     /// The name of the user of etcd's Auth service that a client's certificate stands for.

@@ -44,7 +44,8 @@ pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddRespo
     };
     let (id, before) = loop {
         let members = checked(&call, check).await?;
-        let (id, peer_url) = (unused_id(&members), peer_url.clone());
+        let id = call.state().new_member_id(|id| was_used(&members, id));
+        let peer_url = peer_url.clone();
         let result = match require_level(&call, LEARNER_LEVEL) {
             Ok(()) => submit(&call, MemberRequest::Add { id, peer_url, admission }).await,
             // Below this level, every new member is promoted as soon as it has caught up.
@@ -52,7 +53,7 @@ pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddRespo
         };
         match conclude(&call, result, check, Error::Unhealthy).await {
             // A concurrent call has taken the id.
-            Err(Error::Unhealthy) if unused_id(&known(&call)) != id => {}
+            Err(Error::Unhealthy) if was_used(&known(&call), id) => {}
             result => break result.map(|()| (id, members))?,
         }
     };
@@ -193,10 +194,8 @@ fn check_unused(members: &Members, urls: &[String], owner: Option<ReplicaId>) ->
     if is_used { Err(Error::PeerUrlExists) } else { Ok(()) }
 }
 
-/// The lowest id that was never used.
-fn unused_id(members: &Members) -> ReplicaId {
-    let is_unused = |id: &ReplicaId| members.url(*id).is_none() && !members.retired.contains(id);
-    (1..=ReplicaId::MAX).find(is_unused).expect("not all ids are in memory")
+fn was_used(members: &Members, id: ReplicaId) -> bool {
+    members.url(id).is_some() || members.retired.contains(&id)
 }
 
 /// The URLs of a request, at least one. The members call the first, and list only that.

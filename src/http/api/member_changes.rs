@@ -75,14 +75,14 @@ async fn add(state: &ClientState, peer_url: String) -> Result<HttpResponse, ApiE
     Ok(response.json(Member::from(member)))
 }
 
-/// Adds a member under the lowest id that was never used.
+/// Adds a member under an id that was never used.
 pub async fn add_member(state: &ClientState, peer_url: String) -> Result<MemberView, ApiError> {
     // After a linearizable read, this node knows every earlier member.
     state.upgrader().index().await?;
     let members = state.service.members().unwrap_or_default();
     let retired = state.service.replica_status().unwrap_or_default().retired;
     let used: Vec<ReplicaId> = members.iter().map(|member| member.id).chain(retired).collect();
-    let id = (1..=ReplicaId::MAX).find(|id| !used.contains(id)).expect("not all ids are in memory");
+    let id = state.new_member_id(|id| used.contains(&id));
     let change = MemberChange::Add { id, peer_url: peer_url.clone() };
     let changed = state.service.change_members(change).await.ok_or_else(not_here)??;
     let (name, is_voter) = (String::new(), changed == Changed::Done);

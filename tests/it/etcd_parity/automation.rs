@@ -1,9 +1,10 @@
 //! What load balancers, scripts and monitoring templates that were written for etcd rely on.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
 use crate::support::{Cluster, Protocol, TIMEOUT, request, request_with, wait_until};
@@ -65,4 +66,49 @@ fn haproxys_checks_pass_until_an_alarm_is_raised() {
     let alarm = json!({ "action": "ACTIVATE", "memberID": id, "alarm": "NOSPACE" });
     site.call(1, "maintenance/alarm", &alarm);
     assert_fails_only_health(&url);
+}
+
+fn learner(site: &Site) -> Value {
+    json!({ "peerURLs": [format!("http://{}:13380", site.host)], "isLearner": true })
+}
+
+#[test]
+fn added_members_get_long_ids_that_no_other_cluster_has() {
+    let site = Site::new();
+    let members = [1, 2].map(|member| site.start(member, "--enable-v2"));
+    members.iter().for_each(wait_until_ready);
+    let add = |member: u8| -> u64 {
+        let added = site.call(member, "cluster/member/add", &learner(&site));
+        added["member"]["ID"].as_str().unwrap().parse().unwrap()
+    };
+    let [first, foreign] = [1, 2].map(add);
+    let removal = json!({ "ID": first.to_string() });
+    let refused = site.try_call(2, "cluster/member/remove", &removal);
+    assert_eq!(refused["message"], "etcdserver: member not found");
+    site.call(1, "cluster/member/remove", &removal);
+    let successor = add(1);
+
+    let body = json!({ "peerURLs": [format!("http://{}:14380", site.host)] }).to_string();
+    let body = Some(("application/json", body.as_bytes()));
+    let added = request("POST", &format!("{}/v2/members", site.url(1)), body).unwrap().json();
+    let through_v2 = u64::from_str_radix(added["id"].as_str().unwrap(), 16).unwrap();
+    let ids = BTreeSet::from([first, foreign, successor, through_v2]);
+    assert!(ids.len() == 4 && ids.iter().all(|id| format!("{id:x}").len() == 16), "{ids:x?}");
+}
+
+#[test]
+fn concurrent_additions_of_one_url_add_one_member() {
+    let site = Site::new();
+    let member = site.start(1, "");
+    wait_until_ready(&member);
+    let add = || site.try_call(1, "cluster/member/add", &learner(&site));
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                wait_until("the URL is taken", || add().to_string().contains("already exist"));
+            });
+        }
+    });
+    let list = site.call(1, "cluster/member/list", &json!({ "linearizable": true }));
+    assert_eq!(list["members"].as_array().unwrap().len(), 2, "{list}");
 }
