@@ -202,7 +202,10 @@ fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> 
             Treatment::Needless(why) => why,
             Treatment::Discovery => NO_DISCOVERY,
         };
-        notes.push((Level::Info, format!("--{} has no effect: {why}", setting.name)));
+        // A file that nobody rotates can fill the disk.
+        let is_risky = (setting.name, value) == ("enable-log-rotation", "true");
+        let level = if is_risky { Level::Warn } else { Level::Info };
+        notes.push((level, format!("--{} has no effect: {why}", setting.name)));
     }
     Ok(())
 }

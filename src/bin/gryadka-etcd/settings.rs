@@ -204,6 +204,7 @@ pub const SETTINGS: &[Setting] = &[
     needless("enable-pprof", Bool, "there is no Go runtime to profile"),
     needless("logger", Text, "there is one logger; see --log-format"),
     needless("log-package-levels", Text, "RUST_LOG sets the levels of modules"),
+    needless("enable-log-rotation", Bool, "logs are not rotated; log to stderr, or use logrotate with copytruncate"),
     needless("log-rotation-config-json", Text, "logs are not rotated"),
     needless("warning-apply-duration", Time, "--warning-unary-request-duration finds slow requests"),
     needless("enable-distributed-tracing", Bool, NO_TRACING),
@@ -255,5 +256,4 @@ pub const SETTINGS: &[Setting] = &[
     discovery("discovery-srv"),
     rejected("proxy", Text, "off", "there is no v2 proxy; point clients at the members"),
     rejected("enable-v2v3", Text, "", "v2 and v3 keys are separate; use --enable-v2"),
-    rejected("enable-log-rotation", Bool, "false", "logs are not rotated; log to stderr, or use logrotate with copytruncate"),
 ];

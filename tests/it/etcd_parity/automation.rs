@@ -112,3 +112,19 @@ fn concurrent_additions_of_one_url_add_one_member() {
     let list = site.call(1, "cluster/member/list", &json!({ "linearizable": true }));
     assert_eq!(list["members"].as_array().unwrap().len(), 2, "{list}");
 }
+
+#[test]
+fn log_rotation_gets_a_warning_only_if_it_is_on() {
+    let site = Site::new();
+    for (member, is_on) in [(1, true), (2, false)] {
+        let flags = format!(
+            r#"--log-outputs=stderr,rotated{member}.log --enable-log-rotation={is_on}
+               --log-rotation-config-json={{"maxsize":100}}"#
+        );
+        let member = site.start(member, &flags);
+        wait_until_ready(&member);
+        let log = member.log();
+        let warns = |line: &str| line.contains(r#""warn""#) && line.contains("not rotated");
+        assert_eq!(log.lines().any(warns), is_on, "{log}");
+    }
+}
