@@ -16,6 +16,10 @@ pub fn log_tracing_events() {
     let _ = tracing::subscriber::set_global_default(ToLog);
 }
 
+/// How actix-http reports a client that does not speak HTTP, such as one that begins TLS at a plain
+/// port. Any client can cause this error, and it does not say which one did.
+const MALFORMED_REQUEST: &str = "stream error: Request parse error";
+
 struct ToLog;
 
 impl Subscriber for ToLog {
@@ -37,9 +41,10 @@ impl Subscriber for ToLog {
     fn event(&self, event: &Event<'_>) {
         let (metadata, mut line) = (event.metadata(), Line::default());
         event.record(&mut line);
+        let is_noise = line.0.starts_with(MALFORMED_REQUEST);
         log::logger().log(
             &log::Record::builder()
-                .level(level(metadata))
+                .level(if is_noise { log::Level::Debug } else { level(metadata) })
                 .target(metadata.target())
                 .module_path(metadata.module_path())
                 .file(metadata.file())

@@ -1,13 +1,13 @@
 //! What load balancers, scripts and monitoring templates that were written for etcd rely on.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{Cluster, Protocol, TIMEOUT, request, request_with, wait_until};
+use crate::support::{Cluster, Protocol, TIMEOUT, request, request_with, wait_for_end, wait_until};
 
 const PROBES: [&str; 4] = ["/health", "/readyz", "/livez", "/version"];
 
@@ -127,4 +127,24 @@ fn log_rotation_gets_a_warning_only_if_it_is_on() {
         let warns = |line: &str| line.contains(r#""warn""#) && line.contains("not rotated");
         assert_eq!(log.lines().any(warns), is_on, "{log}");
     }
+}
+
+#[test]
+fn tls_at_a_plain_port_logs_no_error() {
+    let site = Site::new();
+    let mut member = site.start(1, "--listen-metrics-urls=http://HOST:11381");
+    wait_until_ready(&member);
+    for port in [11379, 11380, 11381] {
+        let mut socket = TcpStream::connect((&*site.host, port)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        // The beginning of a ClientHello.
+        socket.write_all(&[22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]).unwrap();
+        let mut response = String::new();
+        socket.read_to_string(&mut response).unwrap();
+        assert!(response.contains(" 400 "), "{port}: {response}");
+    }
+    // Its exit writes out the log.
+    member.signal("TERM");
+    wait_for_end(&mut member);
+    assert!(!member.log().contains("parse error"), "{}", member.log());
 }
