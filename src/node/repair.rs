@@ -1,6 +1,7 @@
 //! Executes the [plans](crate::identity::start) for a node's store: its start, and its self-repair.
 
 use std::collections::BTreeMap;
+use std::fs::{File, TryLockError};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -91,6 +92,9 @@ impl Repair {
                     crate::output::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
                 }
             };
+            if result.is_err() {
+                check_locks(disk.directory()).map_err(&unopened)?;
+            }
             response = result.unwrap_or_else(|error| {
                 let is_damaged = disk.is_damage(&error);
                 store = Err(error);
@@ -251,6 +255,19 @@ impl Repair {
         let mut program = Command::new(path.unwrap_or_else(|| "/proc/self/exe".into()));
         crate::output::flush();
         give_up(program.arg0(arguments.next().unwrap_or_default()).args(arguments).exec())
+    }
+}
+
+/// Fails if the file system has no locks. A store that cannot be opened there is not corrupt.
+fn check_locks(directory: &Path) -> Result<(), OpenError> {
+    match File::open(directory).map(|file| file.try_lock()) {
+        Ok(Err(TryLockError::Error(error))) => Err(OpenError::Unusable {
+            directory: directory.display().to_string(),
+            what: "locking it".into(),
+            error: error.to_string(),
+            remedy: "use a file system that supports locks",
+        }),
+        _ => Ok(()),
     }
 }
 

@@ -11,7 +11,7 @@
 //!
 //! etcd's files stay inside their directories, because each of these may be a mount point.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -69,9 +69,15 @@ impl Layout {
     /// Keeps other processes of this program out.
     pub fn lock(&self) -> Result<File, String> {
         let file = File::open(&self.data_dir).map_err(failed(&self.data_dir))?;
+        let directory = self.data_dir.display();
         match file.try_lock() {
             Ok(()) => Ok(file),
-            Err(_) => Err(format!("{} is in use; stop its member first", self.data_dir.display())),
+            Err(TryLockError::WouldBlock) => {
+                Err(format!("{directory} is in use; stop its member first"))
+            }
+            Err(TryLockError::Error(error)) => Err(format!(
+                "{directory}: locking it failed: {error}; use a file system that supports locks"
+            )),
         }
     }
 

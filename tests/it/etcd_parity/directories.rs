@@ -1,9 +1,10 @@
 //! Members that find no data, old data or a neighbour's data, with flags that are out of date.
 
+use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{Process, wait_for_end, wait_until};
+use crate::support::{Process, program, require, wait_for_end, wait_until};
 
 /// The flags of a member that lists the first so many, followed by `more`.
 fn listing(count: u8, more: &str) -> String {
@@ -192,4 +193,27 @@ fn a_corrupt_store_gets_this_servers_remedy() {
     drop(member);
     crate::self_repair::corrupt(&site.dir.path().join("m1/member/gryadka"));
     assert_exits(site.start(1, ""), &["is damaged", "--self-repair", "etcdctl member remove"]);
+}
+
+#[test]
+fn a_file_system_without_locks_is_distinguished_from_a_directory_in_use() {
+    let site = Site::new();
+    for (server, flags) in [
+        ("gryadka-etcd", "--listen-peer-urls=http://HOST:11380"),
+        ("raftkvd", "--self-repair --host HOST --cluster http://HOST:9021"),
+    ] {
+        let mut command = ends_with_stdin(require("strace"));
+        command.args(["-Dfqq", "-o/dev/null", "-etrace=flock", "-einject=flock:error=ENOLCK"]);
+        command.arg(program(server)).args(flags.replace("HOST", &site.host).split(' '));
+        command.env("ETCD_LISTEN_CLIENT_URLS", site.url(1));
+        command.env("ETCD_ADVERTISE_CLIENT_URLS", site.url(1)).current_dir(&site.dir);
+        let mut member = site.launch(1, command);
+        assert!(!wait_for_end(&mut member).success());
+        let log = member.log();
+        assert!(log.contains("a file system that supports locks"), "{log}");
+        assert!(!log.contains("in use") && !log.contains("damaged"), "{log}");
+    }
+    let owner = site.start(1, "");
+    wait_until_ready(&owner);
+    assert_exits(site.start(2, "--data-dir=m1"), &["m1 is in use"]);
 }
