@@ -295,7 +295,7 @@ fn status_fails_until_an_acceptor_is_repaired() {
     wait_until("status fails for that reason", || {
         let output = status();
         assert_eq!(output.status.code(), Some(1), "{output:?}");
-        String::from_utf8_lossy(&output.stdout).contains("is being repaired, and")
+        String::from_utf8_lossy(&output.stdout).contains("acceptor a3 does not respond; start it")
     });
 
     fs::rename(hidden, file).unwrap();

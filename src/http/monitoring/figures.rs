@@ -80,6 +80,7 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
             all["health"][kind] = Value::from_iter(shown);
         }
     }
+    all["repair"]["isWaiting"] = status.repair.waits_for.is_some().into();
     all["account"] = context().accountant.figures();
     if let Some(start_ms) = status.v3.and_then(|v3| v3.history_start_ms) {
         all["v3"]["historyAgeMs"] = (context().environment.unix_ms() - start_ms).max(0).into();
@@ -246,6 +247,8 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_disk_full", "disk/isFull", &[], "1 if writes are rejected because the disk is full."),
     figure(Kind::Gauge, "gryadka_disk_free_bytes", "disk/freeBytes", &[], "Free space of the store's file system."),
     figure(Kind::Gauge, "gryadka_repair_under_way", "repair/isUnderWay", &[], "1 while this replica, or any acceptor, is being repaired or waits for that."),
+    figure(Kind::Gauge, "gryadka_repair_waiting", "repair/isWaiting", &[], "1 while a repair cannot go on."),
+    figure(Kind::Gauge, "gryadka_repair_wait", "repair/waitsFor/*", &["reason"], "1 for the reason why a repair cannot go on."),
     figure(Kind::Gauge, "gryadka_repair_fetched_keys", "repair/fetchedKeys", &[], "Keys on the acceptor that is being repaired."),
     figure(Kind::Gauge, "gryadka_repair_total_keys", "repair/totalKeys", &[], "Keys on the fullest acceptor, during a repair."),
     figure(Kind::Gauge, "gryadka_snapshot_received_bytes", "repair/fetchedBytes", &[], "What has arrived of the snapshot that is being received."),

@@ -13,8 +13,10 @@ use super::AcceptorAdmin;
 use crate::actors::proposer::halting::Halt;
 use crate::caspaxos::repair::{Next, Repairer, Statuses, can_spare, leave};
 use crate::caspaxos::{
-    AcceptorId, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted, Request,
+    AcceptorId, Call, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Planted,
+    Request, safety_copy,
 };
+use crate::identity::ClusterId;
 use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -51,8 +53,11 @@ impl AcceptorAdmin {
             if now.epoch != seen.0 || missing < fewest_missing {
                 (seen, fewest_missing) = ((now.epoch, Instant::now()), missing);
             }
+            let awaited = awaited_copy(cluster, &now, &statuses);
             let next = repairer.next(cluster, &now, statuses);
-            self.view.store_problems.set_repair(describe(&now, &next, fetched, keys));
+            let described = describe(&now, &next, fetched, keys)
+                .map(|it| Repair { waits_for: it.waits_for.or(awaited), ..it });
+            self.view.store_problems.set_repair(described);
             self.halt_if_due(&next);
             let rescanned =
                 if matches!(&next, Next::Step(it) if it.is_rescanned) { keys } else { 0 };
@@ -184,6 +189,20 @@ impl AcceptorAdmin {
         }
         Ok(epoch)
     }
+}
+
+/// Says so if the patient has to save a safety copy before it follows the configuration.
+fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) -> Option<String> {
+    let id = now.patient()?.id;
+    let status = statuses.get(&id)?;
+    let fence = Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() };
+    let request = Request::Membership(MembershipRequest::RaiseFence { fence });
+    let call = Call { cluster: Some(cluster), epoch: now.epoch, age: status.fence.age, request };
+    safety_copy::cause(&id, status, &call, Planted::default())?;
+    Some(format!(
+        "the repair of acceptor {id} waits until its safety copy is saved; if this persists, make \
+         room in its node's data directory, and see that node's log (docs/run/safety-copies.md)"
+    ))
 }
 
 fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -> Option<Repair> {

@@ -3,7 +3,8 @@
 use std::fs;
 use std::process::Command;
 
-use super::{data, start, wait_for_records};
+use super::{data, outdate_copies, replace, start, wait_for_records};
+use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
     Cluster, Protocol, file_at, get, move_to_redis, own_address, program, request, wait_until,
@@ -95,6 +96,40 @@ fn status_names_a_dead_redis_acceptor_without_admin_listeners() {
     wait_until("it is named", || {
         status(&cluster, ["--cluster", "cluster.json"]).1.contains("acceptor a1: ")
     });
+}
+
+#[test]
+fn status_says_that_a_repair_waits_for_its_safety_copy() {
+    const WAITS: &str = "the repair of acceptor a1 waits until its safety copy is saved";
+    let mut cluster = start(Protocol::Caspaxos, true);
+    let (old, url) = (cluster.dir.path().join("old"), cluster.url(1));
+    write(&format!("{url}/k"), b"v");
+    let writers = Load::writers(&cluster);
+    cluster.node(0).signal("STOP");
+    replace(&data(&cluster, 0), &old);
+    cluster.node(0).signal("CONT");
+    outdate_copies(&cluster, 0);
+    drop(writers);
+    cluster.kill(0);
+    replace(&old, &data(&cluster, 0));
+    let obstacle = data(&cluster, 0).join("safety-copies");
+    fs::write(&obstacle, "").unwrap();
+    cluster.launch(0);
+
+    let targets = [["--cluster", "cluster.json"], ["--endpoints", url.as_str()]];
+    for target in targets {
+        wait_until("status gives the reason", || {
+            let (passes, said) = status(&cluster, target);
+            !passes && said.contains(WAITS) && !said.contains("is being repaired, and holds")
+        });
+    }
+    fs::remove_file(obstacle).unwrap();
+    for target in targets {
+        wait_until("it is repaired", || {
+            let (passes, said) = status(&cluster, target);
+            passes && !said.contains(WAITS)
+        });
+    }
 }
 
 on_both_protocols!(members_return_to_stores_that_can_be_read_again);

@@ -134,6 +134,10 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
     disk.free_bytes = count("gryadka_disk_free_bytes");
     disk.is_full = is_set("gryadka_disk_full");
     repair.is_under_way = is_set("gryadka_repair_under_way");
+    repair.waits_for = samples.clone().find_map(|(name, _)| {
+        let reason = name.strip_prefix("gryadka_repair_wait{reason=")?.strip_suffix('}')?;
+        serde_json::from_str::<String>(reason).ok()
+    });
     repair.fetched_bytes = count("gryadka_snapshot_received_bytes").unwrap_or(0);
     repair.total_bytes = count("gryadka_snapshot_total_bytes").unwrap_or(0);
     repair.fetched_keys = count("gryadka_repair_fetched_keys").unwrap_or(0);

@@ -160,6 +160,7 @@ function drawAlarms(nodes) {
 
 function repair(figures) {
   const [keys, size] = ["repair_total_keys", "snapshot_total_bytes"].map(name => one(figures, `gryadka_${name}`));
+  if (keys && one(figures, "gryadka_repair_waiting")) return "a repair is waiting; see gryadkactl status";
   if (keys) return `repairing an acceptor: ${number(one(figures, "gryadka_repair_fetched_keys"))} of ${number(keys)} keys`;
   return size ? `repairing: ${bytes(one(figures, "gryadka_snapshot_received_bytes"))} of ${bytes(size)}` : "awaiting repair";
 }
