@@ -6,12 +6,14 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use etcd_proto::{Code, Error};
+use futures::{StreamExt, TryStreamExt};
 use prometheus::{
     Histogram, HistogramVec, IntCounter, IntCounterVec, register_histogram_vec,
     register_int_counter, register_int_counter_vec,
 };
 use requests::clients::{self, Ended};
 
+use super::call::Requests;
 use super::deadline;
 use super::method::{Access, Method, Shape};
 use crate::serving::{ClientState, Metrics};
@@ -25,6 +27,16 @@ static STARTED: LazyLock<IntCounterVec> = LazyLock::new(|| {
 
 static HANDLED: LazyLock<IntCounterVec> = LazyLock::new(|| {
     register_int_counter_vec!("grpc_server_handled_total", "v3 calls completed.", &LABELS)
+        .expect("it is registered once")
+});
+
+static RECEIVED: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    register_int_counter_vec!("grpc_server_msg_received_total", "v3 requests.", &LABELS[..3])
+        .expect("it is registered once")
+});
+
+static SENT: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    register_int_counter_vec!("grpc_server_msg_sent_total", "v3 responses.", &LABELS[..3])
         .expect("it is registered once")
 });
 
@@ -52,6 +64,9 @@ pub struct MethodMetrics {
     /// Both exist from the start: etcd's dashboard subtracts them to count open streams.
     started: IntCounter,
     succeeded: IntCounter,
+    /// Both count messages, of which a stream may have many.
+    received: IntCounter,
+    sent: IntCounter,
     /// Only with extensive metrics.
     handling: Option<Histogram>,
     latency: OnceCell<Histogram>,
@@ -79,6 +94,8 @@ impl MethodMetrics {
             api,
             started: STARTED.with_label_values(&labels),
             succeeded: HANDLED.with_label_values(&[kind, service, name, "OK"]),
+            received: RECEIVED.with_label_values(&labels),
+            sent: SENT.with_label_values(&labels),
             handling: state.etcd().extensive_metrics.then(|| HANDLING.with_label_values(&labels)),
             latency: OnceCell::new(),
             etcd_latencies: Default::default(),
@@ -88,6 +105,24 @@ impl MethodMetrics {
     pub fn begin(self: &Rc<Self>) -> Measurement {
         self.started.inc();
         Measurement { method: self.clone(), began: Instant::now(), has_ended: false }
+    }
+
+    /// Counts the requests of a call as they arrive.
+    pub fn count_requests(&self, requests: Requests) -> Requests {
+        match requests {
+            Requests::One(request) => {
+                self.received.inc();
+                Requests::One(request)
+            }
+            Requests::Stream(requests) => {
+                let received = self.received.clone();
+                Requests::Stream(requests.inspect_ok(move |_| received.inc()).boxed_local())
+            }
+        }
+    }
+
+    pub fn count_response(&self) {
+        self.sent.inc();
     }
 
     fn etcd_latency(&self, succeeded: bool) -> &Histogram {

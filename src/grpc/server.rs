@@ -193,7 +193,7 @@ impl Endpoint {
         if self.is_audited {
             clients::update_audit(|_| ());
         }
-        let running = pin!(self.run(metadata, requests));
+        let running = pin!(self.run(metadata, self.metrics.count_requests(requests)));
         match metadata.deadline.limit(running).await {
             Ok(Reply::Stream(chunks)) => Ok(Reply::Stream(measured(chunks, measurement))),
             result => {
@@ -228,12 +228,15 @@ impl Endpoint {
                 let message = output.pop().unwrap_or_default();
                 let memory = reserve(memory, message.len()).await?;
                 SENT_BYTES.inc_by(message.len() as u64);
+                self.metrics.count_response();
                 clients::note_bytes(message.len());
                 Reply::Message(message, memory)
             }
             Responses::Many(responses) => {
                 let interrupt = metadata.deadline.or(interrupt);
-                let encoder = Box::new(Encoder { call, responses, interrupt, output, end: None });
+                let metrics = self.metrics.clone();
+                let encoder =
+                    Box::new(Encoder { call, responses, interrupt, output, metrics, end: None });
                 Reply::Stream(Box::pin(stream::try_unfold(encoder, |mut encoder| async {
                     Ok(encoder.next_chunk().await?.map(|chunk| (chunk, encoder)))
                 })))
@@ -298,6 +301,7 @@ struct Encoder {
     responses: Messages<Box<dyn Response>>,
     interrupt: LocalBoxFuture<'static, Error>,
     output: Output,
+    metrics: Rc<MethodMetrics>,
     /// How the stream ends once the output is sent.
     end: Option<Result<(), Error>>,
 }
@@ -329,6 +333,7 @@ impl Encoder {
         while let Some(response) = next {
             self.call.check_user()?;
             self.output.push(self.call.format, response?).await?;
+            self.metrics.count_response();
             // Some gateway clients parse each HTTP chunk as one message.
             if self.call.format != Format::Protobuf || self.output.is_full() {
                 return Ok(());

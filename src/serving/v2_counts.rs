@@ -1,7 +1,11 @@
-//! Counts the v2 key operations that a node has served, for `/v2/stats/store`.
+//! Counts the v2 key operations that a node has served, for `/v2/stats/store` and `/metrics`.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+
+use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
+use prometheus::{IntCounterVec, Opts};
 
 use crate::kv::v2::Action;
 
@@ -25,6 +29,25 @@ impl Operations {
         if let Some(kind) = KINDS.iter().position(|(kind, _)| *kind == action) {
             self.0[kind][usize::from(is_success)].fetch_add(1, Relaxed);
         }
+    }
+
+    /// etcd's metrics of reads and writes, which include those that failed.
+    pub fn etcd_metrics(&self) -> Vec<MetricFamily> {
+        let counter = |name: &str, help: &str| {
+            IntCounterVec::new(Opts::new(name, help), &["action"]).expect("the names are sound")
+        };
+        let reads = counter("etcd_debugging_store_reads_total", "v2 reads served by this member.");
+        let writes =
+            counter("etcd_debugging_store_writes_total", "v2 writes served by this member.");
+        for ((action, name), [failed, succeeded]) in KINDS.iter().zip(&self.0) {
+            let metric = if action.is_some() { &writes } else { &reads };
+            // The labels of `gets` and `sets` are singular.
+            let label: &str = name.trim_end_matches('s');
+            metric
+                .with_label_values(&[label])
+                .inc_by(failed.load(Relaxed) + succeeded.load(Relaxed));
+        }
+        [reads.collect(), writes.collect()].concat()
     }
 
     /// Each count under etcd's name.

@@ -29,6 +29,7 @@ pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
     families.extend(FIGURES.iter().filter_map(|figure| figure.read(&description)));
     if state.etcd().is_etcd {
         add_etcds_names(&mut families);
+        families.extend(state.metrics.operations().etcd_metrics());
     }
     families.sort_by(|one, other| one.name().cmp(other.name()));
     match TextEncoder::new().encode_to_string(&families) {
@@ -39,7 +40,7 @@ pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
 
 /// Metrics that etcd has under another name. Some of those break Prometheus's naming rules, so only
 /// `gryadka-etcd` has them.
-const ETCD_NAMES: [(&str, &str); 14] = [
+const ETCD_NAMES: [(&str, &str); 15] = [
     ("gryadka_v3_keys", "etcd_debugging_mvcc_keys_total"),
     ("gryadka_v3_watchers", "etcd_debugging_mvcc_watcher_total"),
     ("gryadka_v3_watch_streams", "etcd_debugging_mvcc_watch_stream_total"),
@@ -52,6 +53,7 @@ const ETCD_NAMES: [(&str, &str); 14] = [
     ("etcd_mvcc_db_total_size_in_bytes", "etcd_debugging_mvcc_db_total_size_in_bytes"),
     ("gryadka_health_successes_total", "etcd_server_health_success"),
     ("gryadka_health_failures_total", "etcd_server_health_failures"),
+    ("gryadka_expired_keys_total", "etcd_debugging_store_expires_total"),
     ("process_open_fds", "os_fd_used"),
     ("process_max_fds", "os_fd_limit"),
 ];

@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 
+use ::client::v3::Client;
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{Cluster, Protocol, TIMEOUT, request, request_with, wait_for_end, wait_until};
+use crate::support::{
+    Cluster, Protocol, TIMEOUT, get, put, request, request_with, wait_for_end, wait_until,
+};
 
 const PROBES: [&str; 4] = ["/health", "/readyz", "/livez", "/version"];
 
@@ -147,4 +150,36 @@ fn tls_at_a_plain_port_logs_no_error() {
     member.signal("TERM");
     wait_for_end(&mut member);
     assert!(!member.log().contains("parse error"), "{}", member.log());
+}
+
+#[tokio::test]
+async fn the_metrics_of_zabbixs_template_count_messages_and_v2_operations() {
+    let site = Site::new();
+    let (member, url) = (site.start(1, "--enable-v2"), site.url(1));
+    wait_until_ready(&member);
+    let sum = |name: &str, label: &str| -> u64 {
+        let metrics = get(&format!("{url}/metrics"));
+        let lines = metrics.text().lines().filter(|it| it.starts_with(name) && it.contains(label));
+        lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+    };
+    let messages = |method: &str| {
+        let label = format!("grpc_method=\"{method}\"");
+        ["received", "sent"].map(|way| sum(&format!("grpc_server_msg_{way}_total"), &label))
+    };
+    let client = Client::connect(&url).await.unwrap();
+    client.put("k", "v").await.unwrap();
+    assert_eq!(messages("Put"), [1, 1]);
+    assert!(site.try_call(1, "kv/put", &json!({}))["header"].is_null());
+    assert_eq!(messages("Put"), [2, 1], "an error is not a message");
+    site.call(1, "lease/grant", &json!({ "ID": 7, "TTL": 9000 }));
+    let renewals = Some(("application/json", &br#"{"ID":7}{"ID":7}"#[..]));
+    request("POST", &format!("{url}/v3/lease/keepalive"), renewals).unwrap();
+    assert_eq!(messages("LeaseKeepAlive"), [2, 2]);
+
+    assert_eq!(sum("etcd_debugging_store_", ""), 0, "v3 keys are not in this store");
+    get(&format!("{url}/v2/keys/absent"));
+    put(&format!("{url}/v2/keys/brief?value=1&ttl=1"), b"");
+    assert!(sum("etcd_debugging_store_reads_total", "action=\"get\"") > 0);
+    assert!(sum("etcd_debugging_store_writes_total", "action=\"set\"") > 0);
+    wait_until("the expiry counts", || sum("etcd_debugging_store_expires_total", "") == 1);
 }
