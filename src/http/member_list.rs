@@ -1,24 +1,45 @@
-//! What the peer listener tells a member that has no cluster yet.
+//! What the peer listener tells a member that has no cluster yet, and tools that look for one.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
 use etcd_bootstrap::kinship::Roster;
+use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::ApiError;
+use super::api::v2_answer::put_cluster;
 use super::resources::readable;
 use crate::identity::OwnCluster;
-use crate::raft::Replica;
+use crate::kv::Refusal;
+use crate::raft::{Replica, ReplicaId};
 use crate::rpc::{FOUNDING_PATH, MEMBERS_PATH};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A member as etcd's peer listener shows it.
+#[derive(Serialize)]
+struct EtcdMember {
+    id: ReplicaId,
+    #[serde(rename = "peerURLs")]
+    peer_urls: [String; 1],
+    #[serde(rename = "isLearner", skip_serializing_if = "std::ops::Not::not")]
+    is_learner: bool,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    name: String,
+    #[serde(rename = "clientURLs", skip_serializing_if = "Vec::is_empty")]
+    client_urls: Vec<String>,
+}
+
 /// Adds the routes to a peer listener.
 pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluster, charter: Value) {
     config.service(readable(MEMBERS_PATH, list).app_data(web::Data::new(replica.clone())));
+    let parts = (replica.clone(), cluster.clone());
+    config.service(readable("/members", move || {
+        std::future::ready(list_as_etcd(&parts.0, &parts.1))
+    }));
     config.service(readable(FOUNDING_PATH, move || {
         let members = replica.state().members();
         let name = |id| members.profiles.get(id).map(|it| it.name.clone()).unwrap_or_default();
@@ -39,4 +60,27 @@ async fn list(replica: web::Data<Replica>) -> Result<HttpResponse, ApiError> {
     let members = replica.state().members();
     let urls = members.membership.nodes().map(|(id, member)| (*id, &member.peer_url));
     Ok(HttpResponse::Ok().json(urls.collect::<BTreeMap<_, _>>()))
+}
+
+/// etcd's `GET /members`, where Patroni's SRV discovery finds the client URLs. As in etcd, it needs
+/// no quorum. Our members never ask for it, because it does not tell them from etcd's.
+fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> Result<HttpResponse, ApiError> {
+    let members = replica.state().members();
+    let listed = Vec::from_iter(members.membership.nodes().map(|(id, member)| {
+        let profile = members.profiles.get(id).cloned().unwrap_or_default();
+        EtcdMember {
+            id: *id,
+            peer_urls: [member.peer_url.clone()],
+            is_learner: members.is_learner(*id),
+            client_urls: profile.client_urls().map(str::to_owned).collect(),
+            name: profile.name,
+        }
+    }));
+    // After an empty list, Patroni would ask no other member.
+    if listed.is_empty() {
+        return Err(Refusal::Failed("this member has not joined its cluster yet".into()).into());
+    }
+    let mut response = HttpResponse::Ok();
+    put_cluster(cluster, &mut response);
+    Ok(response.json(listed))
 }

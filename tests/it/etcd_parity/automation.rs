@@ -183,3 +183,28 @@ async fn the_metrics_of_zabbixs_template_count_messages_and_v2_operations() {
     assert!(sum("etcd_debugging_store_writes_total", "action=\"set\"") > 0);
     wait_until("the expiry counts", || sum("etcd_debugging_store_expires_total", "") == 1);
 }
+
+#[test]
+fn the_peer_port_lists_the_members_as_etcd_does() {
+    let site = Site::new();
+    let (member, peer) = (site.start(1, ""), format!("http://{}:11380", site.host));
+    wait_until_ready(&member);
+    let added = site.call(1, "cluster/member/add", &learner(&site));
+    let number = |id: &Value| id.as_str().unwrap().parse::<u64>().unwrap();
+    let [own, new] = [&added["header"]["member_id"], &added["member"]["ID"]].map(number);
+    let mut expected = [
+        json!({ "id": own, "peerURLs": [peer], "name": "m1", "clientURLs": [site.url(1)] }),
+        json!({ "id": new, "peerURLs": added["member"]["peerURLs"], "isLearner": true }),
+    ];
+    expected.sort_by_key(|it| it["id"].as_u64());
+    let url = format!("{peer}/members");
+    wait_until("both are listed", || get(&url).json() == json!(expected));
+    assert!(get(&url).header("x-etcd-cluster-id").is_some());
+    assert_eq!(request("POST", &url, None).unwrap().status, 405);
+    assert_eq!(get(&format!("{}/members", site.url(1))).status, 404);
+
+    // Members of all releases recognize etcd by these paths.
+    assert_eq!(get(&format!("{peer}/version")).status, 404);
+    assert_eq!(get(&format!("{url}/hashkv")).status, 404);
+    assert_eq!(get(&format!("{peer}/peer/v1/members")).json()[own.to_string()], peer);
+}
