@@ -9,9 +9,11 @@ groups:
           or (up{job=~"archive-gryadka.*"} unless on (job, instance) gryadka_archive_lag_seconds)
           or absent(up{job=~"archive-gryadka.*"})
         for: 2m
+        labels: {severity: warning}
         annotations:
           summary: "The archive {{ $labels.job }} is missing recent changes, or is not scraped; see its log"
       - alert: GryadkaArchiveFullBackupLate
         expr: gryadka_archive_full_backup_delay_seconds{job=~"archive-gryadka.*"} > 3600
+        labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the full backup is an hour late; see the log of the archive's process"

@@ -15,7 +15,8 @@ tests:
       - eval_time: 320m
         alertname: GryadkaBackupTooOld
         exp_alerts: &old
-          - exp_annotations: {summary: "gryadka/shop/main-gryadka: no backup has succeeded for 3 hours"}
+          - exp_labels: {severity: warning}
+            exp_annotations: {summary: "gryadka/shop/main-gryadka: no backup has succeeded for 3 hours"}
   - name: no backup ever succeeds
     interval: 1m
     input_series:
@@ -30,7 +31,7 @@ tests:
       - eval_time: 80m
         alertname: GryadkaBackupNotMonitored
         exp_alerts:
-          - exp_labels: {namespace: shop, cronjob: main-gryadka-backup}
+          - exp_labels: {namespace: shop, cronjob: main-gryadka-backup, severity: warning}
             exp_annotations:
               summary: "gryadka/shop/main-gryadka: the backup's CronJob is gone, or kube-state-metrics does not run"
   - name: the archive falls behind, catches up, and loses its pod
@@ -45,7 +46,8 @@ tests:
       - eval_time: 60m
         alertname: GryadkaArchiveBehind
         exp_alerts: &behind
-          - exp_annotations:
+          - exp_labels: {severity: warning}
+            exp_annotations:
               summary: "gryadka/shop/main-gryadka: the archive is missing recent changes; see the log of main-gryadka-archive"
       - {eval_time: 80m, alertname: GryadkaArchiveBehind, exp_alerts: []}
       - {eval_time: 120m, alertname: GryadkaArchiveBehind, exp_alerts: *behind}
@@ -53,7 +55,8 @@ tests:
       - eval_time: 70m
         alertname: GryadkaArchiveFullBackupLate
         exp_alerts:
-          - exp_annotations:
+          - exp_labels: {severity: warning}
+            exp_annotations:
               summary: "gryadka/shop/main-gryadka: the archive's full backup is an hour late; see the log of main-gryadka-archive"
   - name: all pods go away
     interval: 1m
@@ -65,6 +68,21 @@ tests:
       - eval_time: 60m
         alertname: GryadkaNoMembers
         exp_alerts:
-          - exp_labels: {job: gryadka/shop/main-gryadka}
+          - exp_labels: {job: gryadka/shop/main-gryadka, severity: critical}
             exp_annotations:
               summary: "gryadka/shop/main-gryadka: no pod is running; see whether the pods can be scheduled"
+  - name: only this release's full quota counts
+    interval: 1m
+    input_series:
+      - series: gryadka_health_fault{job="gryadka/shop/main-gryadka",instance="main-gryadka-0",cause="quota"}
+        values: 0+0x15 1+0x15
+      - series: gryadka_health_fault{job="gryadka/shop/other",instance="other-0",cause="quota"}
+        values: 1+0x30
+    alert_rule_test:
+      - {eval_time: 10m, alertname: GryadkaQuotaFull, exp_alerts: []}
+      - eval_time: 20m
+        alertname: GryadkaQuotaFull
+        exp_alerts:
+          - exp_labels: {job: gryadka/shop/main-gryadka, severity: critical}
+            exp_annotations:
+              summary: "gryadka/shop/main-gryadka is rejecting v3 writes: its quota is full; delete keys or raise the quota"

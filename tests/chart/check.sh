@@ -41,6 +41,10 @@ for protocol in raft caspaxos; do
     ':s3:bucket' 'kind: ServiceMonitor' 'claimName: "changes"' 'up{job="gryadka/shop/main-gryadka"}'
 done
 sed -n '/^kind: PrometheusRule/,/^---/p' "$work/rendered" | sed -n '/^  groups:/,$p' | grep '^  ' >"$work/rules.yml"
+for file in "$work/rules.yml" configs/prometheus-archive-alerts.yml; do
+  [[ $(grep -c 'alert: Gryadka' "$file") == "$(grep -cE 'severity: (critical|warning|info)' "$file")" ]] ||
+    fail "an alert in $file has no severity"
+done
 cp tests/chart/alerts.yml "$work"
 promtool test rules "$work/alerts.yml" >"$work/error" 2>&1 || fail "$(<"$work/error")"
 renders "$tls,tls.clientCertAuth=true" '- --client-cert-auth'

@@ -48,6 +48,7 @@ spec:
           # The other alerts need a pod with an address.
           expr: absent(up{job={{ quote $job }}})
           for: 5m
+          labels: {severity: critical}
           annotations:
             summary: "{{ $job }}: no pod is running; see whether the pods can be scheduled"
     {{- $archive := .Values.archive | default dict }}
@@ -60,10 +61,12 @@ spec:
             max(gryadka_archive_lag_seconds{{ $series }}) > {{ $archive.maxLagSeconds | default 60 | int64 }}
             or max(absent(gryadka_archive_lag_seconds{{ $series }}))
           for: 2m
+          labels: {severity: warning}
           annotations:
             summary: "{{ $job }}: the archive is missing recent changes; see the log of {{ $name }}-archive"
         - alert: GryadkaArchiveFullBackupLate
           expr: max(gryadka_archive_full_backup_delay_seconds{{ $series }}) > 3600
+          labels: {severity: warning}
           annotations:
             summary: "{{ $job }}: the archive's full backup is an hour late; see the log of {{ $name }}-archive"
     {{- end }}
@@ -76,11 +79,13 @@ spec:
           expr: >-
             time() - max(kube_cronjob_status_last_successful_time{{ $cronJob }}
             or kube_cronjob_created{{ $cronJob }}) > {{ .Values.backup.maxAgeHours }} * 3600
+          labels: {severity: warning}
           annotations:
             summary: "{{ $job }}: no backup has succeeded for {{ .Values.backup.maxAgeHours }} hours"
         - alert: GryadkaBackupNotMonitored
           expr: absent(kube_cronjob_created{{ $cronJob }})
           for: 1h
+          labels: {severity: warning}
           annotations:
             summary: "{{ $job }}: the backup's CronJob is gone, or kube-state-metrics does not run"
     {{- end }}

@@ -106,3 +106,115 @@ tests:
         eval_time: 610s
         exp_samples:
           - {labels: '{job="gryadka-cut"}', value: 1}
+  # A full quota is not blamed on the quorum, and replaces its warning.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="quota"}', values: 1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="no_quorum"}', values: 0+0x20}
+      - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="quota_low"}', values: 1+0x20}
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="a",outcome="failed"}', values: 0+9x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaQuotaFull",severity="critical"}', value: 1}
+  # So does the quota's alarm.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="nospace_alarm"}', values: 1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="quota"}', values: 0+0x20}
+      - {series: 'gryadka_alarm_active{job="gryadka",instance="a",alarm="NOSPACE"}', values: 1+0x20}
+      - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="quota_low"}', values: 1+0x20}
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="a",outcome="failed"}', values: 0+9x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaAlarm",severity="critical"}', value: 1}
+  # Full disks or memory are not blamed on the quorum either.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="disk"}', values: 1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="no_quorum"}', values: 1+0x20}
+      - {series: 'gryadka_disk_full{job="gryadka",instance="a"}', values: 1+0x20}
+      - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="disk_low"}', values: 1+0x20}
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="a",outcome="failed"}', values: 0+9x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="b",cause="others_full"}', values: 1+0x20}
+      - {series: 'gryadka_fault_tolerance{job="gryadka",instance="b"}', values: -1+0x20}
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="b",outcome="failed"}', values: 0+9x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="c",cause="memory"}', values: 1+0x20}
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="c",outcome="failed"}', values: 0+9x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaDiskFull",instance="a",severity="warning"}', value: 1}
+          - {labels: '{alertname="GryadkaWritesRejected",instance="a",severity="critical"}', value: 1}
+          - {labels: '{alertname="GryadkaWritesRejected",instance="b",severity="critical"}', value: 1}
+          - {labels: '{alertname="GryadkaWritesRejected",instance="c",severity="critical"}', value: 1}
+    alert_rule_test:
+      - eval_time: 610s
+        alertname: GryadkaWritesRejected
+        exp_alerts:
+          - exp_labels: {job: gryadka, instance: a, cause: disk, severity: critical}
+            exp_annotations: {summary: "Writes through a fail: its disk is full"}
+          - exp_labels: {job: gryadka, instance: b, cause: others_full, severity: critical}
+            exp_annotations: {summary: "Writes through b fail: the disks or memory of other members are full"}
+          - exp_labels: {job: gryadka, instance: c, cause: memory, severity: critical}
+            exp_annotations: {summary: "Writes through c fail: its memory is full"}
+  # A full CASPaxos node serves while a quorum has room.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_disk_full{job="gryadka",instance="a"}', values: 1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="disk"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaDiskFull",instance="a",severity="warning"}', value: 1}
+    alert_rule_test:
+      - eval_time: 610s
+        alertname: GryadkaDiskFull
+        exp_alerts:
+          - exp_labels: {job: gryadka, instance: a, severity: warning}
+            exp_annotations: {summary: "a: its disk is full"}
+  # A lost quorum is reported, except by a Raft member under repair.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="no_quorum"}', values: 1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="disk"}', values: 0+0x20}
+      - {series: 'gryadka_fault_tolerance{job="gryadka",instance="a"}', values: -1+0x20}
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="a",outcome="failed"}', values: 0+9x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="raft",cause="no_quorum"}', values: 1+0x20}
+      - {series: 'gryadka_repair_under_way{job="gryadka",instance="raft"}', values: 0+0x3 1+0x16}
+      - {series: 'etcd_server_has_leader{job="gryadka",instance="raft"}', values: 1+0x20}
+      # On CASPaxos, every node reports the repair of any acceptor.
+      - {series: 'gryadka_health_fault{job="gryadka",instance="caspaxos",cause="no_quorum"}', values: 1+0x20}
+      - {series: 'gryadka_repair_under_way{job="gryadka",instance="caspaxos"}', values: 0+0x3 1+0x16}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaNoQuorum",instance="a",severity="critical"}', value: 1}
+          - {labels: '{alertname="GryadkaUnknownOutcomes",instance="a",severity="warning"}', value: 1}
+          - {labels: '{alertname="GryadkaNoQuorum",instance="caspaxos",severity="critical"}', value: 1}
+  # The warnings.
+  - interval: 1m
+    input_series:
+      - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="quota_low"}', values: 1+0x20}
+      - {series: 'gryadka_health_warning{job="gryadka",instance="b",cause="quota_low"}', values: 1+0x20}
+      - {series: 'gryadka_health_fault{job="gryadka",instance="a",cause="quota"}', values: 0+0x20}
+      - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="disk_low"}', values: 1+0x20}
+      - {series: 'gryadka_disk_full{job="gryadka",instance="a"}', values: 0+0x20}
+      - {series: 'gryadka_health_warning{job="gryadka",instance="b",cause="safety_copy"}', values: 1+0x20}
+      # No alerts for a short peak, a deleted copy, or another job.
+      - {series: 'gryadka_health_warning{job="gryadka",instance="b",cause="disk_low"}', values: 0+0x7 1+0x12}
+      - {series: 'gryadka_health_warning{job="gryadka",instance="a",cause="safety_copy"}', values: 1+0x5 0+0x14}
+      - {series: 'gryadka_health_warning{job="etcd",instance="e",cause="disk_low"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing",alertname!="GryadkaArchiveBehind"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaQuotaLow",severity="warning"}', value: 1}
+          - {labels: '{alertname="GryadkaDiskLow",instance="a",severity="warning"}', value: 1}
+          - {labels: '{alertname="GryadkaSafetyCopy",instance="b",severity="warning"}', value: 1}
