@@ -122,21 +122,67 @@ function unavailable(figures, kind) {
   });
 }
 
-// Whether a node sees too few members with room for new data.
-const rejectsWrites = figures => one(figures, "gryadka_fault_tolerance") < 0;
+// For a node whose health arrives without messages.
+const causeTexts = {
+  no_quorum: "no quorum", closed: "closed to clients", corrupt_alarm: "alarm CORRUPT", nospace_alarm: "alarm NOSPACE",
+  quota: "quota full", disk: "disk full", memory: "memory full", others_full: "other members full",
+  quota_low: "quota low", disk_low: "disk low", safety_copy: "keeps a safety copy",
+};
+const described = cause => ({ cause, message: causeTexts[cause] ?? cause });
 
-// The fault tolerance counts full members as failed, but they still vote and serve reads.
-function lacksQuorum(figures) {
+// A node's health in the form of /debug, from its metrics.
+function healthIn(figures) {
+  if (!figures.gryadka_serves_writes) return healthOfOlderRelease(figures);
+  const causes = name => all(figures, name).filter(({ value }) => value).map(({ labels }) => described(labels.cause));
+  return {
+    servesReads: one(figures, "gryadka_serves_reads") === 1, servesWrites: one(figures, "gryadka_serves_writes") === 1,
+    faults: causes("gryadka_health_fault"), warnings: causes("gryadka_health_warning"),
+  };
+}
+
+// Older releases report only their fault tolerance. It counts full members as failed, but they
+// still vote and serve reads.
+function healthOfOlderRelease(figures) {
   const kind = own.isRaft ? "replica" : "acceptor";
+  const tolerance = one(figures, "gryadka_fault_tolerance") ?? 0;
   const full = all(figures, "gryadka_member_full").filter(({ labels }) => !silence(figures, kind, labels.member));
-  return one(figures, "gryadka_fault_tolerance") + sum(full) < 0;
+  const servesReads = tolerance + sum(full) >= 0;
+  const faults = tolerance >= 0 ? [] : [servesReads ? { cause: "others_full", message: "too few members have room" } : described("no_quorum")];
+  return { servesReads, servesWrites: tolerance >= 0, faults, warnings: [] };
+}
+
+const hasFault = (health, ...causes) => health.faults.some(({ cause }) => causes.includes(cause));
+const lacksQuorum = health => hasFault(health, "no_quorum");
+const serves = health => health.servesReads && health.servesWrites;
+
+function statusOf(health) {
+  if (serves(health)) return "● up";
+  if (hasFault(health, "quota", "nospace_alarm", "disk", "memory", "others_full")) return "◐ no room";
+  if (lacksQuorum(health)) return "○ no quorum";
+  return health.servesReads ? "◐ reads only" : "○ not serving";
+}
+
+// What a node's health does not already say.
+function otherProblems(figures, health, kind) {
+  const problems = unavailable(figures, kind).sort();
+  const add = (text, applies, cause) => applies && !hasFault(health, cause) && problems.push(text);
+  alarms(figures).forEach(name => add(`alarm ${name}`, true, `${name.toLowerCase()}_alarm`));
+  add("restore unfinished", one(figures, "gryadka_restoring"));
+  add("disk full", one(figures, "gryadka_disk_full"), "disk");
+  add("memory full", one(figures, "gryadka_memory_full"), "memory");
+  add("memory low", one(figures, "gryadka_memory_low") && !one(figures, "gryadka_memory_full"));
+  add(repair(figures), one(figures, "gryadka_repair_under_way"));
+  add("store damaged", one(figures, "gryadka_scrub_found_damage"));
+  add("no authentication (insecure)", one(figures, "gryadka_open_listeners"));
+  add("simulated crash", one(figures, "gryadka_killed"));
+  return problems;
 }
 
 // The most cautious view among the nodes that have a quorum.
 function drawTolerance(nodes) {
   const views = nodes.flatMap(({ figures }) => (figures && one(figures, "gryadka_fault_tolerance")) ?? []);
   const spare = Math.min(...views.filter(view => view >= 0));
-  const isFull = nodes.some(({ figures }) => figures && rejectsWrites(figures) && !lacksQuorum(figures));
+  const isFull = nodes.some(({ health }) => health && hasFault(health, "disk", "memory", "others_full") && !lacksQuorum(health));
   const outage = isFull ? "memory or disks are full, so new data is rejected" : "no quorum";
   $("tolerance").textContent = views.length === 0 ? "" : spare === Infinity ? outage
     : spare === 0 ? "the next failure stops the cluster"
@@ -185,7 +231,7 @@ function drawNodes(nodes) {
   const newest = Math.max(...nodes.map(({ figures }) =>
     figures ? one(figures, "etcd_server_proposals_applied_total") ?? 0 : 0));
   const body = make("tbody", "", table);
-  for (const { name, url, figures, error, point } of nodes) {
+  for (const { name, url, figures, health, error, point } of nodes) {
     const row = make("tr", "", body);
     make("td", name, row).title = url;
     if (!figures) {
@@ -195,20 +241,11 @@ function drawNodes(nodes) {
       make("td", error, row, "words").colSpan = columns.length - 2;
       continue;
     }
-    if (lacksQuorum(figures)) make("td", "○ no quorum", row, "words bad");
-    else if (rejectsWrites(figures)) make("td", "◐ no room", row, "words bad");
-    else make("td", "● up", row, "words good");
-    const troubles = unavailable(figures, isRaft ? "replica" : "acceptor").sort();
-    troubles.push(...alarms(figures).map(name => `alarm ${name}`));
-    if (one(figures, "gryadka_restoring")) troubles.push("restore unfinished");
-    if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
-    if (one(figures, "gryadka_memory_full")) troubles.push("memory full");
-    else if (one(figures, "gryadka_memory_low")) troubles.push("memory low");
-    if (one(figures, "gryadka_repair_under_way")) troubles.push(repair(figures));
-    if (one(figures, "gryadka_scrub_found_damage")) troubles.push("store damaged");
-    if (one(figures, "gryadka_open_listeners")) troubles.push("no authentication (insecure)");
-    if (one(figures, "gryadka_killed")) troubles.push("simulated crash");
-    make("td", troubles.join("\n") || "none", row, troubles.length ? "words bad lines" : "words");
+    make("td", statusOf(health), row, serves(health) ? "words good" : "words bad");
+    const messages = list => list.map(({ message }) => message);
+    const troubles = [...otherProblems(figures, health, isRaft ? "replica" : "acceptor"), ...messages(health.faults)];
+    const severity = troubles.length ? "bad" : health.warnings.length ? "warning" : "";
+    make("td", [...troubles, ...messages(health.warnings)].join("\n") || "none", row, `words lines ${severity}`);
     const applied = one(figures, "etcd_server_proposals_applied_total");
     const cells = isRaft ? [role(figures),
       ...[one(figures, "gryadka_raft_term"), applied, newest - (applied ?? 0)].map(number)] : [];
@@ -250,7 +287,7 @@ function drawV3(nodes) {
 function takeIn(answers) {
   const time = Date.now() / 1000;
   const points = {};
-  const nodes = answers.map(({ node: name, url, metrics, error }) => {
+  const nodes = answers.map(({ node: name, url, metrics, health, error }) => {
     const figures = metrics && parse(metrics);
     const before = last[name];
     if (!names.includes(name)) names.push(name);
@@ -266,22 +303,23 @@ function takeIn(answers) {
       const rate = kind => (now[kind] - before[kind]) / (time - before.time);
       points[name] = { done: rate("done"), undone: rate("undone"), p99: p99(before.buckets, now.buckets) };
     }
-    return { name, url, figures, point: points[name] };
+    return { name, url, figures, health: health ?? healthIn(figures), point: points[name] };
   });
   nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
-  const figures = nodes.find(({ name }) => name === own.name)?.figures;
-  if (figures) own.lacksQuorum = lacksQuorum(figures);
+  const ownHealth = nodes.find(({ name }) => name === own.name)?.health;
+  if (ownHealth) own.lacksQuorum = lacksQuorum(ownHealth);
   nodesSource.updated(`Each row is that node's own view, fetched by ${own.name}.`);
   v3Source.updated("Each row is that node's own copy.");
   drawNodes(nodes);
   drawTolerance(nodes);
   drawV3(nodes);
   note(time, points);
-  const up = nodes.filter(({ figures, error }) =>
-    figures ? !lacksQuorum(figures) : isGuarded(error) && !own.lacksQuorum).length;
+  const up = nodes.filter(({ health, error }) =>
+    health ? health.servesReads : isGuarded(error) && !own.lacksQuorum).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
   $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests/s`;
-  $("summary").className = !drawAlarms(nodes) && up === nodes.length ? "good" : "bad";
+  const allServe = up === nodes.length && nodes.every(({ health }) => !health || serves(health));
+  $("summary").className = !drawAlarms(nodes) && allServe ? "good" : "bad";
   const upset = nodes.filter(({ figures }) => figures
     && one(figures, "gryadka_chaos_in_force"));
   $("chaos").hidden = upset.length === 0;

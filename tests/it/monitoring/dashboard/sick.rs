@@ -34,7 +34,7 @@ fn alarms_and_the_quota_are_shown() {
             let change = |action| json!({ "action": action, "memberID": member, "alarm": alarm });
             node.v3("", "maintenance/alarm", change("ACTIVATE"));
             shows(&page, "#alarms", &format!("Alarm {alarm}: "));
-            shows(&page, "#nodes td.bad", &format!("alarm {alarm}"));
+            shows(&page, "#nodes td.lines", &format!("alarm {alarm}"));
             page.screenshot(alarm);
             status_says(node, &format!("alarm {alarm}: "), 1);
             node.v3("", "maintenance/alarm", change("DEACTIVATE"));
@@ -43,6 +43,25 @@ fn alarms_and_the_quota_are_shown() {
         }
     }
     full_members_still_form_a_quorum(&page);
+    health_is_shown_as_text(&page);
+}
+
+fn health_is_shown_as_text(page: &Browser) {
+    let shown = |health: Value| {
+        page.run(&format!(
+            r#"const metrics = ['gryadka_serves_reads 1', 'gryadka_serves_writes 0',
+                 'gryadka_health_fault{{cause="quota"}} 1', 'gryadka_health_fault{{cause="disk"}} 0',
+                 'gryadka_health_warning{{cause="disk_low"}} 1'].join('\n');
+               takeIn([{{ node: own.name, url: '', metrics, health: {health} }}]);
+               const [, status, problems] = $('nodes').rows[1].cells;
+               return [status.textContent, problems.textContent]"#
+        ))
+    };
+    assert_eq!(shown(Value::Null), json!(["◐ no room", "quota full\ndisk low"]));
+    let warnings = json!([{ "cause": "safety_copy", "message": "<b>a copy</b>" }]);
+    let health =
+        json!({ "servesReads": true, "servesWrites": true, "faults": [], "warnings": warnings });
+    assert_eq!(shown(health), json!(["● up", "<b>a copy</b>"]));
 }
 
 fn full_members_still_form_a_quorum(page: &Browser) {
