@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [simulation, upgrade]
+        name: [health, simulation, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -25,6 +25,8 @@ jobs:
       # Run N starts at seed N * 100,000, so each run has new seeds, and a rerun has the same ones.
       SIM_FIRST_SEED: ${{ github.run_number }}00000
       SIM_DIVISOR: 4
+      # For `health`. The image has no Go to build etcd 3.7.
+      ETCD_RELEASES: "3.5"
     steps:
       - uses: actions/checkout@v5
         with:
