@@ -3,9 +3,9 @@
 #
 #   bin/campaign real-hosts [SCENE...]
 #
-# The scenes are package, compose, kubeadm and chart. Each one boots confined hosts of its own,
-# which hosts/real-node.sh describes. It needs root on Debian 12 with cgroup v1, and says what else
-# is missing. GRYADKA_BEFORE names a directory with the previous release. KEEP_LAB=1 leaves the
+# The scenes are package, restart, compose, kubeadm and chart. Each one boots confined hosts of its
+# own, which hosts/real-node.sh describes. It needs root on Debian 12 with cgroup v1, and says what
+# else is missing. GRYADKA_BEFORE names a directory with the previous release. KEEP_LAB=1 leaves the
 # hosts up for inspection.
 #
 # Examples:
@@ -16,9 +16,9 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-(($#)) || set -- kubeadm package compose chart
+(($#)) || set -- kubeadm package restart compose chart
 for scene; do
-  [[ $scene =~ ^(package|compose|kubeadm|chart)$ ]] || refuse "there is no scene \"$scene\""
+  [[ $scene =~ ^(package|restart|compose|kubeadm|chart)$ ]] || refuse "there is no scene \"$scene\""
 done
 "$campaigns/hosts/real-node.sh" check
 "$python" -c 'import redis' 2>/dev/null || install_packages python3-redis:python3-redis
