@@ -7,6 +7,11 @@
 # rounds before, during and after each fault. Takes about three minutes. Needs Go 1.26, and root or
 # sudo. The first run needs micromamba, to install the programs from conda-forge into KUBE_PREFIX
 # (default: ~/.cache/kube).
+#
+# The programs run unmodified on three members, without TLS or logins. Traefik follows each change of a
+# route, CoreDNS resolves a name that was just written, SeaweedFS writes, reads, lists and deletes a file,
+# and a go-zero subscriber sees an instance come and go. The leader is killed between two rounds, because
+# a write in flight to a killed member can fail on either server.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

@@ -11,6 +11,10 @@
 # stands in for the rest of Kubernetes. It needs root, and Go for +argo. GRYADKA_BEFORE names a
 # directory with the previous release's programs.
 #
+# It also covers bad images, renewed certificates and passwords, undo from the archive, S3 on SeaweedFS and
+# a lost majority. One client checks each acknowledged write and holds a lock, and another tries to get in
+# without a login.
+#
 # Examples:
 #
 #   bin/campaign helm raft+users

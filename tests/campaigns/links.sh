@@ -7,6 +7,9 @@
 # A round's number is its seed, and odd rounds use IPv6 and TLS. The scenes measure fixed set-ups:
 # reads, large-values, rivals, standby and handshakes. Our checker and Porcupine both judge each
 # history. It needs /dev/net/tun and Go 1.26.
+#
+# Values have up to 1 MiB. Every member must catch up, and CASPaxos's longest catch-up should be within
+# twice Raft's.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

@@ -8,6 +8,19 @@
 # is missing. GRYADKA_BEFORE names a directory with the previous release. KEEP_LAB=1 leaves the
 # hosts up for inspection.
 #
+# The hosts run systemd 252, containerd 1.6, Docker 20.10, Compose 2.40, Kubernetes 1.34, CoreDNS 1.8 and
+# Helm 4.2. In each scene, a client keeps writing, and reads back every acknowledged write.
+#
+# - package follows both guides for three hosts. It then renews certificates, crashes, reboots, loses a
+#   data directory, rotates the log, reinstalls, restores the archive and purges.
+# - compose kills processes and containers, loses volumes, and restarts the clusters and Docker.
+# - kubeadm joins three control-plane nodes, one of which then dies.
+# - chart runs both protocols with TLS and users through an upgrade, a rollback, a removed user, scaling,
+#   a drain, a dead node, a hanging archive, a backup and a restore.
+#
+# A scene gets at most one core and 8 GiB. Leave that core free, because members that are starved of CPU
+# can lose their quorum for minutes.
+#
 # Examples:
 #
 #   bin/campaign real-hosts compose chart

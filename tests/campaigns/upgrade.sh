@@ -5,6 +5,9 @@
 #
 # It builds the release before from git. GRYADKA_BEFORE names a directory in which its
 # programs are already.
+#
+# On Raft and both CASPaxos stores, the history must be linearizable, and no request may fail. A Raft
+# cluster of both releases must also survive leadership transfers, kills and snapshots.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

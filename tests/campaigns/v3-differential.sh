@@ -5,6 +5,9 @@
 #
 # The seeds take the releases in turn; ETCD_RELEASES=3.7 chooses some. Takes about ten minutes.
 # Needs Go 1.26, and root or sudo.
+#
+# gryadka follows 3.5 in two details: 3.7 omits `lease` under keys_only, and both later releases may report
+# another error for a request with two faults.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
