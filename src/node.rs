@@ -296,8 +296,9 @@ impl Node {
             state.await_restore();
         }
         clients.iter().for_each(|state| state.require_users());
-        let awaits_rebuild = was_empty && !options.self_repair;
-        let health = clients.clone().map(|state| HealthWatch { state, voters, awaits_rebuild });
+        let repairs_itself = options.self_repair;
+        let health =
+            clients.clone().map(|state| HealthWatch { state, voters, was_empty, repairs_itself });
         let replacement = front.as_ref().map(|front| front.replacement.clone());
         let mut listeners = Vec::new();
         if let Some(front) = front {

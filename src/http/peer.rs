@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::pending;
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -104,6 +105,7 @@ pub async fn batch(
         && state.replica.as_ref().is_some_and(|(own, _)| own == to)
     {
         connections::note_caller(&request, *from);
+        context().is_called.store(true, Relaxed);
         // A follower seldom calls its leader, so it reads the leader's clock here.
         if let Some(reading) = reading {
             context().clocks.note(clocks::replica_name(*from), reading);

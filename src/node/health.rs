@@ -1,8 +1,10 @@
 //! Reports a node's health in its log and to systemd.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use health::{Health, Start};
+use requests::context::context;
 use tokio::time::sleep;
 
 use super::systemd::{SystemdReports, systemd_listens};
@@ -21,8 +23,9 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 pub struct HealthWatch {
     pub state: ClientState,
     pub voters: Voters,
-    /// Whether its store was empty at the start, and only an operator can fill it.
-    pub awaits_rebuild: bool,
+    /// Whether its store was empty at the start.
+    pub was_empty: bool,
+    pub repairs_itself: bool,
 }
 
 impl HealthWatch {
@@ -41,13 +44,18 @@ impl HealthWatch {
             sleep(START_INTERVAL).await;
         }
         loop {
-            reports.show(&status_line(&self.state.observe_health(None).await));
+            // An idle CASPaxos node does not notice that it has lost its quorum.
+            let health = match self.state.acceptors() {
+                Some(_) => self.state.probe_health(quorum_timeout()).await,
+                None => self.state.observe_health(None).await,
+            };
+            reports.show(&status_line(&health));
             sleep(INTERVAL).await;
         }
     }
 
     async fn describe_start(&self, inquirer: &Inquirer) -> Start {
-        let Self { state, voters, awaits_rebuild } = self;
+        let Self { state, voters, was_empty, repairs_itself } = self;
         let others = voters.list().into_iter().filter(|it| !matches!(it, Voter::Own));
         let urls = Vec::from_iter(others.map(|voter| match voter {
             Voter::Peer(url) => url.parse().ok(),
@@ -61,16 +69,23 @@ impl HealthWatch {
             Err(why) => Some(why.to_string()),
         };
         let Some(v3) = state.service.v3() else {
-            return Start { is_new: *awaits_rebuild, is_catching_up: read.is_ok(), ..start };
+            // A bootstrap needs all acceptors, and a lost one needs a repair or an operator.
+            let is_new = *was_empty && (!repairs_itself || state.cluster_id.get().is_none());
+            return Start { is_new, is_catching_up: read.is_ok(), ..start };
         };
         let replica = v3.replica();
-        let is_repaired = replica.doubt().is_some();
-        let is_cut_off = !replica.cut_off_voters().is_empty();
+        // A leader serves over its own calls, even if no peer's call can reach it.
+        let is_uncalled =
+            read.is_ok() && start.running_peers > 0 && !context().is_called.load(Relaxed);
+        let is_cut_off = is_uncalled || !replica.cut_off_voters().is_empty();
         let why = "its running peers cannot call it; check its peer URL, its certificate and the \
                    names that it allows";
+        // A member of `gryadka-etcd` was added before its start, or has found its cluster by now.
+        let is_unknown = replica.state().members().url(v3.member_id()).is_none();
         Start {
+            obstacle: start.obstacle.clone().or(is_uncalled.then(|| why.into())),
             rejection: start.rejection.clone().or(is_cut_off.then(|| why.into())),
-            is_new: replica.state().members().url(v3.member_id()).is_none() && !is_repaired,
+            is_new: *was_empty && is_unknown && replica.doubt().is_none() && !state.etcd().is_etcd,
             is_catching_up: replica.hears_leader() && !is_cut_off,
             ..start
         }

@@ -166,8 +166,9 @@ fn overwrites_of_raw_and_v2_keys_do_not_count_against_a_client(protocol: Protoco
     let mut cluster = start(protocol, 1, AMPLE_KIB, None);
     let (url, name) = (cluster.url(0), "k".repeat(3500));
     let write = |name: &str| {
-        assert_eq!(put(&format!("{url}/{name}"), b"v").status, 204);
-        assert!(form_request("PUT", &format!("{url}/v2/keys/2{name}"), "value=v").status < 300);
+        let v2 = || form_request("PUT", &format!("{url}/v2/keys/2{name}"), "value=v");
+        wait_until("a raw key is written", || put(&format!("{url}/{name}"), b"v").status == 204);
+        wait_until("a v2 key is written", || v2().status < 300);
     };
     let top_client = |cluster: &mut Cluster| {
         set_limit(cluster, 0, 1024);

@@ -257,9 +257,15 @@ async fn complete(
         Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
     };
     let status: NodeStatus = read(&told);
-    // A node that lacks room is still ready if it serves reads.
-    let is_read_only =
-        status.health.as_ref().is_some_and(|it| it.serves_reads && it.lack_of_space().is_some());
+    let has_responded = !matches!(health, Err(OperatorError::Silent { .. }));
+    let alarms = match told.is_null() && has_responded {
+        true => alarm_of_probe(client).await,
+        false => told["v3"]["alarms"].clone(),
+    };
+    // A node that rejects writes for an alarm or for lack of room is still ready if it serves reads.
+    let is_read_only = status.health.as_ref().map_or(told.is_null() && !alarms.is_null(), |it| {
+        it.serves_reads && (it.lack_of_space().is_some() || it.has(Cause::CorruptAlarm))
+    });
     let health = match health {
         Err(error @ OperatorError::Refused { .. }) if is_read_only => {
             let ready = client.download("/readyz", TIMEOUT, |_| Ok(())).await;
@@ -288,10 +294,7 @@ async fn complete(
     shown["appliedIndex"] = told["log"]["appliedIndex"].clone();
     shown["diskBytes"] = told["disk"]["writtenBytes"].clone();
     shown["diskFreeBytes"] = told["disk"]["freeBytes"].clone();
-    shown["alarms"] = match told.is_null() && reason.is_none() {
-        true => alarm_of_probe(client).await,
-        false => told["v3"]["alarms"].clone(),
-    };
+    shown["alarms"] = alarms;
     for field in ["memoryUse", "room", "health"] {
         shown[field] = told[field].clone();
     }

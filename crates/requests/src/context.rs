@@ -62,6 +62,8 @@ pub struct Context {
     pub rescans: Limit,
     pub scrub: Mutex<node_status::Scrub>,
     pub keeps_safety_copy: AtomicBool,
+    /// Whether another replica has called this one since the start.
+    pub is_called: AtomicBool,
     /// On a learner that has been current once, the moment before which it has every write.
     pub complete_until: Mutex<Option<SystemTime>>,
 }
@@ -100,6 +102,7 @@ impl Context {
             rescans: Limit::new(1),
             scrub: Mutex::default(),
             keeps_safety_copy: AtomicBool::default(),
+            is_called: AtomicBool::default(),
             complete_until: Mutex::default(),
         })
     }

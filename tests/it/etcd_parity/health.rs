@@ -130,7 +130,7 @@ fn systemd_waits_for_a_member_that_its_running_peers_cannot_call_but_not_for_a_c
     let earlier = moved.until("STATUS=not ready: its running peers cannot call it");
     assert!(!earlier.contains("READY"), "{earlier}");
     drop(moved);
-    let _third = start(3);
+    let third = start(3);
     site.call(3, "kv/put", &json!({ "key": "aw==" }));
-    drop(second);
+    drop([second, third]);
 }

@@ -71,9 +71,10 @@ fn a_proposer_that_can_only_read_names_the_acceptors_that_hold_up_its_writes() {
     });
     wait_until("the log tells", || cluster.log(0).contains("stored by acceptor a2 or acceptor a3"));
     wait_for_status(&cluster, "acceptor a3 has not acknowledged its writes");
-    wait_until("its health says so", || {
+    let health = format!("{}/health", cluster.url(0));
+    wait_until("its health check fails", || {
         let _ = request("PUT", &key, None);
-        get(&format!("{}/health", cluster.url(0))).text().contains("no quorum stores its writes")
+        request("GET", &health, None).is_ok_and(|response| response.status == 503)
     });
 
     drop(hangs);

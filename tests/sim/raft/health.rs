@@ -20,7 +20,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const CLIENTS: u64 = 950;
 
 /// The health of a running member, as `/health` finds it after a read with this result.
-pub async fn assess(world: &World, id: ReplicaId, has_read: bool) -> Option<Health> {
+async fn assess(world: &World, id: ReplicaId, has_read: bool) -> Option<Health> {
     let facts = world.within(id, async |_, api| api.health_facts()).await??;
     Some(Facts { read_error: (!has_read).then(|| "the read failed".into()), ..facts }.assess())
 }
@@ -38,8 +38,10 @@ async fn check_one(world: &Rc<World>, id: ReplicaId) -> Result<(), String> {
             submit(world, CLIENTS + id, id, key.clone(), command.into(), TIMEOUT).await.is_some()
         };
         let has_written = ask(Command::Add(1)).await;
-        last = assess(world, id, ask(Command::Get).await).await;
-        if last.as_ref().is_none_or(|health| health.serves_writes == has_written) {
+        // A member that nobody can call still forwards writes, but does not serve without reads.
+        let has_read = ask(Command::Get).await;
+        last = assess(world, id, has_read).await;
+        if last.as_ref().is_none_or(|health| health.serves_writes == (has_written && has_read)) {
             return Ok(());
         }
         sleep(PAUSE).await;

@@ -160,7 +160,9 @@ impl Node {
             // An etcd does not tell.
             None => true,
         };
-        get(url, "/version").is_some_and(is_ours) && get(url, "/health").is_some()
+        // A full node fails the first, and is still ready.
+        let passes = |probe| get(url, probe).is_some();
+        get(url, "/version").is_some_and(is_ours) && (passes("/health") || passes("/readyz"))
     }
 
     /// The term in which it leads, if it does; an etcd tells none.

@@ -26,7 +26,7 @@ impl World {
             let is_cluster_full = process.proposer.is_quorum_full();
             let health =
                 last.insert(Facts { read_error, is_cluster_full, ..facts.clone() }.assess());
-            if health.serves_writes == has_written {
+            if health.serves_writes == (has_written && has_read) {
                 return Ok(());
             }
             self.wait(SECOND / 10);
