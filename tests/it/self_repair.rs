@@ -316,7 +316,7 @@ fn damaged_acceptors_wait_and_change_nothing_while_no_majority_is_intact() {
     let repair = || cluster.ask(0, "/debug").unwrap_or_default()["repair"].to_string();
     wait_until("it says why they wait", || repair().contains("waits for a quorum"));
     let status = ctl(&cluster, "status");
-    assert!(String::from_utf8_lossy(&status.stdout).contains("repair"), "{status:?}");
+    assert!(String::from_utf8_lossy(&status.stdout).contains("waits for a quorum"), "{status:?}");
     assert!((1..3).all(|node| !has_set_aside(&cluster, node)));
 }
 
