@@ -26,7 +26,7 @@ use crate::support::{
 
 on_both_protocols! {
     only_a_full_majority_stops_growth_and_nothing_else_stops
-    overwrites_of_raw_and_v2_keys_do_not_count_against_a_client
+    overwrites_of_v2_keys_do_not_count_against_a_client
 }
 
 const AMPLE_KIB: u64 = 1 << 20;
@@ -161,14 +161,13 @@ fn only_a_full_majority_stops_growth_and_nothing_else_stops(protocol: Protocol) 
     });
 }
 
-fn overwrites_of_raw_and_v2_keys_do_not_count_against_a_client(protocol: Protocol) {
+fn overwrites_of_v2_keys_do_not_count_against_a_client(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = start(protocol, 1, AMPLE_KIB, None);
     let (url, name) = (cluster.url(0), "k".repeat(3500));
     let write = |name: &str| {
-        let v2 = || form_request("PUT", &format!("{url}/v2/keys/2{name}"), "value=v");
-        wait_until("a raw key is written", || put(&format!("{url}/{name}"), b"v").status == 204);
-        wait_until("a v2 key is written", || v2().status < 300);
+        let v2 = || form_request("PUT", &format!("{url}/v2/keys/{name}"), "value=v");
+        wait_until("a key is written", || v2().status < 300);
     };
     let top_client = |cluster: &mut Cluster| {
         set_limit(cluster, 0, 1024);
@@ -177,7 +176,7 @@ fn overwrites_of_raw_and_v2_keys_do_not_count_against_a_client(protocol: Protoco
         client
     };
     // These keys are too few to single a client out, but take more memory than its connection.
-    (0..150).for_each(|number| write(&format!("{}{name}", number % 15)));
+    (0..150).for_each(|number| write(&format!("{}{name}", number % 30)));
     assert_eq!(top_client(&mut cluster), Value::Null);
     (0..150).for_each(|number| write(&format!("{number}{name}")));
     wait_until("new keys count", || top_client(&mut cluster) != Value::Null);

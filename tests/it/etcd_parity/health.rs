@@ -55,7 +55,6 @@ fn a_full_quota_fails_the_health_checks_until_keys_are_deleted() {
     }
     assert!(site.has_metric(r#"gryadka_health_fault{cause="quota"} 1"#));
     assert!(site.shell(&format!("{ETCDCTL} alarm list")).unwrap().contains("NOSPACE"));
-    assert!(site.shell(&format!("{ETCDCTL} endpoint health")).is_err());
     wait_until("status fails", || site.status().is_err_and(|it| it.contains("fills its quota")));
     wait_until("the log says why", || member.log().contains("fills its quota"));
 

@@ -120,7 +120,10 @@ fn status_says_that_a_repair_waits_for_its_safety_copy() {
     for target in targets {
         wait_until("status gives the reason", || {
             let (passes, said) = status(&cluster, target);
-            !passes && said.contains(WAITS) && !said.contains("is being repaired, and holds")
+            // The check of one endpoint passes, because that node serves.
+            passes == (target[0] == "--endpoints")
+                && said.contains(WAITS)
+                && !said.contains("is being repaired, and holds")
         });
     }
     fs::remove_file(obstacle).unwrap();

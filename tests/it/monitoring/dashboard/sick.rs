@@ -104,7 +104,7 @@ fn root_sees_the_members_by_name_without_a_quorum() {
     first.v3("", "auth/user/add", json!({ "name": "ann", "password": "first" }));
     first.v3("", "auth/enable", json!({}));
     drop(second);
-    status_says(&first, "does not serve (second)", 1);
+    status_says(&first, "replica second: does not serve", 1);
 
     let page = Browser::open(&format!("http://root:secret@{host}:18200/"));
     shows(&page, "#tolerance", "no quorum");
