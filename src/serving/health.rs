@@ -25,7 +25,7 @@ impl ClientState {
     /// The health as a linearizable read finds it.
     pub(crate) async fn probe_health(&self, timeout: Duration) -> Health {
         let read_error = self.service.check_quorum(timeout).await.err().map(|it| it.to_string());
-        Facts { read_error, ..self.health_facts().await }.assess()
+        Facts { read_error, is_probed: true, ..self.health_facts().await }.assess()
     }
 
     /// The health as far as it is known without a read, so that no report has to wait. An idle

@@ -61,6 +61,8 @@ impl DiskSpace {
 pub struct Facts {
     /// Why a linearizable read fails in the protocol.
     pub read_error: Option<String>,
+    /// Whether a read was just tried. Otherwise its result is inferred from the other facts.
+    pub is_probed: bool,
     /// Why clients are turned away even if it succeeds.
     pub closure: Option<String>,
     /// The replicated alarm CORRUPT.
@@ -94,6 +96,7 @@ impl Facts {
             Facts { is_memory_full: true, .. } => Some(Cause::Memory),
             _ => Some(Cause::OthersFull),
         };
+        let misses_writes = self.falls_behind && !self.is_cluster_full && !self.is_probed;
         let is_disk_low = self.is_disk_full || self.disk.is_some_and(DiskSpace::is_low);
         let causes = [
             self.has_corrupt_alarm.then_some(Cause::CorruptAlarm),
@@ -105,11 +108,9 @@ impl Facts {
         ];
         let explained = [(Cause::NoQuorum, self.read_error), (Cause::Closed, self.closure)]
             .map(|(cause, message)| Some(Finding { cause, message: message? }));
-        explained
-            .into_iter()
-            .chain(causes.map(|cause| cause.map(Finding::from)))
-            .flatten()
-            .collect()
+        let findings = explained.into_iter().chain(causes.map(|cause| cause.map(Finding::from)));
+        let health = Health::from_iter(findings.flatten());
+        Health { serves_reads: health.serves_reads && !misses_writes, ..health }
     }
 }
 
@@ -130,6 +131,14 @@ mod tests {
         assert_eq!(causes(Facts { is_disk_full: true, ..Facts::default() }), [Cause::DiskLow]);
         let health = Facts { is_cluster_full: true, ..Facts::default() }.assess();
         assert!(health.serves_reads && !health.serves_writes && health.has(Cause::OthersFull));
+    }
+
+    #[test]
+    fn a_full_follower_serves_reads_only_while_the_others_do_not_go_on() {
+        let full = Facts { is_disk_full: true, falls_behind: true, ..Facts::default() };
+        assert!(!full.clone().assess().serves_reads);
+        assert!(Facts { is_probed: true, ..full.clone() }.assess().serves_reads);
+        assert!(Facts { is_cluster_full: true, ..full }.assess().serves_reads);
     }
 
     #[test]

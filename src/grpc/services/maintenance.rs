@@ -30,6 +30,12 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     let describe =
         |it: AlarmMember| format!("memberID:{} alarm:{}", it.member_id, it.alarm().as_str_name());
     let alarms = active_alarms(&call).await.into_iter().map(describe);
+    let outage = match leader {
+        None => Some(Error::NoLeader.to_string()),
+        // A restore is no fault of this member.
+        Some(_) if call.state().is_restoring() => None,
+        Some(_) => call.state().observe_health(None).await.check_reads().err(),
+    };
     let (allocated_bytes, used_bytes) = call.v3().reported_sizes();
     let applied = replica.state().summary().applied.index().unwrap_or_default();
     Ok(ExtendedStatusResponse {
@@ -41,7 +47,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
         raft_index: metrics.cluster_committed.map_or(0, |id| id.index).max(applied),
         raft_term: metrics.current_term,
         raft_applied_index: applied,
-        errors: alarms.chain(leader.is_none().then(|| Error::NoLeader.to_string())).collect(),
+        errors: alarms.chain(outage).collect(),
         is_learner: replica.state().members().is_learner(metrics.id),
         storage_version: etcd_proto::STORAGE_VERSION.into(),
         db_size_quota: call.v3().size_limit(call.state().metrics.free_bytes()).unwrap_or(0) as i64,

@@ -22,7 +22,8 @@ const CLIENTS: u64 = 950;
 /// The health of a running member, as `/health` finds it after a read with this result.
 async fn assess(world: &World, id: ReplicaId, has_read: bool) -> Option<Health> {
     let facts = world.within(id, async |_, api| api.health_facts()).await??;
-    Some(Facts { read_error: (!has_read).then(|| "the read failed".into()), ..facts }.assess())
+    let read_error = (!has_read).then(|| "the read failed".into());
+    Some(Facts { read_error, is_probed: true, ..facts }.assess())
 }
 
 /// Fails if one of the members stays healthy while its writes fail, or unhealthy while they succeed.
