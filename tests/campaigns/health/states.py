@@ -108,8 +108,11 @@ def low_disk(system: System) -> Steps:
     node = system.follower()
     room = system.await_metric(node, "gryadka_disk_room_bytes")
     reserve = shutil.disk_usage(system.data(node)).free - int(room)
-    system.leave_free(node, reserve + 16 * MIB)
+    system.leave_free(node, reserve + 200 * MIB)
+    ballast = system.data(node) / "other.log"
+    ballast.write_bytes(bytes(180 * MIB))
     yield node
+    ballast.unlink()
     system.resize_disk(node, DISK_BYTES)
 
 

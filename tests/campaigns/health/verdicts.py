@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from health.probes import ALARMS, GRPC, HEALTH_BUT_SPACE, LIVE, READY, Reading
+from health.probes import ALARMS, GRPC, HEALTH_BUT_SPACE, LIVE, READY, STATUS, Reading
 from health.states import State
 
 # Operators must still reach a full cluster, to delete keys.
@@ -30,7 +30,7 @@ MEANINGS = (
     Meaning("liveness is about the process", (LIVE, GRPC), True, lambda *_: True),
     Meaning("a full member stays ready", GREEN_WHEN_FULL, True, lambda it, _: it.lacks_space),
     Meaning("alarms are about space", (ALARMS,), True, lambda it, _: not it.lacks_space),
-    Meaning("only voters are ready", (READY,), False, lambda it, harmed: it.has_non_voter and harmed),
+    Meaning("only voters are ready", (READY, STATUS), False, lambda it, harmed: it.has_non_voter and harmed),
 )
 
 
