@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use health::{Health, Start};
+use health::{Cause, Health, Start};
 use requests::context::context;
 use tokio::time::sleep;
 
@@ -101,7 +101,9 @@ impl HealthWatch {
             if sightings < SIGHTINGS {
                 continue;
             }
-            for finding in health.findings().filter(|it| !logged.has(it.cause)) {
+            // Whatever closes a member to clients logs a more exact reason itself.
+            let is_new = |cause| !logged.has(cause) && cause != Cause::Closed;
+            for finding in health.findings().filter(|it| is_new(it.cause)) {
                 log::warn!("{}: {}", self.state.node, finding.message);
             }
             if health.serves_writes && !logged.serves_writes {
