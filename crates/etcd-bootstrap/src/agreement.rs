@@ -86,6 +86,15 @@ pub enum Step {
     Exit(String),
 }
 
+/// Which voters a member needs for a new cluster.
+pub(crate) enum Needs {
+    Majority,
+    /// A majority will do once it has waited for the others.
+    AllForNow,
+    /// With the reason, and what an operator can do.
+    All(String),
+}
+
 impl Candidate {
     pub fn new(id: ReplicaId, nonce: Nonce, origin: Origin) -> Candidate {
         Candidate { id, nonce, origin, promise: (0, 0), accepted: None }
@@ -93,6 +102,10 @@ impl Candidate {
 
     /// Unless it `has_waited` for the other voters, it goes on only together with all of them.
     pub fn next(&self, heard: &Heard, has_waited: bool) -> Step {
+        self.next_with(heard, if has_waited { &Needs::Majority } else { &Needs::AllForNow })
+    }
+
+    pub(crate) fn next_with(&self, heard: &Heard, needs: &Needs) -> Step {
         if let Some(charter) = self.chosen(heard) {
             return match charter.urls.contains_key(&self.id) {
                 true => Step::Enter(charter.clone()),
@@ -119,10 +132,12 @@ impl Candidate {
         }
         let highest = peers.iter().map(|it| it.promise).fold(self.promise, Ord::max);
         let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
+        // The leader may need less than this member, but proposes nothing without promises.
+        let may_follow = !matches!(needs, Needs::All(_)) || self.absent(&peers).is_empty();
         match voters.max_by_key(|it| (it.origin.position(), it.id)) {
-            Some(best) if best.id == self.id => self.lead(&peers, highest, heard, has_waited),
-            _ if highest > self.promise => Step::Promise(highest),
-            _ => Step::Wait(self.missing(&peers)),
+            Some(best) if best.id == self.id => self.lead(&peers, highest, heard, needs),
+            _ if highest > self.promise && may_follow => Step::Promise(highest),
+            _ => Step::Wait(self.missing(&peers, needs)),
         }
     }
 
@@ -254,7 +269,7 @@ impl Candidate {
     }
 
     /// The step of the voter with the most complete log. `peers` includes it.
-    fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Heard, has_waited: bool) -> Step {
+    fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Heard, needs: &Needs) -> Step {
         let (last, commit) = (self.origin.position().1, |it: &Data| it.commit_index);
         if let Some(ahead) =
             peers.iter().find(|it| it.origin.data.as_ref().map(commit) > Some(last))
@@ -266,19 +281,20 @@ impl Candidate {
         voters.retain(|it| all.contains(&it.id) && it.origin.position() <= self.origin.position());
         let is_enough = |some: &[&Candidate], expected: usize| {
             let ids = BTreeSet::from_iter(some.iter().map(|it| it.id));
-            self.origin.is_quorum(&ids) && (has_waited || ids.len() == expected)
+            self.origin.is_quorum(&ids)
+                && (matches!(needs, Needs::Majority) || ids.len() == expected)
         };
         if self.promise != highest || highest.1 != self.id {
             return match is_enough(&voters, all.len()) {
                 true => Step::Promise((highest.0.saturating_add(1), self.id)),
-                false => Step::Wait(self.missing(peers)),
+                false => Step::Wait(self.missing(peers, needs)),
             };
         }
         let present = BTreeSet::from_iter(voters.iter().map(|it| it.id)).len();
         voters.retain(|it| it.promise == highest);
         let has_proposed = self.accepted.as_ref().is_some_and(|it| it.0 == highest);
         if has_proposed || !is_enough(&voters, present) {
-            return Step::Wait(self.missing(peers));
+            return Step::Wait(self.missing(peers, needs));
         }
         let earlier = voters.iter().filter_map(|it| it.accepted.as_ref()).max_by_key(|it| it.0);
         Step::Accept(highest, earlier.map_or_else(|| self.draft(&voters, heard), |it| it.1.clone()))
@@ -301,15 +317,25 @@ impl Candidate {
         Charter { cluster: founding.id(), origin: self.origin.clone(), urls, founders }
     }
 
-    fn missing(&self, peers: &[&Candidate]) -> String {
-        let is_missing = |id: &&ReplicaId| peers.iter().all(|it| it.id != **id);
+    /// The voters that are not among `peers`.
+    fn absent(&self, peers: &[&Candidate]) -> BTreeSet<ReplicaId> {
+        &self.origin.all_voters() - &peers.iter().map(|it| it.id).collect()
+    }
+
+    fn missing(&self, peers: &[&Candidate], needs: &Needs) -> String {
         let describe =
-            |id| Some(format!("member {id:x} at {}", self.origin.members.get(id)?.first()?));
-        let missing =
-            Vec::from_iter(self.origin.all_voters().iter().filter(is_missing).filter_map(describe));
-        match missing.is_empty() {
-            true => "agreeing with the other members".into(),
-            false => format!("waiting for a majority; not ready: {}", missing.join(", ")),
+            |id| Some(format!("member {id:x} at {}", self.origin.members.get(&id)?.first()?));
+        let absent = Vec::from_iter(self.absent(peers).into_iter().filter_map(describe)).join(", ");
+        let is_majority = self.origin.is_quorum(&peers.iter().map(|it| it.id).collect());
+        match needs {
+            _ if absent.is_empty() => "agreeing with the other members".into(),
+            Needs::All(why) => format!("waiting for all members; not ready: {absent}; {why}"),
+            _ if !is_majority => format!("waiting for a majority; not ready: {absent}"),
+            Needs::AllForNow => format!("a majority is ready, and waits a while for {absent}"),
+            Needs::Majority => format!(
+                "waiting for the members that are ready to agree; their logs say whether they \
+                 need {absent}"
+            ),
         }
     }
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use config::HttpUrl;
-use identity::signs::{Observation, Signs};
+use identity::signs::{Observation, Obstacle, Signs};
 use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 
-use crate::agreement::{Candidate, Heard, PeerStatus, Step};
+use crate::agreement::{Candidate, Heard, Needs, PeerStatus, Step};
 use crate::kinship::{InitialCluster, Kinship};
 
 /// How long a majority waits for a member that is converting, which otherwise needs a snapshot later.
@@ -46,6 +46,9 @@ pub struct Lookout {
     pub tried: BTreeSet<HttpUrl>,
     /// The flags of an empty member. Without them, every cluster that calls counts as its own.
     pub initial: Option<InitialCluster>,
+    /// Whether a new cluster would reject clients until an operator has restored it.
+    #[doc(hidden)]
+    pub awaits_restore: bool,
     signs: Signs<Peer>,
     /// The cluster in whose name each caller has called.
     callers: BTreeMap<Peer, ClusterId>,
@@ -77,11 +80,8 @@ impl Lookout {
     /// `is_settled` says that no further candidate has appeared for an election timeout.
     pub fn next(&self, me: &Candidate, flags: Flags, listened: Duration, is_settled: bool) -> Step {
         let is_empty = me.origin.data.is_none();
-        let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
-        // It needs all voters, because the silent one may be the last that has the cluster's data.
         let may_be_repaired = flags.self_repair && is_empty;
-        let has_waited =
-            !may_be_repaired && is_settled && (!is_converting || listened >= CONVERSION_PATIENCE);
+        let needs = self.needs(may_be_repaired, listened, is_settled);
         let has_lost_its_data = me.has_lost_its_data(&self.heard);
         let objects = |it: &&PeerStatus| me.is_known_with_other_data(it) && !flags.replaces_cluster;
         let (asked, know_another_store) =
@@ -107,7 +107,7 @@ impl Lookout {
                  and restart this member"
             )
         });
-        match (me.next(&self.heard, has_waited), start) {
+        match (me.next_with(&self.heard, &needs), start) {
             // With peers, it bootstraps the cluster that they expect.
             _ if flags.is_alone
                 && let Some(foreign) = foreign =>
@@ -126,6 +126,25 @@ impl Lookout {
                 Step::Wait(why)
             }
             (step, _) => step,
+        }
+    }
+
+    /// A member that may be repaired needs all voters, because an absent one may be the last that
+    /// has the cluster's data. A cluster that awaits a restore cannot contradict that data, because
+    /// it serves no client. But the flag may be left over from an earlier restore, so it counts
+    /// only while nothing shows that the earlier cluster still exists.
+    fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> Needs {
+        let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
+        let has_waited = is_settled && (!is_converting || listened >= CONVERSION_PATIENCE);
+        match self.signs.members().next() {
+            Some(peer) if may_be_repaired => Needs::All(Obstacle::Member(peer).to_string()),
+            None if may_be_repaired && !self.awaits_restore => Needs::All(
+                "self-repair is on, and an absent member may have the cluster's data. To restore \
+                 a backup without it, start all others with --await-restore"
+                    .into(),
+            ),
+            _ if has_waited => Needs::Majority,
+            _ => Needs::AllForNow,
         }
     }
 

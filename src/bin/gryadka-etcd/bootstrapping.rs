@@ -35,6 +35,8 @@ pub struct Bootstrapping<'a> {
     /// Whom to ask if its own data does not list it, because it had only begun to join etcd.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
+    /// `flags` does not distinguish this from `--force-new-cluster`, which admits clients.
+    pub awaits_restore: bool,
     /// Where earlier starts have seen members of a cluster.
     pub member_urls: Vec<HttpUrl>,
     /// Makes a candidate durable, with such URLs.
@@ -74,6 +76,7 @@ impl Bootstrapping<'_> {
         mut calls: mpsc::Receiver<ClusterCall>,
     ) -> Result<Outcome, String> {
         let lookout = Rc::new(RefCell::new(Lookout::remembering(&self.member_urls)));
+        lookout.borrow_mut().awaits_restore = self.awaits_restore;
         lookout.borrow_mut().initial =
             Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
         let (inquirer, mut saved) = (Rc::<Inquirer>::default(), self.member_urls.clone());

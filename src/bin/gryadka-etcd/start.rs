@@ -127,6 +127,7 @@ fn bootstrap(
             can_be_called: true,
             ..Flags::default()
         },
+        awaits_restore: plan.node.await_restore,
         member_urls,
         save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
     };

@@ -212,6 +212,24 @@ fn no_cluster_is_founded_beside_etcd_or_an_earlier_cluster() {
 }
 
 #[test]
+fn a_member_names_what_it_waits_for() {
+    let all = || Needs::All("the reason".into());
+    for (peers, needs, expected) in [
+        (&[][..], Needs::AllForNow, "waiting for a majority; not ready: member 2 at"),
+        (&[], Needs::Majority, "waiting for a majority; not ready: member 2 at"),
+        (&[], all(), "waiting for all members; not ready: member 2 at"),
+        (&[2], all(), "waiting for all members; not ready: member 3 at http://m3:1; the reason"),
+        (&[2], Needs::AllForNow, "a majority is ready, and waits a while for member 3 at"),
+        (&[2], Needs::Majority, "waiting for the members that are ready to agree"),
+        (&[2, 3], all(), "agreeing with the other members"),
+    ] {
+        let heard = peers.iter().map(|id| (url(*id), shown(&empty(*id, 3)))).collect();
+        let step = empty(1, 3).next_with(&heard, &needs);
+        assert!(matches!(&step, Step::Wait(why) if why.starts_with(expected)), "{step:?}");
+    }
+}
+
+#[test]
 fn a_late_member_joins_unless_it_has_writes_that_the_cluster_lacks() {
     for (applied, last, expected) in [(5, 5, "ffj"), (9, 12, "ffj"), (10, 10, "ffx")] {
         let at = |id, applied, last| converted(id, 3, applied, (2, last));
