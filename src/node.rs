@@ -10,6 +10,7 @@ mod disk;
 mod error;
 mod front;
 mod health;
+mod initial_members;
 mod listeners;
 mod memory;
 mod repair;

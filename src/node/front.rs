@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::config::EtcdOptions;
+use crate::config::{EtcdOptions, HttpUrl};
 use crate::identity::ClusterId;
 use crate::tls::Tls;
 
@@ -26,6 +26,9 @@ pub struct EtcdFront {
     pub empty_cluster: Option<ClusterId>,
     /// How an operator replaces this member.
     pub replacement: String,
+    /// One peer URL for each member that `--initial-cluster` is known to list.
+    #[doc(hidden)]
+    pub initial_urls: Vec<HttpUrl>,
 }
 
 /// The addresses of a node, and the rules for requests there.

@@ -17,6 +17,7 @@ use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
 use super::front::EtcdFront;
+use super::initial_members::InitialMembers;
 use super::repair::Repair;
 use crate::actors::{self, start_replica_storage};
 use crate::chaos::Chaos;
@@ -118,6 +119,11 @@ pub async fn start_replica(
         let spared = replica.clone();
         actix::spawn(repair_after_scrubs(async move || spared.can_be_spared().await));
     }
+    let initial = match front {
+        Some(front) => InitialMembers::ByUrl(front.initial_urls.clone()),
+        None => InitialMembers::ById(actor.members.clone()),
+    };
+    actix::spawn(initial.warn_of_unknown(replica.clone(), deployment.node.clone()));
     let has_tls = etcd.is_etcd && crate::client::tls_generation().is_some();
     actix::spawn(keep_connections(replica.clone(), has_tls));
     if let Some(disk) = disk.opened() {

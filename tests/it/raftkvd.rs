@@ -191,6 +191,21 @@ fn a_single_member_keeps_what_it_was_given() {
     }
 }
 
+#[test]
+fn a_single_member_warns_of_a_longer_list_of_members() {
+    let mut terminals = Terminals::new();
+    let alone = guide("bin/raftkvd --id 1");
+    terminals.start(1, &alone);
+    let warning = "members that its cluster does not have";
+    assert!(!terminals.members[&1].log().contains(warning));
+    terminals.members.remove(&1);
+
+    let others = "http://127.0.0.1:22379,http://127.0.0.1:32379";
+    terminals.start(1, &alone.replace(":12379", &format!(":12379,{others}")));
+    let line = format!("{warning}: {}", terminals.here(others).replace(',', ", "));
+    wait_until("it warns", || terminals.members[&1].log().contains(&line));
+}
+
 /// etcd's clients ask for the members first.
 #[test]
 fn who_is_ready_is_among_the_members_with_its_client_url() {

@@ -31,6 +31,15 @@ impl Bootstrap {
             Bootstrap::Existing { others, .. } => others.clone(),
         }
     }
+
+    /// One peer URL for each member that it is known to list. All `others` may be one member's.
+    pub fn one_url_each(&self) -> Vec<HttpUrl> {
+        let members = match self {
+            Bootstrap::New(initial) => Vec::from_iter(initial.urls.values()),
+            Bootstrap::Existing { own, others } => vec![own, others],
+        };
+        members.into_iter().filter_map(|urls| urls.first()).cloned().collect()
+    }
 }
 
 /// `advertised` is this member's peer URLs.

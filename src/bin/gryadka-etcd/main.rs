@@ -52,6 +52,7 @@ use gryadka::node::{self, EtcdFront, StartError};
 use gryadka::{client, ctl, kv, process, rpc};
 
 use self::action::Action;
+use self::bootstrap::Bootstrap;
 use self::certificates::Certificates;
 use self::given::Given;
 use self::plan::Plan;
@@ -134,6 +135,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     let mut front = EtcdFront::default();
     front.options = Arc::new(plan.api.clone());
     front.listeners = plan.listeners.clone();
+    front.initial_urls = plan.bootstrap.as_ref().map(Bootstrap::one_url_each).unwrap_or_default();
     front.client_tls = plan.client_tls.clone().map(Certificates::load).transpose()?;
     front.peer_tls = match plan.peer_tls.clone().map(Certificates::load).transpose() {
         Err(why) if !plan.peers_need_tls() => {

@@ -3,6 +3,7 @@
 mod applications;
 mod automation;
 mod balancers;
+mod bootstrap;
 mod certificates;
 mod clients;
 mod directories;
