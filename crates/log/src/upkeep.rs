@@ -71,7 +71,7 @@ pub struct Upkeep {
     deletes: BTreeMap<u32, u64>,
     /// Whether the segment that was cleaned last was the oldest.
     has_cleaned_oldest: bool,
-    /// Whether the disk is full or cleaning is behind.
+    /// Whether the disk is running out or cleaning is behind.
     is_urgent: bool,
 }
 
@@ -141,13 +141,13 @@ impl Upkeep {
     pub fn tidy(&mut self) -> Result<Done, Error> {
         self.shared.check()?;
         self.shared.free_ended_views();
-        let is_full = self.check_fullness()?;
+        self.check_fullness()?;
         if self.upgrade()? {
             return Ok(Done::Step);
         }
         // Writers wait for it when none is left.
         let room = self.make_room(false);
-        self.is_urgent = is_full || self.census().is_behind();
+        self.is_urgent = self.census().is_urgent();
         // A fast writer always needs room, which must not starve urgent cleaning.
         if room == Ok(Done::Step) && !self.is_urgent {
             return room;
@@ -181,16 +181,15 @@ impl Upkeep {
     }
 
     /// Finds out whether the disk is full, and tells writers.
-    fn check_fullness(&mut self) -> Result<bool, Error> {
+    fn check_fullness(&mut self) -> Result<(), Error> {
         self.shared.cleaning_bytes.store(self.cleaning_bytes(), Ordering::Relaxed);
         let reserved_bytes = self.reserved_bytes();
         // Removing a file delays syncs, which matters only under load.
         if self.free_bytes() < reserved_bytes || self.shared.lock().is_idle() {
             self.remove_spare()?;
         }
-        let is_full = self.free_bytes() < reserved_bytes;
-        self.shared.is_full.store(is_full, Ordering::Relaxed);
-        Ok(is_full)
+        self.shared.is_full.store(self.free_bytes() < reserved_bytes, Ordering::Relaxed);
+        Ok(())
     }
 
     /// What writers must leave, so that keys can still be deleted and their space freed.

@@ -39,7 +39,8 @@ impl Upkeep {
         let deletes_bytes = self.deletes.values().sum();
         let state = self.shared.lock();
         let index = &self.shared.readable().index;
-        let ample_bytes = RESERVE_BYTES + 2 * segment_bytes + index.deletion_bytes();
+        // One segment each for the reserve, for the copies of a cleaning, and for writers meanwhile.
+        let ample_bytes = RESERVE_BYTES + 3 * segment_bytes + index.deletion_bytes();
         let pressure = match self.shared.is_full.load(Ordering::Relaxed) {
             true => Pressure::Full,
             false if free_bytes < ample_bytes.max(wanted_bytes) => Pressure::Short,

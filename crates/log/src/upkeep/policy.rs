@@ -126,8 +126,13 @@ impl Census {
         self.sealed_bytes() > self.live_bytes + tolerated && garbage > tolerated / 2
     }
 
-    /// Whether the log grows faster than it is cleaned.
-    pub fn is_behind(&self) -> bool {
+    /// Whether cleaning must go before writers: the disk is running out, or the log grows faster
+    /// than it is cleaned.
+    pub fn is_urgent(&self) -> bool {
+        self.pressure != Pressure::None || self.is_behind()
+    }
+
+    fn is_behind(&self) -> bool {
         let margin = self.segment_bytes + self.segment_bytes / 4 + self.live_bytes / 32;
         self.sealed_bytes() + self.active.sizes.used_bytes
             > self.live_bytes + self.tolerated_bytes() + margin
@@ -195,20 +200,19 @@ impl Census {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_deletes_file_that_does_not_fit_does_not_block_the_oldest_segment() {
+    fn census(pressure: Pressure, free_bytes: u64) -> Census {
         let segment = |number, live_bytes| {
             let sizes = Sizes { used_bytes: 1 << 20, delete_bytes: 9_000, ..Sizes::default() };
             Segment { number, live_bytes, sizes }
         };
-        let census = |free_bytes| Census {
+        Census {
             segment_bytes: 1 << 20,
             sealed: vec![segment(1, 500_000), segment(2, 100_000)],
             active: segment(3, 0),
             live_bytes: 600_000,
             deletes_files: 0,
             deletes_bytes: 0,
-            pressure: Pressure::Full,
+            pressure,
             available_bytes: 1 << 20,
             free_bytes,
             is_upgraded: true,
@@ -216,7 +220,19 @@ mod tests {
             thorough_upto: None,
             has_spare: false,
             has_cleaned_oldest: false,
-        };
-        assert_eq!((census(9_000).choose(), census(8_999).choose()), (Some(2), Some(1)));
+        }
+    }
+
+    #[test]
+    fn a_deletes_file_that_does_not_fit_does_not_block_the_oldest_segment() {
+        let choose = |free_bytes| census(Pressure::Full, free_bytes).choose();
+        assert_eq!((choose(9_000), choose(8_999)), (Some(2), Some(1)));
+    }
+
+    #[test]
+    fn cleaning_goes_before_writers_while_the_disk_is_running_out() {
+        let is_urgent =
+            |pressure| Census { live_bytes: 2 << 20, ..census(pressure, 0) }.is_urgent();
+        assert!(is_urgent(Pressure::Short) && !is_urgent(Pressure::None));
     }
 }
