@@ -127,6 +127,27 @@ fn a_node_without_space_refuses_changes_until_it_has_some(protocol: Protocol) {
     load.finish_and_check(&cluster);
 }
 
+#[test]
+fn no_write_is_rejected_while_a_full_leader_hands_over() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = on_small_disks(Protocol::Raft, 3, "64m");
+    let leader = cluster.leader().expect("one leads");
+    let url = format!("{}/key", cluster.url((leader + 1) % 3));
+    // The leader learns from its periodic probes that the others have room.
+    let health = format!("{}/readyz", cluster.url((leader + 2) % 3));
+    wait_until("all members serve", || get(&health).status == 200);
+    let (stop, stopped) = std::sync::mpsc::channel::<()>();
+    let writer = std::thread::spawn(move || {
+        let goes_on = || stopped.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty);
+        Vec::from_iter(std::iter::from_fn(|| goes_on().then(|| put(&url, b"v").status)))
+    });
+    fill(&mut cluster, leader);
+    wait_until("another node leads", || cluster.leader().is_some_and(|it| it != leader));
+    drop(stop);
+    let statuses = writer.join().unwrap();
+    assert!(statuses.contains(&204) && !statuses.contains(&507), "{statuses:?}");
+}
+
 fn deletes_and_expiries_free_a_full_disk(protocol: Protocol) {
     let mut cluster = on_small_disks(protocol, 1, "96m");
     let url = cluster.url(0);

@@ -53,10 +53,9 @@ impl Replica {
                 return Ok(Err(Refusal::Failed(too_low.to_string())));
             }
         }
-        let is_read = matches!(&command, Command::Submit(_, submission) if submission.is_read());
         let _share = match self.share_for(&command, deadline).await {
-            Err(why) if !is_read => return Ok(Err(Refusal::Full(why))),
-            share => share,
+            Ok(share) => share,
+            Err(why) => return Ok(Err(Refusal::Full(why))),
         };
         let queue = if self.is_small_renewal(&command) {
             WriteQueue::Renewals

@@ -105,7 +105,35 @@ impl Replica {
 
     /// Lets a leader append a command, or says who lacks the room. The caller holds the share until
     /// the command is applied.
+    ///
+    /// A full leader hands over if a majority has room, so the command waits for that. It waits for
+    /// half of its time, so that a rejection still reaches its client.
     pub(super) async fn share_for(
+        &self,
+        command: &Command,
+        deadline: Instant,
+    ) -> Result<Share<'_>, String> {
+        let mut waits_until = None;
+        loop {
+            let share = self.try_share_for(command, deadline).await;
+            if share.is_ok() || !self.has_successor_with_room() {
+                return share;
+            }
+            let now = Instant::now();
+            let until = *waits_until.get_or_insert(now + (deadline - now) / 2);
+            if now >= until {
+                return share;
+            }
+            Box::pin(self.pause(until)).await;
+        }
+    }
+
+    fn has_successor_with_room(&self) -> bool {
+        self.full_quorum().is_none()
+            && !self.quorum.reachability.eligible(Instant::now()).is_empty()
+    }
+
+    async fn try_share_for(
         &self,
         command: &Command,
         deadline: Instant,
@@ -114,6 +142,9 @@ impl Replica {
             return Ok(Share { _permit: None });
         };
         let cost = match command {
+            Command::Submit(_, submission) if submission.is_read() => {
+                return Ok(Share { _permit: None });
+            }
             Command::V3(proposal) if self.unblocks_compaction(proposal) => {
                 Cost::of(Effect::Unblocks)
             }
