@@ -2,6 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
+use std::future::poll_fn;
+use std::mem::replace;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -166,7 +168,6 @@ impl PeerClient {
             {
                 self.pool.report(Responder::Other(why.to_string()));
             }
-            Err(Failure::NotSent(_)) => self.pool.note_no_connection(began.elapsed()),
             Err(_) => {}
         }
         result.map_err(|failure| {
@@ -250,7 +251,7 @@ impl PeerClient {
         timeout: Duration,
     ) -> Result<BatchReplies, Failure> {
         let (url, began, sent) = (self.batch_url(ticket), Instant::now(), Rc::new(Cell::new(0)));
-        let original = self.transfers.begin(body.len());
+        let (original, connected) = (self.transfers.begin(body.len()), Cell::new(0));
         let copy = async || {
             // A copy would only take bandwidth from an original that is advancing.
             if original.progress().silent_from().is_some_and(|at| at.elapsed() < STUCK_AFTER) {
@@ -259,20 +260,31 @@ impl PeerClient {
             let request = pool.post(&url).force_close();
             let transfer = self.transfers.begin_copy();
             let sending = self.send(request, body.clone(), timeout, &transfer, Some(sent.clone()));
-            Box::pin(sending).await.ok()
+            let (mut sending, mut is_counted) = (Box::pin(sending), false);
+            let counting = poll_fn(|context| {
+                let result = sending.as_mut().poll(context);
+                if transfer.progress().is_connected() && !replace(&mut is_counted, true) {
+                    connected.set(connected.get() + 1);
+                }
+                result
+            });
+            counting.await.ok()
         };
+        let spare_copy = async || if resender.can_afford_copies() { copy().await } else { None };
         let (result, took) = tokio::select! {
             biased;
             result = self.send(self.pool.post(&url), body.clone(), timeout, &original, None) => {
+                resender.note_waste(connected.get());
                 (result, Some(began.elapsed()))
             }
-            replies = resender.resend(&sent, copy) => (Ok(replies), None),
+            replies = resender.resend(&connected, spare_copy) => (Ok(replies), None),
         };
         // After a broken connection, a copy fetches the response or delivers the batch.
         let (result, took) = match result {
             Err(Failure::MaybeServed(why)) if outlasts_breaks => {
                 let patience = DOWN_AFTER.min(timeout.saturating_sub(began.elapsed()));
-                let replies = tokio::time::timeout(patience, resender.resend(&sent, copy)).await;
+                let resending = resender.resend(&connected, copy);
+                let replies = tokio::time::timeout(patience, resending).await;
                 (replies.map_err(|_| Failure::MaybeServed(why)), None)
             }
             result => (result, took),
@@ -433,6 +445,35 @@ mod tests {
             answer.insert_header((WIRE_HEADER, version.to_string()));
         }
         answer.body(encode_in(version, &BatchReplies::Replica(Vec::new())))
+    }
+
+    #[actix_web::test]
+    async fn a_node_that_becomes_slow_is_not_flooded_with_connections() {
+        static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
+        static DELAY_MS: AtomicU8 = AtomicU8::new(0);
+        let respond = async |_: Bytes| {
+            tokio::time::sleep(Duration::from_millis(DELAY_MS.load(Relaxed).into())).await;
+            HttpResponse::Ok()
+                .insert_header((WIRE_HEADER, WIRE_VERSION.to_string()))
+                .body(encode_in(WIRE_VERSION, &BatchReplies::Replica(Vec::new())))
+        };
+        let server = HttpServer::new(move || App::new().route(BATCH_PATH, web::post().to(respond)))
+            .on_connect(|_, _| _ = CONNECTIONS.fetch_add(1, Relaxed));
+        let server = server.workers(1).disable_signals().bind(("127.0.0.1", 0)).unwrap();
+        let url = format!("http://{}", server.addrs()[0]);
+        let client = PeerClient::resending(&url, Resend::Freely);
+        actix_web::rt::spawn(server.run());
+        let calls = BatchCalls::Replica { from: 1, to: 2, calls: Vec::new() };
+        let batch = Batch { cluster: "c".into(), sender: "p".into(), timeout_ms: 60_000, calls };
+        for (batches, delay_ms) in [(50, 0), (12, 250)] {
+            CONNECTIONS.store(0, Relaxed);
+            DELAY_MS.store(delay_ms, Relaxed);
+            for _ in 0..batches {
+                client.exchange(&batch).await.unwrap();
+            }
+        }
+        let opened = CONNECTIONS.load(Relaxed);
+        assert!(opened < 12, "{opened} connections for 12 batches");
     }
 
     #[actix_web::test]

@@ -107,7 +107,7 @@ pub struct Inquirer {
 
 impl Default for Inquirer {
     fn default() -> Self {
-        Inquirer { pool: Pool::patient(), connected: Cell::new(Instant::now()) }
+        Inquirer { pool: Pool::new(), connected: Cell::new(Instant::now()) }
     }
 }
 

@@ -50,7 +50,7 @@ pub struct InquiryClient {
 
 impl InquiryClient {
     pub fn new(cluster: &str, url: &str, chaos: Chaos) -> Self {
-        InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::patient() }
+        InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::new() }
     }
 
     /// The page is empty if the peer has no countdowns to offer.

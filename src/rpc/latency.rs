@@ -2,7 +2,7 @@
 //!
 //! Behind a proxy, TCP describes only the hop to the proxy. Connecting succeeds immediately, and the
 //! handshakes beyond the proxy count against the timeout of the first batch. So a link keeps listening
-//! to one batch that has timed out. If the response comes after all, later batches get more time.
+//! to batches that have timed out. If a response comes after all, later batches get more time.
 //!
 //! Only a response raises that time, so a dead link is noticed no later for having been dead before.
 

@@ -8,6 +8,7 @@ use requests::context::context;
 use resolver::Responder;
 
 use super::latency::{MAX_ALLOWANCE, ROUND_TRIPS};
+use super::stall::MAX_LISTENERS;
 use super::window::MAX_BATCHES;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
 
@@ -15,12 +16,6 @@ use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_cl
 /// silently makes the system wait ever longer before it tries again; a new attempt does not. A
 /// lookup that takes longer goes on, and serves the next attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// How long the other node may take for TLS on it: it is busy with other things too.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A node that responds within this time needs no more than that, even behind a proxy.
-const QUICK_RESPONSE: Duration = Duration::from_millis(100);
 
 /// How long a connection is kept without a batch, which is less than the other node keeps
 /// it.
@@ -53,35 +48,18 @@ pub struct Pool {
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,
     reconnect_pause: Cell<Duration>,
-    handshake_timeout: Cell<Duration>,
 }
 
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
         let (clients, destination, dropped) = Default::default();
-        let handshake_timeout = Cell::new(HANDSHAKE_TIMEOUT);
         Pool {
             generation: tls_generation().into(),
             clients,
             destination,
             dropped,
             reconnect_pause: Cell::new(RECONNECT_PAUSE),
-            handshake_timeout,
-        }
-    }
-
-    /// For a caller whose own timeout includes the time to connect.
-    pub fn patient() -> Pool {
-        Pool { handshake_timeout: Cell::new(MAX_ALLOWANCE), ..Pool::new() }
-    }
-
-    /// Records that connecting failed after this time. Behind a proxy, TLS has to wait for the
-    /// proxy's own handshakes, so it gets more time after a timeout.
-    pub fn note_no_connection(&self, took: Duration) {
-        let timeout = self.handshake_timeout.get();
-        if self.generation.get().is_some() && took >= timeout {
-            self.set_handshake_timeout(MAX_ALLOWANCE.min(3 * timeout));
         }
     }
 
@@ -89,15 +67,6 @@ impl Pool {
     pub fn note_response(&self, took: Duration) {
         let pause = RECONNECT_RESPONSES * took;
         self.reconnect_pause.set(pause.clamp(RECONNECT_PAUSE, MAX_RECONNECT_PAUSE));
-        if took < QUICK_RESPONSE {
-            self.set_handshake_timeout(HANDSHAKE_TIMEOUT);
-        }
-    }
-
-    fn set_handshake_timeout(&self, timeout: Duration) {
-        if raised(self.handshake_timeout.replace(timeout)) != raised(timeout) {
-            self.clients.take();
-        }
     }
 
     /// Takes note of who responded. Unless that is the expected node, the next request connects
@@ -135,11 +104,11 @@ impl Pool {
         let mut clients = self.clients.borrow_mut();
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
             let connect = raised(CONNECT_TIMEOUT);
-            // A new link need not fail first to learn what the other links have measured.
-            let handshake = raised(self.handshake_timeout.get())
-                .max(ROUND_TRIPS * context().distances.farthest());
-            // One more connection listens to a batch that has timed out.
-            let bounds = Bounds { connections: MAX_BATCHES + 1, connect, handshake, idle: IDLE };
+            // A host that has accepted the connection is there. If it is slow, a new handshake would
+            // only add to its work.
+            let handshake = raised(MAX_ALLOWANCE).max(ROUND_TRIPS * context().distances.farthest());
+            let connections = MAX_BATCHES + MAX_LISTENERS;
+            let bounds = Bounds { connections, connect, handshake, idle: IDLE };
             if unix.is_some() {
                 unix_client(bounds)
             } else {
@@ -161,17 +130,5 @@ mod tests {
             pool.note_response(Duration::from_millis(took_ms));
             assert_eq!(pool.reconnect_pause.get(), Duration::from_millis(pause_ms));
         }
-    }
-
-    #[test]
-    fn tls_gets_more_time_after_a_timeout_until_the_node_responds_quickly() {
-        let pool = Pool { generation: Cell::new(Some(1)), ..Pool::new() };
-        pool.note_no_connection(CONNECT_TIMEOUT);
-        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT, "the host is unreachable");
-        pool.note_no_connection(HANDSHAKE_TIMEOUT);
-        pool.note_response(Duration::from_millis(500));
-        assert_eq!(pool.handshake_timeout.get(), 3 * HANDSHAKE_TIMEOUT);
-        pool.note_response(Duration::from_millis(1));
-        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT);
     }
 }

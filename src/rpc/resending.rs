@@ -2,6 +2,9 @@
 //!
 //! TCP retransmits a lost packet on a quiet connection after 200, 600 and 1,400 ms. A new
 //! connection works as soon as the network does.
+//!
+//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So a link earns
+//! the copies that have reached the node in vain with later responses, before it sends more.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -19,6 +22,8 @@ pub const STUCK_AFTER: Duration = Duration::from_millis(15);
 const MIN_CONNECT: Duration = Duration::from_millis(8);
 /// A node that has not responded for this long gets no copies.
 pub const DOWN_AFTER: Duration = Duration::from_secs(1);
+/// Serving this many batches costs more than a connection with TLS.
+const RESPONSES_PER_COPY: u32 = 32;
 
 /// Whether the batches of a link may be sent more than once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,32 +42,45 @@ pub struct Resender {
     /// A moving average of response times.
     round_trip: Cell<Option<Duration>>,
     silent_since: Cell<Option<Instant>>,
+    /// How many responses must come before the next overdue batch gets copies.
+    debt: Cell<u32>,
 }
 
 impl Resender {
     /// Records a response, with its latency unless it answered a copy (Karn's algorithm).
     pub fn note_response(&self, took: Option<Duration>) {
         self.silent_since.set(None);
+        self.debt.set(self.debt.get().saturating_sub(1));
         let Some(took) = took else { return };
         // One outage must not make the link wait longer during the next.
         let average = |before: Duration| (7 * before + took.min(4 * before)) / 8;
         self.round_trip.set(Some(self.round_trip.get().map_or(took, average)));
     }
 
-    /// Runs `copy` repeatedly, one at a time, until it succeeds; never ends otherwise. `sent`
-    /// counts the copies that got a connection: after each of them the wait doubles, because the
-    /// node may merely be slow.
-    pub async fn resend<T>(&self, sent: &Cell<u32>, copy: impl AsyncFn() -> Option<T>) -> T {
+    /// Records copies that the node has accepted, although none of them brought the response.
+    pub fn note_waste(&self, copies: u32) {
+        self.debt.set(self.debt.get() + copies * RESPONSES_PER_COPY);
+    }
+
+    /// Whether an overdue batch may get copies.
+    pub fn can_afford_copies(&self) -> bool {
+        self.debt.get() == 0
+    }
+
+    /// Runs `copy` repeatedly, one at a time, until it succeeds; never ends otherwise. `connected`
+    /// counts the copies that the node's host has accepted: after each of them the wait doubles,
+    /// because the node may merely be slow.
+    pub async fn resend<T>(&self, connected: &Cell<u32>, copy: impl AsyncFn() -> Option<T>) -> T {
         let Some(round_trip) = self.round_trip.get() else { return std::future::pending().await };
         let mut patience = MIN_PATIENCE.max(4 * round_trip);
         sleep(patience).await;
         let since = self.silent_since.get().unwrap_or_else(Instant::now);
         self.silent_since.set(Some(since));
         while since.elapsed() < DOWN_AFTER {
-            let (before, mut attempt) = (sent.get(), pin!(copy()));
+            let (before, mut attempt) = (connected.get(), pin!(copy()));
             let mut next = Instant::now() + MIN_CONNECT.max(3 * round_trip);
             let mut result = timeout_at(next, &mut attempt).await;
-            if sent.get() > before {
+            if connected.get() > before {
                 patience *= 2;
                 next += patience;
                 if result.is_err() {
@@ -98,6 +116,19 @@ mod tests {
         let copy = async || if Instant::now() < healed { pending().await } else { Some(()) };
         resender().resend(&Cell::new(0), copy).await;
         assert!(healed.elapsed() <= MIN_CONNECT);
+    }
+
+    #[test]
+    fn responses_pay_for_wasted_copies() {
+        let resender = resender();
+        resender.note_waste(0);
+        assert!(resender.can_afford_copies(), "copies to an unreachable host cost it nothing");
+        resender.note_waste(2);
+        for _ in 0..2 * RESPONSES_PER_COPY {
+            assert!(!resender.can_afford_copies());
+            resender.note_response(None);
+        }
+        assert!(resender.can_afford_copies());
     }
 
     #[tokio::test(start_paused = true)]

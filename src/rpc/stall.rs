@@ -18,6 +18,8 @@ const UNSEEN_TIME_PER_BYTE: Duration = Duration::from_micros(64);
 const MAX_UNSEEN_TIME: Duration = Duration::from_secs(60);
 /// A node that works responds to something this often.
 const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
+/// To how many requests that have timed out a link listens. It has as many more connections.
+pub const MAX_LISTENERS: usize = 8;
 
 /// Resolves once `timeout` has passed since this call, and since the time that `silent_from` gives.
 pub async fn stalled<F>(timeout: Duration, silent_from: impl Fn() -> F)
@@ -40,8 +42,8 @@ pub struct Transfers {
     /// When a slow one last succeeded. The calls behind it have been waiting for a working link.
     slow_ended_at: Cell<Option<Instant>>,
     latency: Arc<Latency>,
-    /// Whether the link still listens to a request that has timed out.
-    is_listening: Rc<Cell<bool>>,
+    /// To how many requests that have timed out the link still listens.
+    listeners: Rc<Cell<usize>>,
 }
 
 #[derive(Clone)]
@@ -85,7 +87,7 @@ impl Transfers {
             in_flight: RefCell::default(),
             slow_ended_at: Cell::default(),
             latency: Latency::of(url),
-            is_listening: Rc::default(),
+            listeners: Rc::default(),
         }
     }
 
@@ -117,22 +119,24 @@ impl Transfers {
         times.chain(self.slow_ended_at.get()).max()
     }
 
-    /// Finds out whether a request that has timed out was [merely slow](super::latency).
+    /// Finds out whether a request that has timed out was [merely slow](super::latency). If so, its
+    /// connection stays in use. A large request keeps its memory meanwhile, so it must be the first.
     fn listen<T, E>(
         &self,
+        bytes: usize,
         left_at: Instant,
         response: impl Future<Output = Result<T, E>> + 'static,
     ) {
-        if self.is_listening.replace(true) {
+        if self.listeners.get() >= if bytes < LARGE_BYTES { MAX_LISTENERS } else { 1 } {
             return;
         }
-        let latency = self.latency.clone();
-        let is_listening = self.is_listening.clone();
+        let (latency, listeners) = (self.latency.clone(), self.listeners.clone());
+        listeners.set(listeners.get() + 1);
         tokio::task::spawn_local(async move {
             if let Ok(Ok(_)) = timeout_at(left_at + MAX_ALLOWANCE, response).await {
                 latency.note_response(left_at.elapsed(), true);
             }
-            is_listening.set(false);
+            listeners.set(listeners.get() - 1);
         });
     }
 }
@@ -172,7 +176,7 @@ impl Transfer<'_> {
             Some(Err(_)) => {}
             None => {
                 latency.note_silence(left_at);
-                self.transfers.listen(left_at, response);
+                self.transfers.listen(self.request.bytes, left_at, response);
             }
         }
         result
@@ -219,6 +223,26 @@ mod tests {
             assert_eq!(exchange(&link, 0, slow).await, (true, slow));
             assert_eq!(exchange(&link, 0, SECOND / 10).await, (true, SECOND / 10));
             assert_eq!(exchange(&link, 0, 1000 * SECOND).await, (false, SECOND));
+        };
+        LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn late_responses_are_read_so_that_their_connections_stay() {
+        let (link, read) = (Transfers::to("http://late.test"), Rc::new(Cell::new(0)));
+        let request = async |_| {
+            let read = read.clone();
+            let response = Box::pin(async move {
+                sleep(3 * SECOND).await;
+                read.set(read.get() + 1);
+                Ok::<(), ()>(())
+            });
+            assert!(link.begin(100).wait(SECOND, response).await.is_none());
+        };
+        let test = async {
+            futures::future::join_all((0..2 * MAX_LISTENERS).map(request)).await;
+            sleep(MAX_ALLOWANCE).await;
+            assert_eq!((read.get(), link.listeners.get()), (MAX_LISTENERS, 0));
         };
         LocalSet::new().run_until(test).await;
     }

@@ -77,6 +77,12 @@ impl Progress {
         socket.and_then(|socket| socket.borrow().activity()).is_some_and(|it| it.is_in_transit)
     }
 
+    /// Whether the other host has accepted a connection for it. TLS may not be ready yet.
+    #[doc(hidden)]
+    pub fn is_connected(&self) -> bool {
+        self.0.socket.borrow().strong_count() > 0
+    }
+
     /// Whether both follow the same request.
     pub fn is_same(&self, other: &Progress) -> bool {
         Rc::ptr_eq(&self.0, &other.0)
