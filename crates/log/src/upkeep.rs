@@ -154,7 +154,9 @@ impl Upkeep {
         }
         limit_memory(&mut self.shared.lock().unindexed);
         let done = self.run_first(match self.is_urgent {
-            true => &[Self::index_lasting_segment, Self::clean, Self::make_index_file],
+            true => {
+                &[Self::index_lasting_segment, Self::clean, Self::make_index_file, Self::fill_spare]
+            }
             false => &[Self::make_index_file, Self::fill_spare, Self::clean],
         });
         // Delaying writers only helps while cleaning can use the time.
