@@ -168,6 +168,7 @@ impl PeerClient {
             {
                 self.pool.report(Responder::Other(why.to_string()));
             }
+            Err(Failure::NotSent(_)) => self.pool.note_no_connection(began.elapsed()),
             Err(_) => {}
         }
         result.map_err(|failure| {
@@ -270,14 +271,20 @@ impl PeerClient {
             });
             counting.await.ok()
         };
-        let spare_copy = async || if resender.can_afford_copies() { copy().await } else { None };
+        let copies = async {
+            resender.hold_back().await;
+            resender.resend(&connected, &copy).await
+        };
         let (result, took) = tokio::select! {
             biased;
             result = self.send(self.pool.post(&url), body.clone(), timeout, &original, None) => {
                 resender.note_waste(connected.get());
                 (result, Some(began.elapsed()))
             }
-            replies = resender.resend(&connected, spare_copy) => (Ok(replies), None),
+            replies = copies => {
+                resender.note_waste(connected.get().saturating_sub(1));
+                (Ok(replies), None)
+            }
         };
         // After a broken connection, a copy fetches the response or delivers the batch.
         let (result, took) = match result {
@@ -325,6 +332,9 @@ impl PeerClient {
             Ok(()) = &mut leaves => {
                 let result = transfer.wait(timeout, replies).await;
                 result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.to_owned().into())))
+            }
+            () = self.pool.handshake_stalls(transfer.progress()) => {
+                Err(Failure::NotSent("timeout during the TLS handshake".to_owned().into()))
             }
         }
     }

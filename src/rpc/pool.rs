@@ -1,21 +1,29 @@
 //! The connections to another node.
 
 use std::cell::{Cell, RefCell};
+use std::future::pending;
 use std::time::{Duration, Instant};
 
 use awc::http::Method;
 use requests::context::context;
 use resolver::Responder;
+use tokio::time::sleep;
 
 use super::latency::{MAX_ALLOWANCE, ROUND_TRIPS};
 use super::stall::MAX_LISTENERS;
 use super::window::MAX_BATCHES;
-use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
+use crate::client::{Bounds, Destination, Progress, http_client_to, tls_generation, unix_client};
 
 /// How long connecting to a nearby node may take. It is short because a network that drops packets
 /// silently makes the system wait ever longer before it tries again; a new attempt does not. A
 /// lookup that takes longer goes on, and serves the next attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How long the other node may take for TLS on it: it is busy with other things too.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A node that responds within this time needs no more than that, even behind a proxy.
+const QUICK_RESPONSE: Duration = Duration::from_millis(100);
 
 /// How long a connection is kept without a batch, which is less than the other node keeps
 /// it.
@@ -39,6 +47,11 @@ pub fn raised(timeout: Duration) -> Duration {
     context().settings.least_peer_timeout.get().map_or(timeout, |least| timeout.max(*least))
 }
 
+/// A new link need not fail first to learn what the other links have measured.
+fn at_distance(handshake_timeout: Duration) -> Duration {
+    raised(handshake_timeout).max(ROUND_TRIPS * context().distances.farthest())
+}
+
 /// Connections made with the same certificates.
 pub struct Pool {
     generation: Cell<Option<u64>>,
@@ -48,18 +61,42 @@ pub struct Pool {
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,
     reconnect_pause: Cell<Duration>,
+    handshake_timeout: Cell<Duration>,
 }
 
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
         let (clients, destination, dropped) = Default::default();
+        let handshake_timeout = Cell::new(HANDSHAKE_TIMEOUT);
         Pool {
             generation: tls_generation().into(),
             clients,
             destination,
             dropped,
             reconnect_pause: Cell::new(RECONNECT_PAUSE),
+            handshake_timeout,
+        }
+    }
+
+    /// Resolves if TLS takes too long on the connection of a request that has just begun. For a
+    /// caller that does not ask, the limit is [`MAX_ALLOWANCE`].
+    pub async fn handshake_stalls(&self, progress: &Progress) {
+        if self.generation.get().is_some() {
+            sleep(at_distance(self.handshake_timeout.get())).await;
+            if progress.is_connected() {
+                return;
+            }
+        }
+        pending().await
+    }
+
+    /// Records that connecting failed after this time. Behind a proxy, TLS has to wait for the
+    /// proxy's own handshakes, so it gets more time after a timeout.
+    pub fn note_no_connection(&self, took: Duration) {
+        let timeout = self.handshake_timeout.get();
+        if self.generation.get().is_some() && took >= timeout {
+            self.handshake_timeout.set(MAX_ALLOWANCE.min(3 * timeout));
         }
     }
 
@@ -67,6 +104,9 @@ impl Pool {
     pub fn note_response(&self, took: Duration) {
         let pause = RECONNECT_RESPONSES * took;
         self.reconnect_pause.set(pause.clamp(RECONNECT_PAUSE, MAX_RECONNECT_PAUSE));
+        if took < QUICK_RESPONSE {
+            self.handshake_timeout.set(HANDSHAKE_TIMEOUT);
+        }
     }
 
     /// Takes note of who responded. Unless that is the expected node, the next request connects
@@ -103,10 +143,7 @@ impl Pool {
         let unix = url.strip_prefix("unix").map(|rest| format!("http{rest}"));
         let mut clients = self.clients.borrow_mut();
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
-            let connect = raised(CONNECT_TIMEOUT);
-            // A host that has accepted the connection is there. If it is slow, a new handshake would
-            // only add to its work.
-            let handshake = raised(MAX_ALLOWANCE).max(ROUND_TRIPS * context().distances.farthest());
+            let (connect, handshake) = (raised(CONNECT_TIMEOUT), at_distance(MAX_ALLOWANCE));
             let connections = MAX_BATCHES + MAX_LISTENERS;
             let bounds = Bounds { connections, connect, handshake, idle: IDLE };
             if unix.is_some() {
@@ -130,5 +167,17 @@ mod tests {
             pool.note_response(Duration::from_millis(took_ms));
             assert_eq!(pool.reconnect_pause.get(), Duration::from_millis(pause_ms));
         }
+    }
+
+    #[test]
+    fn tls_gets_more_time_after_a_timeout_until_the_node_responds_quickly() {
+        let pool = Pool { generation: Cell::new(Some(1)), ..Pool::new() };
+        pool.note_no_connection(CONNECT_TIMEOUT);
+        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT, "the host is unreachable");
+        pool.note_no_connection(HANDSHAKE_TIMEOUT);
+        pool.note_response(Duration::from_millis(500));
+        assert_eq!(pool.handshake_timeout.get(), 3 * HANDSHAKE_TIMEOUT);
+        pool.note_response(Duration::from_millis(1));
+        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT);
     }
 }

@@ -3,8 +3,9 @@
 //! TCP retransmits a lost packet on a quiet connection after 200, 600 and 1,400 ms. A new
 //! connection works as soon as the network does.
 //!
-//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So a link earns
-//! the copies that have reached the node in vain with later responses, before it sends more.
+//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So later
+//! responses must pay for the copies that have reached the node in vain. A link that is deep in debt
+//! waits for a second before it sends another.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -24,6 +25,8 @@ const MIN_CONNECT: Duration = Duration::from_millis(8);
 pub const DOWN_AFTER: Duration = Duration::from_secs(1);
 /// Serving this many batches costs more than a connection with TLS.
 const RESPONSES_PER_COPY: u32 = 32;
+/// A few late responses, as from a slow sync, do not delay later copies.
+const TOLERATED_DEBT: u32 = 3 * RESPONSES_PER_COPY;
 
 /// Whether the batches of a link may be sent more than once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -42,7 +45,7 @@ pub struct Resender {
     /// A moving average of response times.
     round_trip: Cell<Option<Duration>>,
     silent_since: Cell<Option<Instant>>,
-    /// How many responses must come before the next overdue batch gets copies.
+    /// How many responses must still pay for wasted copies.
     debt: Cell<u32>,
 }
 
@@ -59,12 +62,14 @@ impl Resender {
 
     /// Records copies that the node has accepted, although none of them brought the response.
     pub fn note_waste(&self, copies: u32) {
-        self.debt.set(self.debt.get() + copies * RESPONSES_PER_COPY);
+        self.debt.set((self.debt.get() + copies * RESPONSES_PER_COPY).min(2 * TOLERATED_DEBT));
     }
 
-    /// Whether an overdue batch may get copies.
-    pub fn can_afford_copies(&self) -> bool {
-        self.debt.get() == 0
+    /// Waits before the first copy of a batch, if too many have been wasted.
+    pub async fn hold_back(&self) {
+        if self.debt.get() > TOLERATED_DEBT {
+            sleep(DOWN_AFTER).await;
+        }
     }
 
     /// Runs `copy` repeatedly, one at a time, until it succeeds; never ends otherwise. `connected`
@@ -118,17 +123,22 @@ mod tests {
         assert!(healed.elapsed() <= MIN_CONNECT);
     }
 
-    #[test]
-    fn responses_pay_for_wasted_copies() {
+    #[tokio::test(start_paused = true)]
+    async fn responses_pay_for_wasted_copies() {
         let resender = resender();
-        resender.note_waste(0);
-        assert!(resender.can_afford_copies(), "copies to an unreachable host cost it nothing");
-        resender.note_waste(2);
-        for _ in 0..2 * RESPONSES_PER_COPY {
-            assert!(!resender.can_afford_copies());
+        let delay = async || {
+            let began = Instant::now();
+            resender.hold_back().await;
+            began.elapsed()
+        };
+        resender.note_waste(3);
+        assert_eq!(delay().await, Duration::ZERO);
+        resender.note_waste(1000);
+        for _ in 0..TOLERATED_DEBT {
+            assert_eq!(delay().await, DOWN_AFTER);
             resender.note_response(None);
         }
-        assert!(resender.can_afford_copies());
+        assert_eq!(delay().await, Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
