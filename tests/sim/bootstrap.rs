@@ -114,8 +114,11 @@ impl World {
 
     fn restart(&mut self, at: usize) {
         let Member { candidate, intent, lookout, .. } = &mut self.members[at];
-        let remembers = *intent == Intent::None && self.flaw != Some(Flaw::BootstrapForgetsSigns);
-        *lookout = Lookout::remembering(&if remembers { lookout.member_urls() } else { vec![] });
+        let flags = Flags { replaces_cluster: *intent != Intent::None, ..self.flags };
+        lookout.awaits_restore = *intent == Intent::AwaitRestore;
+        let urls = lookout.urls_to_remember(candidate, flags);
+        let forgets = self.flaw == Some(Flaw::BootstrapForgetsSigns);
+        *lookout = Lookout::remembering(if forgets { &[] } else { &urls });
         if self.flaw == Some(Flaw::BootstrapNotDurable) {
             (candidate.promise, candidate.accepted) = ((0, 0), None);
         }
@@ -248,6 +251,7 @@ fn a_leftover_await_restore_does_not_outweigh_a_survivor_that_was_seen() {
         let (mut world, _) = World::with_host_down(seed);
         world.survivor = Some(survivor(world.size));
         (0..world.size - 1).for_each(|at| world.ask(at, world.size, true));
+        (0..world.size - 1).filter(|_| seed % 2 == 0).for_each(|at| world.restart(at));
         world.settle();
         assert_eq!(world.clusters(), BTreeSet::new(), "seed {seed}");
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use config::HttpUrl;
-use identity::signs::{Observation, Obstacle, Signs};
+use identity::signs::{Observation, Signs};
 use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 
@@ -132,12 +132,12 @@ impl Lookout {
     /// A member that may be repaired needs all voters, because an absent one may be the last that
     /// has the cluster's data. A cluster that awaits a restore cannot contradict that data, because
     /// it serves no client. But the flag may be left over from an earlier restore, so it counts
-    /// only while nothing shows that the earlier cluster still exists.
+    /// only while nothing suggests that the earlier cluster still exists.
     fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> Needs {
         let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
         let has_waited = is_settled && (!is_converting || listened >= CONVERSION_PATIENCE);
-        match self.signs.members().next() {
-            Some(peer) if may_be_repaired => Needs::All(Obstacle::Member(peer).to_string()),
+        match self.signs.obstacle(false, listened) {
+            Some(sign) if may_be_repaired => Needs::All(sign.to_string()),
             None if may_be_repaired && !self.awaits_restore => Needs::All(
                 "self-repair is on, and an absent member may have the cluster's data. To restore \
                  a backup without it, start all others with --await-restore"
@@ -146,6 +146,13 @@ impl Lookout {
             _ if has_waited => Needs::Majority,
             _ => Needs::AllForNow,
         }
+    }
+
+    /// The URLs of an existing cluster that a restart must not forget, because they restrain `me`.
+    #[doc(hidden)]
+    pub fn urls_to_remember(&self, me: &Candidate, flags: Flags) -> Vec<HttpUrl> {
+        let is_restrained = !flags.replaces_cluster || self.awaits_restore && flags.self_repair;
+        if me.origin.data.is_none() && is_restrained { self.member_urls() } else { Vec::new() }
     }
 
     /// Records what is seen at a URL while no response comes from it.

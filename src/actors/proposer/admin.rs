@@ -102,7 +102,7 @@ impl Proposer {
                 let ours = self.core.cluster().map_or("none".into(), |ours| ours.to_string());
                 let why = format!(
                     "belongs to cluster {held}, and this node to cluster {ours}; stop whichever \
-                     has the data of another cluster, and remove that data"
+                     has the data of another cluster, and move that data away"
                 );
                 (why, Some(format!("If that is the acceptor, {ANEW} {id}, then grow {id}")))
             }

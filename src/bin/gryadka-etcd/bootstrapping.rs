@@ -35,7 +35,8 @@ pub struct Bootstrapping<'a> {
     /// Whom to ask if its own data does not list it, because it had only begun to join etcd.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
-    /// `flags` does not distinguish this from `--force-new-cluster`, which admits clients.
+    /// Whether an operator has asked for a restore. `flags` does not distinguish this from
+    /// `--force-new-cluster`, which admits clients.
     pub awaits_restore: bool,
     /// Where earlier starts have seen members of a cluster.
     pub member_urls: Vec<HttpUrl>,
@@ -92,7 +93,7 @@ impl Bootstrapping<'_> {
                 while let Ok(call) = calls.try_recv() {
                     seen.note_call(me, call);
                 }
-                let members = if self.heeds_signs(me) { seen.member_urls() } else { Vec::new() };
+                let members = seen.urls_to_remember(me, self.flags);
                 for url in self.urls(me, &seen.heard).into_iter().chain(members.clone()) {
                     if asked.len() < MAX_URLS && asked.insert(url.clone()) {
                         actix::spawn(keep_asking(

@@ -1,9 +1,9 @@
 //! Executes the [plans](etcd_bootstrap::directory) that make a data directory ready for a replica.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use std::{env, fs};
 
 use disk::replace_json;
 use etcd_bootstrap::agreement::{Candidate, Charter};
@@ -23,6 +23,9 @@ use crate::identity::{self, STORE};
 use crate::layout::{Layout, create_private, failed, remove, rename};
 use crate::plan::Plan;
 use crate::survey::{self, CONVERTED, RECORD, explain, inspect, read_facts};
+
+/// The Helm chart sets this, because it passes `--await-restore` without an operator's decision.
+const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
 
 /// The [`Record`], once the member has its identity.
 const FOUNDED: &str = "founded.json";
@@ -127,7 +130,7 @@ fn bootstrap(
             can_be_called: true,
             ..Flags::default()
         },
-        awaits_restore: plan.node.await_restore,
+        awaits_restore: plan.node.await_restore && env::var_os(RESTORE_NEEDS_ALL).is_none(),
         member_urls,
         save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
     };

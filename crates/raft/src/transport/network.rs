@@ -277,7 +277,7 @@ pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<Cluster
     };
     format!(
         "replica {to} belongs to cluster {}, and this replica to cluster {}; stop whichever has \
-         the data of another cluster, and remove that data",
+         the data of another cluster, and move that data away",
         name(held),
         name(own)
     )

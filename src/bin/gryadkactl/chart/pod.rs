@@ -138,6 +138,8 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     let view = if recovers { None } else { settle(&volume, own).await? };
     let (mut server, credentials) = (command(), digest_of_credentials(release));
     server.args((release.restores && volume.has(AWAITS_RESTORE)).then_some("--await-restore"));
+    // `restore.from` may be left over, and an absent pod may have newer data than the backup.
+    server.env("GRYADKA_RESTORE_NEEDS_ALL", "1");
     let mut wanted = BTreeSet::from_iter((0..release.replicas).chain([own]));
     if view.is_none() && volume.stored(own).is_none() {
         // After an unfinished shrink, it must not found a cluster without the members that are to leave.
