@@ -379,7 +379,10 @@ impl PeerClient {
             let why = CallError::from(why);
             let other = responder::of_rejection(response.headers(), &start);
             let is_misdirected = other.is_some();
-            self.pool.report(other.unwrap_or(Responder::Unknown));
+            // New connections would only add to the load of a node that is too slow.
+            if start != responder::TOO_SLOW && response.status() != StatusCode::REQUEST_TIMEOUT {
+                self.pool.report(other.unwrap_or(Responder::Unknown));
+            }
             return Err(match response.status() {
                 StatusCode::CONFLICT if is_misdirected => Failure::Unread(why),
                 StatusCode::BAD_REQUEST => Failure::Unread(why),

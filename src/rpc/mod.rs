@@ -61,7 +61,7 @@ pub(crate) use pool::raised;
 pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
 pub use requests::RepeatedWarning;
-pub(crate) use responder::{CHECK_DEPLOYMENTS, WRONG_NODE_HEADER};
+pub(crate) use responder::{CHECK_DEPLOYMENTS, TOO_SLOW, WRONG_NODE_HEADER};
 #[doc(hidden)]
 pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};

@@ -11,6 +11,8 @@ use crate::{caspaxos, raft};
 pub const WRONG_NODE_HEADER: &str = "gryadka-wrong-node";
 /// How the text of that rejection ends. Releases up to 0.5.0 send and recognize only this.
 pub const CHECK_DEPLOYMENTS: &str = "of both deployment files";
+/// The body of a node's response to a batch that it has accepted, but not served in time.
+pub const TOO_SLOW: &str = "the calls were not answered in time\n";
 
 /// A node checks the cluster's name and the member's ID before it serves a batch. The first reply
 /// shows whether the cluster's ID matches as well.

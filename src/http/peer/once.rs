@@ -4,14 +4,14 @@ use actix_web::http::StatusCode;
 use actix_web::web::Bytes;
 use actix_web::{HttpRequest, HttpResponse};
 
-use crate::rpc::{Arrival, SESSION_HEADER, Sessions, Ticket};
+use crate::rpc::{Arrival, SESSION_HEADER, Sessions, TOO_SLOW, Ticket};
 
 /// A status and a body.
 pub type Response = (StatusCode, Bytes);
 
 /// The batch may have been served.
 pub const UNANSWERED: Response =
-    (StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(b"the calls were not answered in time\n"));
+    (StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(TOO_SLOW.as_bytes()));
 /// The batch was not served.
 const UNKNOWN: Response = (StatusCode::NOT_FOUND, Bytes::from_static(b"unknown session\n"));
 /// A larger response is not kept for copies.
