@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [health, simulation, upgrade]
+        name: [health, robustness, simulation, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -25,19 +25,31 @@ jobs:
       # Run N starts at seed N * 100,000, so each run has new seeds, and a rerun has the same ones.
       SIM_FIRST_SEED: ${{ github.run_number }}00000
       SIM_DIVISOR: 4
-      # For `health`. The image has no Go to build etcd 3.7.
+      # For `health`. Its job has no Go to build etcd 3.7.
       ETCD_RELEASES: "3.5"
     steps:
       - uses: actions/checkout@v5
         with:
-          # `upgrade` builds the previous release from the history.
+          # `robustness` and `upgrade` build the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
-      # Another user owns the checkout, which `upgrade` reads and clones.
+      # Another user owns the checkout, which they read and clone.
       - run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           git config --global --add safe.directory "$GITHUB_WORKSPACE/.git"
       - uses: Swatinem/rust-cache@v2
         with:
           key: ${{ matrix.name }}
+      - if: matrix.name == 'robustness'
+        uses: actions/setup-go@v6
+        with:
+          go-version-file: tests/campaigns/robustness/go.mod
+          cache-dependency-path: tests/campaigns/robustness/go.sum
       - run: bin/campaign ${{ matrix.name }}
+      - if: failure() && matrix.name == 'robustness'
+        uses: actions/upload-artifact@v6
+        with:
+          name: robustness
+          path: |
+            /tmp/robustness-*/*/*.json
+            /tmp/robustness-*/*/*.log
