@@ -35,7 +35,7 @@
 #
 # Examples:
 #
-#   bin/campaign robustness --rounds 200 --jobs 4
+#   bin/campaign robustness --rounds 200 --jobs 3
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

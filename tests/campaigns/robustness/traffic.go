@@ -70,8 +70,11 @@ func startTraffic(w workload, endpoints []string) (*recording, error) {
 		NonUniqueRequestConcurrencyLimiter: traffic.NewConcurrencyLimiter(profile.MaxNonUniqueRequestConcurrency),
 		Finish:                             r.finish,
 	}))
-	must(traffic.SimulateWatchTraffic(ctx, &r.running, &traffic.WatchDefault, endpoints, r.users, w, traffic.RunWatchLoopParam{
-		Config: traffic.WatchDefault, QPSLimiter: limiter, KeyStore: keys, Storage: storage, Finish: r.finish, Logger: quiet,
+	// Half of etcd's number, which still gives each member a watcher of its own.
+	watch := traffic.WatchDefault
+	watch.MemberClientCount, watch.ClusterClientCount = clusterSize, 1
+	must(traffic.SimulateWatchTraffic(ctx, &r.running, &watch, endpoints, r.users, w, traffic.RunWatchLoopParam{
+		Config: watch, QPSLimiter: limiter, KeyStore: keys, Storage: storage, Finish: r.finish, Logger: quiet,
 	}))
 	must(traffic.SimulateCompactionTraffic(ctx, &r.running, &traffic.CompactionDefault, endpoints, r.users, w,
 		traffic.RunCompactLoopParam{Period: traffic.CompactionDefault.Period, Finish: r.finish}))
