@@ -2,7 +2,6 @@
 
 import argparse
 import random
-import re
 import signal
 import subprocess
 import sys
@@ -15,6 +14,7 @@ from tempfile import mkdtemp
 
 from cluster import NODES, Cluster
 from harness import figure, wait_for, workspace
+from overload.cgroups import own_cgroup
 from overload.floods import FLOODS, SOURCE, Flood
 from overload.large_requests import delete_watched, send_large_requests
 from overload.reconnecting import reconnect_watchers
@@ -24,13 +24,6 @@ LOCK_SECONDS = 30
 REJECTED_SECONDS = 3
 # How far the account may be from the measured memory.
 DIFFERENCE_PERCENT = 20
-
-
-def own_cgroup() -> Path:
-    groups = Path("/proc/self/cgroup").read_text()
-    if v1 := re.search(r":memory:/(.*)", groups):
-        return Path("/sys/fs/cgroup/memory") / v1[1]
-    return Path("/sys/fs/cgroup") / groups.partition("0::/")[2].strip()
 
 
 @contextmanager
@@ -233,7 +226,7 @@ def main() -> None:
     parser.add_argument("--mib", type=int, default=256)
     parser.add_argument("--key-bytes", type=int, default=200)
     parser.add_argument("--seconds", type=float, default=900)
-    parser.add_argument("--cgroup", type=Path, default=own_cgroup())
+    parser.add_argument("--cgroup", type=Path, default=own_cgroup("memory"))
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
     with workspace() as directory:
