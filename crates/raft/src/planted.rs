@@ -145,6 +145,10 @@ pub enum ShortcutBug {
     /// The mode `fit` discards history for a shortage that other programs cause on one host.
     #[doc(hidden)]
     FitsAlone,
+    /// A leader that keeps losing its quorum stays silent for eight election timeouts, whether or
+    /// not another member can be elected.
+    #[doc(hidden)]
+    FallsSilentForNobody,
 }
 
 thread_local! {

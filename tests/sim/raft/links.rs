@@ -9,10 +9,13 @@ use raft::{Call, Message, ReplicaId, Reply, ShortcutBug, TransferRequest};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
-use super::machine::LONGEST_ELECTION;
+use super::faults::kill;
+use super::machine::{LONGEST_ELECTION, start};
 use super::network::Cut;
 use super::parameters::Span;
-use super::replies::{LONG, ask, check_after, check_clean, check_with, replica, separate, until};
+use super::replies::{
+    LONG, ask, check_after, check_clean, check_with, hang_at, replica, separate, until,
+};
 use super::world::World;
 
 /// 1 Mbit/s.
@@ -52,6 +55,41 @@ fn a_leader_that_keeps_losing_its_quorum_makes_way() {
         }
     };
     check_with(false, ShortcutBug::AlwaysResumes, "it still leads", script);
+}
+
+#[test]
+fn a_leader_whose_only_majority_has_a_hung_disk_makes_way() {
+    check_clean(async |world: &Rc<World>, [leader, hung, bridge, a, b]: [ReplicaId; 5]| {
+        hang_at(world, hung, Some(|_| true));
+        separate(world, &[leader, hung], &[a, b]);
+        // Its priority keeps the leader from handing over to it for its better reach.
+        world.priorities.borrow_mut().insert(bridge, 0);
+        kill(world, bridge);
+        start(world, bridge);
+        ask(world, leader, Command::Add(1), LONG).await;
+        until("the healthy majority leads", || [bridge, a, b].iter().any(|id| world.leads(*id)))
+            .await;
+        hang_at(world, hung, None);
+    });
+}
+
+#[test]
+fn a_leader_stays_while_its_only_follower_keeps_stalling() {
+    let script = async |world: &Rc<World>, [leader, follower, dead]: [ReplicaId; 3]| {
+        kill(world, dead);
+        sleep(LONG).await;
+        let (term, stall) = (replica(world, leader).term(), LONGEST_ELECTION * 3 / 2);
+        for _ in 0..10 {
+            world.machines.borrow()[&follower].life.iter().for_each(|it| it.pause(stall));
+            ask(world, leader, Command::Add(1), stall).await;
+            sleep(LONGEST_ELECTION).await;
+            let serves = ask(world, leader, Command::Add(1), LONGEST_ELECTION).await;
+            if !serves || replica(world, leader).term() != term {
+                return world.fail("it has made way".into());
+            }
+        }
+    };
+    check_with(false, ShortcutBug::FallsSilentForNobody, "it has made way", script);
 }
 
 /// Makes each message take this many milliseconds, and waits until the members have measured that.

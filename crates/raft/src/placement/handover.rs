@@ -85,6 +85,15 @@ impl Handover {
         self.consensus.elected() == Some(to)
     }
 
+    /// Skips to the last step, if this replica still leads with `vote` and `to` has the committed
+    /// entries. The entries in flight may be lost. If `to` loses, an ordinary election follows.
+    pub async fn force(&self, vote: Vote, to: ReplicaId) {
+        let has_committed = |it: &Metrics| matched(it, to) >= it.cluster_committed;
+        if self.consensus.with_metrics(|it| it.vote == vote && has_committed(it)) {
+            let _ = timeout(self.election_timeout, self.request_campaign(vote, to)).await;
+        }
+    }
+
     /// Resolves only if the transfer has failed. The caller drops it when the term ends.
     async fn attempt(&self, vote: Vote, to: ReplicaId, round: Duration, deadline: Instant) {
         if ShortcutBug::TransfersBlindly.is_planted() {

@@ -48,6 +48,8 @@ pub struct Voter {
     pub is_eligible: bool,
     /// With how many voters it has no contact in both directions.
     pub unreached: u32,
+    /// Whether the nearby voters that it reaches are not a majority without the leader.
+    pub needs_leader: bool,
     pub is_caught_up: bool,
     /// The index of the last entry that it is known to have.
     pub matched: Option<u64>,
@@ -126,6 +128,14 @@ impl Voters<'_> {
             )
         };
         self.followers.iter().max_by_key(rank)
+    }
+
+    /// A follower that has the `committed` entries, and could be elected and serve without the leader.
+    pub fn replacement(&self, committed: Option<u64>) -> Option<&Voter> {
+        let can_take_over =
+            |it: &&Voter| it.is_eligible && !it.needs_leader && it.matched >= committed;
+        let rank = |it: &&Voter| (it.priority > 0, it.matched, it.priority);
+        self.followers.iter().filter(can_take_over).max_by_key(rank)
     }
 }
 
@@ -268,6 +278,7 @@ mod tests {
             distance: Duration::ZERO,
             is_eligible: true,
             unreached: 0,
+            needs_leader: false,
             is_caught_up: true,
             matched: Some(10 - id),
         }));
@@ -356,6 +367,21 @@ mod tests {
             let expected = Advice::HandOver(successor, Reason::Reach);
             assert_eq!(advice(&mut policy, voters), (expected, seconds));
             policy.note_failed_transfer(Instant::now(), successor);
+        }
+    }
+
+    #[test]
+    fn only_a_follower_that_can_do_without_the_leader_replaces_it() {
+        for (is_eligible, needs_leader, committed, expected) in [
+            (true, false, 8, Some(2)),
+            (true, false, 9, None),
+            (false, false, 8, None),
+            (true, true, 8, None),
+            (true, true, 7, Some(3)),
+        ] {
+            let mut voters = voters(&[(1, 1), (1, 1), (1, 1)]);
+            voters.followers[0] = Voter { is_eligible, needs_leader, ..voters.followers[0] };
+            assert_eq!(voters.replacement(Some(committed)).map(|it| it.id), expected);
         }
     }
 

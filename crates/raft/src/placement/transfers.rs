@@ -125,12 +125,25 @@ impl Placement {
         distance.unwrap_or_default().min(self.election_timeout)
     }
 
-    /// Whether every majority of followers has one that reports being far from any majority.
-    pub fn are_followers_remote(&self, now: Instant, membership: &Membership) -> bool {
-        let preferences = lock(&self.preferences);
-        let is_near = |id| preferences.standing_of(now, id).unreached < peer_count(membership);
-        let near = membership.voter_ids().filter(|id| *id != self.id && is_near(*id));
-        !is_quorum(&near.collect(), membership)
+    /// The follower that can replace this leader without its help, if there is one.
+    pub fn replacement(&self) -> Option<ReplicaId> {
+        let metrics = self.consensus.metrics();
+        let committed = metrics.cluster_committed.map(|id| id.index);
+        self.with_voters(&metrics, |voters| voters.replacement(committed).map(|it| it.id))?
+    }
+
+    /// Hands leadership to the [replacement](Placement::replacement). A bad link may keep that from
+    /// catching up by the deadline. If it still responds then, it campaigns with the log that it has.
+    pub async fn make_way(&self, deadline: Instant) {
+        let (me, vote) = (self.id, self.consensus.vote());
+        let Some(to) = self.replacement() else { return };
+        log::warn!(
+            "replica {me}: transferring leadership to replica {to} because it keeps losing its \
+             majority; check the network between the members"
+        );
+        if !self.transfer_to(to, deadline).await && self.can_take_over(to).await {
+            self.handover.force(vote, to).await;
+        }
     }
 
     /// Whether the voter that would lead next has the whole log of this leader.
@@ -254,6 +267,7 @@ impl Placement {
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
             let Standing { priority, unreached } = preferences.standing_of(now, id);
+            let needs_leader = needs_leader(membership, me, unreached);
             // Distance does not override priorities, and a member without contact is not eligible.
             let unreached =
                 if unreached < peer_count(membership) { unreached } else { own_unreached };
@@ -264,6 +278,7 @@ impl Placement {
                 append_time: self.thrifty.append_time(now, id, metrics.current_term),
                 distance: reachability.distance(id),
                 is_eligible: eligible.contains(&id) && reachability.is_responsive(now, id),
+                needs_leader,
                 is_caught_up: preferences.is_caught_up(matched),
                 matched,
             }
@@ -281,6 +296,7 @@ impl Placement {
             distance: Duration::ZERO,
             is_eligible: true,
             unreached: own_unreached,
+            needs_leader: true,
             is_caught_up: true,
             matched: metrics.last_log_index,
         };
@@ -299,4 +315,30 @@ impl Placement {
 /// How many other voters a voter has.
 fn peer_count(membership: &Membership) -> u32 {
     membership.voter_ids().skip(1).count() as u32
+}
+
+/// Whether a follower that has no contact with this many voters may need its leader for a majority.
+fn needs_leader(membership: &Membership, leader: ReplicaId, unreached: u32) -> bool {
+    membership.get_joint_config().iter().any(|voters| {
+        let followers = voters.iter().filter(|id| **id != leader).count();
+        followers.saturating_sub(unreached as usize) <= voters.len() / 2
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::types::Member;
+
+    #[test]
+    fn a_follower_needs_its_leader_once_as_many_voters_are_missing_as_may_fail() {
+        for (voters, missing) in [(2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
+            let nodes = BTreeMap::from_iter((1..=voters).map(|id| (id, Member::default())));
+            let membership = Membership::new(vec![(1..=voters).collect()], nodes).unwrap();
+            let fewest = (0..).find(|unreached| needs_leader(&membership, 1, *unreached));
+            assert_eq!(fewest, Some(missing), "of {voters}");
+        }
+    }
 }

@@ -9,11 +9,13 @@
 //!    counts as no leader (§6.2 of the dissertation: it steps down). It goes on as
 //!    soon as a quorum answers its probes, unless another one was elected. So does a
 //!    leader whose disk has owed an answer to a write for four times as long: some disks
-//!    take long at times, and those of the others may be no better. A leader that keeps losing
-//!    its quorum, as behind a congested link, stays silent until the others have had time to elect.
+//!    take long at times, and those of the others may be no better.
 //! 2. A leader whose heartbeats arrive, but that no quorum can call, or whose disk or memory is
-//!    full, hands over to a voter that is better off; and who would be such a leader does
-//!    not stand for election, for a while.
+//!    full, hands over to a voter that is better off; and who would be such a leader lets the
+//!    others stand for election first. A leader that [keeps losing its quorum](super::outages), as
+//!    behind a congested link, hands over too.
+//!
+//! So a leader is silent only while it cannot commit, and never stops a quorum that could serve.
 //!
 //! openraft keeps such a leader and only refuses what it would append; its own
 //! setting for the first check (`quorum_loss_probe_interval`) lets heartbeats
@@ -26,16 +28,12 @@ use tokio::time::Instant;
 
 use super::outages::Outages;
 use crate::message::{Call, Lane, Probed, Reply};
-use crate::planted::{Bug, is_planted};
+use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
 use crate::types::{Metrics, elapsed_since};
 use identity::ReplicaId;
-
-/// For so many election times a replica that cannot be called does not stand for election.
-/// Then it does: if the others' logs lack entries, only it can win (§5.4.1).
-const HOLD_ELECTIONS: u32 = 8;
 
 /// What the check remembers from one look to the next.
 struct Looks {
@@ -45,8 +43,8 @@ struct Looks {
     /// When it last probed, and its last log index then.
     probed: Option<(Instant, Option<u64>)>,
     hands_over_at: Instant,
-    /// Since when there are others that should stand for election instead.
-    yields_since: Option<Instant>,
+    /// Only a planted bug sets it.
+    silent_until: Option<Instant>,
     /// The last leader that was seen.
     leader: Option<ReplicaId>,
     is_stalled: bool,
@@ -61,7 +59,7 @@ impl Replica {
             outages: Outages::default(),
             probed: None,
             hands_over_at: now,
-            yields_since: None,
+            silent_until: None,
             leader: None,
             is_stalled: false,
         };
@@ -162,12 +160,14 @@ impl Replica {
         let is_lost = silence > longest + distance;
         let hangs = writing > UNREACHED_ELECTIONS * longest;
         let answers = self.quorum.reachability.reaches_quorum(now - longest - distance, membership);
-        let replaceable = leads.filter(|_| !self.placement.are_followers_remote(now, membership));
-        // A long outage counts again only if a follower is fit to elect another leader.
-        let responds = answers && !self.quorum.reachability.eligible(now).is_empty();
-        let makes_way =
-            looks.outages.makes_way(now, replaceable.map(|_| silence), distance, responds, longest);
-        let is_silent = hangs || (is_lost && !answers) || makes_way;
+        match leads {
+            Some(_) => self.check_outages(now, silence, distance, looks),
+            None => {
+                looks.outages.note_following();
+                looks.silent_until = None;
+            }
+        }
+        let is_silent = hangs || (is_lost && !answers) || looks.silent_until > Some(now);
         let was_silent = self.quorum.set(is_lost || is_silent, is_silent);
         if is_silent && !was_silent {
             let (why, time) = match hangs {
@@ -187,6 +187,30 @@ impl Replica {
         }
     }
 
+    /// Starts a transfer if this leader keeps losing its quorum, and a follower can take over.
+    fn check_outages(
+        &self,
+        now: Instant,
+        silence: Duration,
+        distance: Duration,
+        looks: &mut Looks,
+    ) {
+        let longest = self.settings.election.1;
+        if ShortcutBug::FallsSilentForNobody.is_planted() {
+            // A long outage counts again only while a quorum responds to probes.
+            let is_counted = || !self.quorum.is_silent();
+            if looks.outages.makes_way(now, silence, distance, longest, is_counted) {
+                looks.silent_until = Some(now + 8 * longest);
+            }
+            return;
+        }
+        let has_replacement = || self.placement.replacement().is_some();
+        if looks.outages.makes_way(now, silence, distance, longest, has_replacement) {
+            let (replica, deadline) = (self.clone(), now + self.transfer_time());
+            tokio::task::spawn_local(async move { replica.placement.make_way(deadline).await });
+        }
+    }
+
     /// Callability: can a quorum call this replica, and does its disk have space?
     async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
@@ -198,11 +222,7 @@ impl Replica {
         let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));
         let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
         let yields = (is_uncalled || self.state.disk().rejects_growth()) && !eligible.is_empty();
-        looks.yields_since = yields.then(|| looks.yields_since.unwrap_or(now));
-        let held_until = looks
-            .yields_since
-            .map(|since| since.max(self.leader_contact.heard_at()) + HOLD_ELECTIONS * longest);
-        self.quorum.allow_campaigns(held_until.is_none_or(|until| now >= until));
+        self.quorum.allow_campaigns(!yields);
         // One that lacks entries would refuse, and wait for them in vain.
         let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
         if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {

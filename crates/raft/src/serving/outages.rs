@@ -2,7 +2,10 @@
 //!
 //! Behind a congested link, its late heartbeats prevent an election, although it hardly commits. But
 //! all links may be as slow, and then no other leader is better. So brief gaps do not count, and a
-//! member that has made way tolerates twice as many outages the next time.
+//! member that has been replaced tolerates twice as many outages the next time.
+//!
+//! An outage does not show whose fault it is: a follower that stalls beside a dead member causes one
+//! too. So the leader makes way only by a transfer, and serves as usual while nobody can take over.
 
 use std::time::Duration;
 
@@ -13,14 +16,12 @@ use crate::planted::ShortcutBug;
 /// A leader first makes way after this many outages in a row.
 const TOLERATED: u32 = 3;
 const MAX_DOUBLINGS: u32 = 3;
-/// An outage counts again after this many election timeouts in which a quorum responds to probes.
-/// One of its members may have a hung disk, while the heartbeats keep another from voting.
+/// An outage counts again after this many election timeouts in which a follower could take over.
+/// Another follower may have a hung disk, while the heartbeats keep the first one from voting.
 const REPEAT_ELECTIONS: u32 = 2;
-/// It stays silent for this many: first its links must drain, and then the followers' leases end.
-const SILENT_ELECTIONS: u32 = 8;
 /// Outages are in a row if fewer election timeouts than this lie between them.
 const ROW_ELECTIONS: u32 = 20;
-/// After this many election timeouts without an outage, it forgets that it has made way.
+/// After this many election timeouts without an outage, it forgets that it has been replaced.
 const MEMORY_ELECTIONS: u32 = 2_000;
 
 /// The outages of a member's terms as the leader.
@@ -30,54 +31,56 @@ pub struct Outages {
     repeats_at: Option<Instant>,
     in_a_row: u32,
     latest: Option<Instant>,
-    times_made_way: u32,
-    silent_until: Option<Instant>,
+    /// Whether it has tried to make way since it was elected.
+    has_tried: bool,
+    times_replaced: u32,
 }
 
 impl Outages {
-    /// Whether the leader stays silent even if a quorum responds. `silence` is the age of the latest
-    /// heartbeat that a quorum has acknowledged, and `None` on a member that does not lead or
-    /// that no other could replace. `distance` is the round trip to a quorum, and `responds` says
-    /// whether one responds to probes.
+    /// This member does not lead.
+    pub fn note_following(&mut self) {
+        let was_replaced = std::mem::take(&mut self.has_tried);
+        self.times_replaced = MAX_DOUBLINGS.min(self.times_replaced + u32::from(was_replaced));
+        (self.repeats_at, self.in_a_row) = (None, 0);
+    }
+
+    /// Whether the leader starts a transfer now. `silence` is the age of the latest heartbeat that a
+    /// quorum has acknowledged, and `distance` is the round trip to a quorum. `has_replacement` says
+    /// whether a follower can take over, and is called only during and soon after outages.
     pub fn makes_way(
         &mut self,
         now: Instant,
-        silence: Option<Duration>,
+        silence: Duration,
         distance: Duration,
-        responds: bool,
         timeout: Duration,
+        has_replacement: impl Fn() -> bool,
     ) -> bool {
+        let quiet = self.latest.map_or(Duration::MAX, |latest| now - latest);
+        if quiet >= ROW_ELECTIONS * timeout {
+            self.in_a_row = 0;
+        }
+        if quiet >= MEMORY_ELECTIONS * timeout {
+            self.times_replaced = 0;
+        }
         // One heartbeat waits for another, so distance alone explains two round trips of silence.
         let limit = (timeout / 2 + 2 * distance).clamp(timeout, timeout * 3 / 2);
-        let is_withheld = !responds || self.silent_until > Some(now);
         let next = now + REPEAT_ELECTIONS * timeout;
         match self.repeats_at {
-            _ if silence <= Some(limit) => self.repeats_at = None,
-            Some(_) if is_withheld => self.repeats_at = Some(next),
+            _ if silence <= limit => self.repeats_at = None,
+            Some(_) if !has_replacement() => self.repeats_at = Some(next),
             Some(due) if now < due => {}
             Some(_) | None => {
-                self.repeats_at = Some(next);
-                self.add(now, timeout);
+                (self.repeats_at, self.latest) = (Some(next), Some(now));
+                self.in_a_row += 1;
             }
         }
-        if silence.is_none() {
-            self.in_a_row = 0;
-            self.silent_until = None;
+        let makes_way = self.in_a_row >= TOLERATED << self.times_replaced
+            && has_replacement()
+            && !ShortcutBug::AlwaysResumes.is_planted();
+        if makes_way {
+            (self.in_a_row, self.has_tried) = (0, true);
         }
-        self.silent_until > Some(now) && !ShortcutBug::AlwaysResumes.is_planted()
-    }
-
-    fn add(&mut self, now: Instant, timeout: Duration) {
-        let quiet = self.latest.replace(now).map_or(Duration::MAX, |latest| now - latest);
-        if quiet >= MEMORY_ELECTIONS * timeout {
-            self.times_made_way = 0;
-        }
-        self.in_a_row = if quiet < ROW_ELECTIONS * timeout { self.in_a_row + 1 } else { 1 };
-        if self.in_a_row >> self.times_made_way >= TOLERATED {
-            self.in_a_row = 0;
-            self.times_made_way = MAX_DOUBLINGS.min(self.times_made_way + 1);
-            self.silent_until = Some(now + SILENT_ELECTIONS * timeout);
-        }
+        makes_way
     }
 }
 
@@ -85,37 +88,60 @@ impl Outages {
 mod tests {
     use super::*;
 
+    const TIMEOUT: Duration = Duration::from_secs(1);
+    const ZERO: Duration = Duration::ZERO;
+
     #[test]
     fn a_leader_makes_way_ever_more_rarely_and_never_for_brief_gaps() {
-        let timeout = Duration::from_secs(1);
-        for (gap, distance, expected) in [
-            (timeout * 2, timeout, &[3, 9, 21][..]),
-            (timeout * 5 / 4, Duration::ZERO, &[3, 9, 21]),
-            (timeout * 5 / 4, timeout / 2, &[]),
-            (timeout, Duration::ZERO, &[]),
+        for (gap, distance, is_replaced, expected) in [
+            (TIMEOUT * 2, TIMEOUT, true, &[3, 9, 21][..]),
+            (TIMEOUT * 5 / 4, ZERO, true, &[3, 9, 21]),
+            (TIMEOUT * 5 / 4, ZERO, false, &[3, 6, 9, 12, 15, 18, 21, 24, 27]),
+            (TIMEOUT * 5 / 4, TIMEOUT / 2, true, &[]),
+            (TIMEOUT, ZERO, true, &[]),
         ] {
             let start = Instant::now();
             let mut outages = Outages::default();
             let makes_way = |number: &u32| {
-                let now = start + 12 * *number * timeout;
-                assert!(!outages.makes_way(now, Some(Duration::ZERO), distance, true, timeout));
-                outages.makes_way(now + gap, Some(gap), distance, true, timeout)
+                let now = start + 12 * *number * TIMEOUT;
+                assert!(!outages.makes_way(now, ZERO, distance, TIMEOUT, || true));
+                let makes_way = outages.makes_way(now + gap, gap, distance, TIMEOUT, || true);
+                if makes_way && is_replaced {
+                    outages.note_following();
+                }
+                makes_way
             };
             assert_eq!(Vec::from_iter((1..30).filter(makes_way)), expected);
         }
     }
 
     #[test]
-    fn one_long_outage_is_enough_while_a_quorum_responds_to_probes() {
-        let timeout = Duration::from_secs(1);
-        for (responds, expected) in [(true, 6..14), (false, 0..0)] {
+    fn one_long_outage_is_enough_while_a_follower_can_take_over() {
+        for (has_replacement, expected) in [(true, &[6, 12, 18][..]), (false, &[])] {
             let start = Instant::now();
             let mut outages = Outages::default();
             let makes_way = |second: &u32| {
-                let silence = *second * timeout;
-                outages.makes_way(start + silence, Some(silence), Duration::ZERO, responds, timeout)
+                let silence = *second * TIMEOUT;
+                outages.makes_way(start + silence, silence, ZERO, TIMEOUT, || has_replacement)
             };
-            assert_eq!(Vec::from_iter((0..20).filter(makes_way)), Vec::from_iter(expected));
+            assert_eq!(Vec::from_iter((0..20).filter(makes_way)), expected);
+        }
+    }
+
+    #[test]
+    fn a_leader_makes_way_only_if_a_replacement_appears_soon_after_the_outages() {
+        for (second, expected) in [(20, true), (40, false)] {
+            let start = Instant::now();
+            let mut outages = Outages::default();
+            let mut makes_way = |second: u32, silence, has_replacement| {
+                let now = start + second * TIMEOUT;
+                outages.makes_way(now, silence, ZERO, TIMEOUT, || has_replacement)
+            };
+            for second in [0, 4, 8, 12] {
+                assert!(!makes_way(second, 2 * TIMEOUT, false));
+                assert!(!makes_way(second + 1, ZERO, false));
+            }
+            assert_eq!(makes_way(second, ZERO, true), expected);
         }
     }
 }

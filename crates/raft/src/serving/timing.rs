@@ -14,7 +14,8 @@ use crate::consensus::ElectionState;
 use crate::replica::Replica;
 use identity::ReplicaId;
 
-/// A member with priority 0 leaves this many campaigns to the others.
+/// A member that has priority 0, is full or cannot be called leaves this many campaigns to the
+/// others. Then it campaigns: if their logs lack entries, only it can win (§5.4.1).
 const SKIPPED_CAMPAIGNS: u32 = 2;
 
 impl ElectionState {
@@ -76,11 +77,11 @@ impl Replica {
                 self.follow_until(due).await;
                 continue;
             }
-            if self.options.priority() == 0 && !is_alone && skipped < SKIPPED_CAMPAIGNS {
+            let is_waiting_for_disk = is_alone && standing.is_candidate;
+            let is_reluctant = self.options.priority() == 0 || !self.quorum.may_campaign();
+            if is_reluctant && !is_alone && skipped < SKIPPED_CAMPAIGNS {
                 skipped += u32::from(self.takes_part());
-            } else if self.quorum.may_campaign()
-                // A lone candidate only waits for its disk.
-                && !(is_alone && standing.is_candidate)
+            } else if !is_waiting_for_disk
                 && self.prepare_campaign(standing.voters.contains(&me)).await
             {
                 self.consensus.campaign(!is_alone).await;

@@ -234,7 +234,7 @@ impl QuorumCheck {
         self.is_silent.load(Ordering::Relaxed)
     }
 
-    /// False while this replica leaves elections to others that are better off.
+    /// False while this replica leaves the first campaigns to others that are better off.
     pub fn may_campaign(&self) -> bool {
         self.may_campaign.load(Ordering::Relaxed)
     }
