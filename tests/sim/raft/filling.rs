@@ -8,6 +8,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use etcd_proto::PutRequest;
 use kv::{Command, Key, Submission};
 use raft::ReplicaId;
 use rand::Rng;
@@ -18,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::clients::submit;
 use super::machine::{LONGEST_ELECTION, crash, start};
 use super::parameters::Span;
+use super::replies::{LONG, ask, check_clean, replica, separate, until};
 use super::world::World;
 
 /// After so many election times a majority must serve reads.
@@ -106,4 +108,34 @@ async fn serve_reads(world: &Rc<World>, voters: &[ReplicaId]) {
         }
         sleep(Duration::from_millis(10)).await;
     }
+}
+
+#[test]
+fn a_full_follower_does_not_wait_for_a_put_that_it_rejects() {
+    check_clean(async |world: &Rc<World>, [_, full, _]: [ReplicaId; 3]| {
+        limit(world, full, Some(LEFT_BYTES));
+        until("it is full", || replica(world, full).rejects_entries()).await;
+        let began = Instant::now();
+        let put = async move |replica: raft::Replica, _| {
+            let put = PutRequest { key: "k".into(), ..PutRequest::default() };
+            replica.execute_v3(&mvcc::Command::Put(put), began + LONG).await
+        };
+        assert!(matches!(world.within(full, put).await, Some(Ok(Ok(_)))));
+        assert!(began.elapsed() < LONGEST_ELECTION, "{:?}", began.elapsed());
+        limit(world, full, None);
+    });
+}
+
+#[test]
+fn a_full_member_campaigns_soon_if_only_it_can_win() {
+    check_clean(async |world: &Rc<World>, [leader, full, behind]: [ReplicaId; 3]| {
+        separate(world, &[leader], &[behind]);
+        assert!(ask(world, full, Command::Add(1), LONG).await);
+        limit(world, full, Some(LEFT_BYTES));
+        sleep(LONGEST_ELECTION / 2).await;
+        crash(world, leader);
+        sleep(4 * LONGEST_ELECTION).await;
+        assert!(ask(world, behind, Command::Get, LONGEST_ELECTION).await);
+        limit(world, full, None);
+    });
 }

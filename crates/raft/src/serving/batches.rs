@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::{LocalBoxFuture, join_all};
 use tokio::time::{Instant, timeout_at};
 
-use super::forwarding::{Attempt, Executed, NotAppended};
+use super::forwarding::{APPLY_TIMEOUT, Attempt, Executed, NotAppended};
 use super::leader::PAUSE;
 use super::writes;
 use crate::machine::command::{Command, Output};
@@ -95,7 +95,7 @@ impl Replica {
         Box::pin(async move {
             let results = self.commit_all(&commands, deadline, is_withdrawn).await;
             if !commands.iter().all(Command::is_renewal) {
-                self.await_revisions(&results, deadline).await;
+                self.await_revisions(&commands, &results, deadline).await;
             }
             results
         })
@@ -175,16 +175,28 @@ impl Replica {
     }
 
     /// Waits until this replica has the revisions of v3 commands, which are done either way.
-    async fn await_revisions(&self, results: &[Executed], deadline: Instant) {
+    async fn await_revisions(&self, commands: &[Command], results: &[Executed], deadline: Instant) {
         let revisions = results.iter().flatten().filter_map(|executed| match &executed.value {
             Output::V3(Ok(output)) => Some((output.revision, executed.position?.index)),
             _ => None,
         });
         if let Some((revision, index)) = revisions.max()
             && revision > self.state.v3_status().revision
+            && (!self.rejects_entries()
+                || Box::pin(self.takes_entry(commands, index, deadline)).await)
         {
             let _ = timeout_at(deadline, self.state.applied(index)).await;
         }
+    }
+
+    /// Whether a full follower gets the entry at `index`, which holds the last of these commands. It
+    /// rejects new data, and takes a delete only if it has the entries before that.
+    async fn takes_entry(&self, commands: &[Command], index: u64, deadline: Instant) -> bool {
+        let may_grow = commands.iter().any(|it| matches!(it, Command::V3(it) if it.may_grow()));
+        let patience = if may_grow { Duration::ZERO } else { APPLY_TIMEOUT };
+        let mut appended = self.appended.subscribe();
+        let arrival = appended.wait_until(|last| *last >= Some(index));
+        timeout_at(deadline.min(Instant::now() + patience), arrival).await.is_ok()
     }
 
     /// The command to append for a forwarded one.

@@ -23,7 +23,7 @@ use kv::v2::Indexed;
 use kv::{Answer, LogPosition, Refusal};
 
 /// How long a follower waits to apply a write that it forwarded. The write is done either way.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+pub const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long it waits at least for a write that a working leader may have received.
 const MIN_PATIENCE: Duration = Duration::from_secs(1);
 const LOST: &str = "the write was lost before the leader had committed it";
