@@ -55,13 +55,15 @@ pub enum Focus {
     DeafLeader,
     /// In the end, only a quorum of this many members is healthy.
     Liveness(u64),
+    /// In the end, a quorum of this many members has short faults, and the others are down.
+    Interruptions(u64),
     /// In the end, all disks are full.
     FullDisks,
 }
 
 impl Focus {
     /// Every focus that a test uses, besides [`Focus::Anything`].
-    pub const NARROW: [Focus; 21] = [
+    pub const NARROW: [Focus; 23] = [
         Focus::Only(Workload::Keys, Scenario::Any),
         Focus::Only(Workload::Keys, Scenario::Blinking),
         Focus::Only(Workload::Keys, Scenario::Parted),
@@ -82,6 +84,8 @@ impl Focus {
         Focus::DeafLeader,
         Focus::Liveness(3),
         Focus::Liveness(5),
+        Focus::Interruptions(3),
+        Focus::Interruptions(5),
         Focus::FullDisks,
     ];
 
@@ -95,6 +99,7 @@ impl Focus {
             Focus::LeaderWithoutQuorum
             | Focus::DeafLeader
             | Focus::Liveness(_)
+            | Focus::Interruptions(_)
             | Focus::FullDisks => Some(Scenario::Any),
         }
     }

@@ -9,6 +9,8 @@
 //!   or once a faulty successor has ended its term;
 //! - [renewed leases](super::renewals) live, and abandoned ones end;
 //! - the [health](super::health) of each member, faulty or not, says whether writes through it work.
+//!
+//! Its second part, [`interruptions`](super::interruptions), gives the quorum itself short faults.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -88,7 +90,9 @@ pub async fn endure(world: &Rc<World>, voters: &[ReplicaId]) {
         result = run => result,
     };
     match result {
-        Err(it) if it.needs_whole_quorum && phase.has_torn_tail() => Limit::TornTail.note(world),
+        Err(it) if it.needs_whole_quorum && has_torn_tail(world, &faults.quorum) => {
+            Limit::TornTail.note(world)
+        }
         Err(Failure { why, .. }) if are_voters(world, voters) => {
             world.fail(format!("{why}, with {faults:?}"))
         }
@@ -268,17 +272,17 @@ impl Phase<'_> {
         let mut willing = self.faults.quorum.iter().filter(|id| priorities.get(id) != Some(&0));
         leader.is_some_and(|leader| !willing.any(|id| self.faults.is_better_connected(*id, leader)))
     }
+}
 
-    fn has_torn_tail(&self) -> bool {
-        let machines = self.world.machines.borrow();
-        let mut doubts = self.faults.quorum.iter().filter_map(|id| machines[id].replica()?.doubt());
-        doubts.any(|(doubt, _)| doubt == Doubt::Torn)
-    }
+pub fn has_torn_tail(world: &World, ids: &[ReplicaId]) -> bool {
+    let machines = world.machines.borrow();
+    let mut doubts = ids.iter().filter_map(|id| machines[id].replica()?.doubt());
+    doubts.any(|(doubt, _)| doubt == Doubt::Torn)
 }
 
 /// Whether these are still the voters. A change of members that was in flight may have gone on, and
 /// then the healthy members may not be a quorum.
-fn are_voters(world: &World, voters: &[ReplicaId]) -> bool {
+pub fn are_voters(world: &World, voters: &[ReplicaId]) -> bool {
     let machines = world.machines.borrow();
     let replicas = voters.iter().filter_map(|id| machines[id].replica());
     replicas.map(|replica| replica.metrics().membership_config).all(|effective| {

@@ -11,7 +11,8 @@
 //! directories on clocks that drift. Another fifth uses etcd v3, and also pauses replicas. Most
 //! of a third fifth run restores and merges.
 //!
-//! Half of the seeds end with a [`liveness`] phase, in which only a quorum is healthy.
+//! Half of the seeds end with a [`liveness`] phase, in which only a quorum is healthy. Half of
+//! those then time its return after short [`interruptions`].
 //!
 //! ```text
 //! cargo test --workspace --test sim raft::  # 64 seeds
@@ -34,6 +35,7 @@ mod healing;
 mod health;
 mod hosting;
 mod identities;
+mod interruptions;
 mod invariants;
 mod lasting;
 mod leases;
@@ -95,6 +97,7 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("v3 commands that users or alarms rejected", seen.v3_rejections),
         ("hand-overs", seen.hand_overs),
         ("liveness phases", seen.liveness_phases),
+        ("interruptions", seen.interruptions),
         ("requested transfers", seen.requested_transfers),
         ("full disks", seen.filled_disks),
         ("unknown", seen.unknown),
@@ -130,7 +133,10 @@ fn every_focus_is_clean() {
     let seeds =
         number_from_environment("SIM_SEEDS").map_or(1, |it| (it / 100).clamp(1, SEARCHED_SEEDS));
     for focus in Focus::NARROW {
-        let failure = seeds::run_many(0..seeds, |seed| run_quietly(seed, focus, None)).1;
+        let (seen, failure) = seeds::run_many(0..seeds, |seed| run_quietly(seed, focus, None));
+        if seen.interruptions > 0 {
+            println!("{} slowest_return with {focus:?}", seen.slowest_return);
+        }
         assert_eq!(failure, None, "to see it, replay the seed with SIM_FOCUS='{focus:?}'");
     }
 }

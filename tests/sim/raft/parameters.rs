@@ -255,7 +255,7 @@ impl Parameters {
                 drawn.other_disk = Some(Span(400, 1_200));
             }
         }
-        if let Focus::Liveness(members) = focus {
+        if let Focus::Liveness(members) | Focus::Interruptions(members) = focus {
             (drawn.founders, drawn.duration) = (members, Duration::ZERO);
         }
         if focus == Focus::LateSnapshots {

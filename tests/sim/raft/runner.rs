@@ -77,6 +77,7 @@ fn run_in(
         digest: 0,
         result: Ok(()),
     });
+    run.statistics.slowest_return.seed = seed;
     if HAS_PANICKED.get() {
         run.result = run.result.and(Err(PANIC.into()));
     }

@@ -43,6 +43,8 @@ seeds::statistics! {
     liveness_phases,
     /// How long it took then until the quorum served.
     recovery_milliseconds,
+    /// Short faults of a quorum whose other members were down.
+    interruptions,
     /// Seeds in which all disks were full at last.
     filled_disks,
     messages,
@@ -103,5 +105,7 @@ seeds::statistics! {
     full_members,
     fitted_rounds,
     foreign_shortages,
-    virtual_milliseconds,
+    virtual_milliseconds;
+    /// From the end of an interruption until the whole quorum served.
+    slowest_return
 }

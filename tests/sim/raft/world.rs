@@ -24,6 +24,7 @@ use super::filling::fill_disks;
 use super::focus::Focus;
 use super::healing::{READER, heal};
 use super::hosting;
+use super::interruptions::interrupt;
 use super::invariants::Invariants;
 use super::leases::Leases;
 use super::liveness::endure;
@@ -210,6 +211,9 @@ impl World {
         self.note(|| "healing again".into());
         let Some(members) = heal(self).await else { return };
         if fill_disks(self, &members).await {
+            heal(self).await;
+        }
+        if interrupt(self, &members).await {
             heal(self).await;
         }
         settle(self, &members).await;

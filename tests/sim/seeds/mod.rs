@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub use commands::draw_command;
 use rand::Rng;
 use rand::rngs::SmallRng;
+pub use statistics::Slowest;
 
 const WITNESSES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/witnesses.txt");
 

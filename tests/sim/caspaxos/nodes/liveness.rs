@@ -3,6 +3,9 @@
 //! Each seed begins with random faults on all nodes. It then heals one quorum and the links within it,
 //! and makes the faults of the other nodes permanent. Those nodes still have clients and self-repair,
 //! and an operator keeps changing the configuration.
+//!
+//! At last those nodes stop, and the quorum gets one short fault after another. After each one, all
+//! its nodes must serve within [`RETURN_BOUND`].
 
 use std::time::Duration;
 
@@ -12,7 +15,7 @@ use identity::Raise;
 use kv::{Command, Compare, Outcome, Verdict};
 use rand::Rng;
 use rand::seq::SliceRandom;
-use seeds::pick;
+use seeds::{Slowest, pick};
 
 use super::super::operator::next_step;
 use super::clients::{COUNTER, KEYS};
@@ -22,6 +25,10 @@ use super::{Flaw, SECOND, Volume, World, key, name};
 const SEEDS: u64 = 100;
 /// How long a client may have to repeat a request.
 const SERVICE_BOUND: Duration = Duration::from_secs(4);
+/// CASPaxos has no elections, so this is the bound of Raft's simulator at etcd's default: four
+/// election timeouts of a second.
+const RETURN_BOUND: Duration = Duration::from_secs(4);
+const INTERRUPTIONS: usize = 6;
 const READINESS_BOUND: Duration = OBJECTION_TIME.saturating_add(Duration::from_secs(15));
 const TTL: Duration = Duration::from_secs(5);
 /// How much longer than its TTL an abandoned key may live.
@@ -29,7 +36,11 @@ const EXPIRY_BOUND: Duration = Duration::from_secs(3);
 const RENEWED: &str = KEYS[1];
 const ABANDONED: &str = KEYS[2];
 
-seeds::statistics! { faulty_links, hung_disks, flapping_nodes, lost_stores, steps, expired_objections }
+seeds::statistics! {
+    faulty_links, hung_disks, flapping_nodes, lost_stores, steps, expired_objections;
+    /// From the end of an interruption until the whole quorum served.
+    slowest_return
+}
 
 struct Scenario {
     world: World,
@@ -80,7 +91,28 @@ impl Scenario {
             self.world.start(node);
         }
         self.check().map_err(|why| format!("after a restart, {why}"))?;
+        self.rest.iter().for_each(|node| self.world.stop(*node));
+        (0..INTERRUPTIONS).try_for_each(|_| self.interrupt())?;
         self.world.violation.take().map_or(Ok(()), Err)
+    }
+
+    /// Gives a node of the quorum a short fault, and times the return of the service.
+    fn interrupt(&mut self) -> Result<(), String> {
+        let (node, quorum) = (*pick(&mut self.world.random, &self.quorum), self.quorum.clone());
+        self.injure(node);
+        for node in &quorum {
+            self.world.submit(*node, COUNTER, Command::Add(1), Lifetime::Permanent);
+            self.world.wait_at_most(SECOND);
+        }
+        quorum.iter().for_each(|node| self.heal(*node, &quorum));
+        let ended = self.world.now;
+        self.check_service().map_err(|why| format!("after an interruption, {why}"))?;
+        let took = self.world.now - ended;
+        self.seen.slowest_return += Slowest { milliseconds: took.as_millis() as u64, seed: 0 };
+        match took <= RETURN_BOUND {
+            true => Ok(()),
+            false => Err(format!("the quorum serves only {took:?} after an interruption")),
+        }
     }
 
     /// Ends the faults of a node, and of its calls to these peers.
@@ -263,6 +295,7 @@ impl Scenario {
 fn run(seed: u64, flaw: Option<Flaw>) -> seeds::Run<Statistics> {
     let mut scenario = Scenario::new(seed, flaw);
     let result = scenario.run();
+    scenario.seen.slowest_return.seed = seed;
     (scenario.seen, result)
 }
 
