@@ -27,7 +27,7 @@ pub const DEFAULT_PRIORITY: u32 = 1;
 /// How long a reason must hold at first.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Members notice the loss of a voter within this many election timeouts of one another.
-const NOTICE_ELECTIONS: u32 = 3;
+pub const NOTICE_ELECTIONS: u32 = 3;
 const MAX_DOUBLINGS: u32 = 6;
 /// Earlier incidents are forgotten once there has been none for this long.
 const MEMORY: Duration = Duration::from_secs(600);

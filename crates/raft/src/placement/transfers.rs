@@ -264,10 +264,12 @@ impl Placement {
         let own_unreached = reachability.unreached(now, membership);
         let cut_off = reachability.cut_off(now);
         let can_report = |id| self.state.feature_level() >= LEVEL_6 && !cut_off.contains(&id);
+        let is_remote = |id| preferences.standing_of(now, id).unreached >= peer_count(membership);
+        let remote = membership.voter_ids().filter(|id| *id != me && is_remote(*id)).count() as u32;
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
             let Standing { priority, unreached } = preferences.standing_of(now, id);
-            let needs_leader = needs_leader(membership, me, unreached);
+            let needs_leader = needs_leader(membership, me, unreached.max(remote));
             // Distance does not override priorities, and a member without contact is not eligible.
             let unreached =
                 if unreached < peer_count(membership) { unreached } else { own_unreached };

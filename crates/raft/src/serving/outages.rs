@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::placement::policy::NOTICE_ELECTIONS;
 use crate::planted::ShortcutBug;
 
 /// A leader first makes way after this many outages in a row.
@@ -31,6 +32,8 @@ pub struct Outages {
     repeats_at: Option<Instant>,
     in_a_row: u32,
     latest: Option<Instant>,
+    /// Since when the row has been long enough.
+    due_since: Option<Instant>,
     /// Whether it has tried to make way since it was elected.
     has_tried: bool,
     times_replaced: u32,
@@ -41,7 +44,7 @@ impl Outages {
     pub fn note_following(&mut self) {
         let was_replaced = std::mem::take(&mut self.has_tried);
         self.times_replaced = MAX_DOUBLINGS.min(self.times_replaced + u32::from(was_replaced));
-        (self.repeats_at, self.in_a_row) = (None, 0);
+        (self.repeats_at, self.due_since, self.in_a_row) = (None, None, 0);
     }
 
     /// Whether the leader starts a transfer now. `silence` is the age of the latest heartbeat that a
@@ -74,7 +77,14 @@ impl Outages {
                 self.in_a_row += 1;
             }
         }
-        let makes_way = self.in_a_row >= TOLERATED << self.times_replaced
+        let is_due = self.in_a_row >= TOLERATED << self.times_replaced;
+        self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
+        // The followers may be about to report that they have lost a voter, or are just as distant.
+        let notice = match ShortcutBug::FallsSilentForNobody.is_planted() {
+            true => Duration::ZERO,
+            false => NOTICE_ELECTIONS * timeout,
+        };
+        let makes_way = self.due_since.is_some_and(|since| now - since >= notice)
             && has_replacement()
             && !ShortcutBug::AlwaysResumes.is_planted();
         if makes_way {
@@ -105,7 +115,9 @@ mod tests {
             let makes_way = |number: &u32| {
                 let now = start + 12 * *number * TIMEOUT;
                 assert!(!outages.makes_way(now, ZERO, distance, TIMEOUT, || true));
-                let makes_way = outages.makes_way(now + gap, gap, distance, TIMEOUT, || true);
+                assert!(!outages.makes_way(now + gap, gap, distance, TIMEOUT, || true));
+                let noticed = now + gap + NOTICE_ELECTIONS * TIMEOUT;
+                let makes_way = outages.makes_way(noticed, ZERO, distance, TIMEOUT, || true);
                 if makes_way && is_replaced {
                     outages.note_following();
                 }
@@ -117,7 +129,7 @@ mod tests {
 
     #[test]
     fn one_long_outage_is_enough_while_a_follower_can_take_over() {
-        for (has_replacement, expected) in [(true, &[6, 12, 18][..]), (false, &[])] {
+        for (has_replacement, expected) in [(true, &[9, 17][..]), (false, &[])] {
             let start = Instant::now();
             let mut outages = Outages::default();
             let makes_way = |second: &u32| {
