@@ -26,6 +26,11 @@ impl Disk {
         }
     }
 
+    /// For a disk that was just found full: whether it only holds too much garbage.
+    pub fn frees_enough(&self) -> bool {
+        self.log().frees_enough()
+    }
+
     /// The free space below which the disk counts as full.
     pub fn reserve_bytes(&self) -> u64 {
         RESERVE_BYTES + self.cleaning_bytes() + self.deletion_bytes()

@@ -103,6 +103,7 @@ impl Log {
             has_readers: false.into(),
             written: Condvar::new(),
             is_full: AtomicBool::new(false),
+            frees_enough: AtomicBool::new(false),
             cleaning_bytes: AtomicU64::new(0),
             wanted_bytes: AtomicU64::new(0),
             promised_bytes: AtomicU64::new(0),
@@ -276,7 +277,14 @@ impl Log {
     /// [`Log::deletion_bytes`] together left a moment ago. Commits still work, and are better
     /// kept for deletes and what cannot be refused.
     pub fn is_full(&self) -> bool {
-        self.shared.is_full.load(Ordering::Relaxed)
+        self.shared.is_full.load(Ordering::Acquire)
+    }
+
+    /// For a disk that was just found [full](Log::is_full): whether cleaning will end that, although
+    /// nothing more is deleted. It may have to wait for a view to end.
+    #[doc(hidden)]
+    pub fn frees_enough(&self) -> bool {
+        self.shared.frees_enough.load(Ordering::Acquire)
     }
 
     /// The space that is left on the disk.

@@ -57,6 +57,8 @@ pub struct Shared {
     pub written: Condvar,
     /// Whether the disk has less space left than is kept free.
     pub is_full: AtomicBool,
+    /// Whether cleaning was going to end that, as of the last time that the disk was full.
+    pub frees_enough: AtomicBool,
     /// What it takes to empty a segment.
     pub cleaning_bytes: AtomicU64,
     /// What somebody needs free who did not find it.

@@ -20,6 +20,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use self::policy::{Census, Pressure};
 use self::search::Search;
 use self::stage::Cleaning;
 use crate::error::Error;
@@ -190,7 +191,12 @@ impl Upkeep {
         if self.free_bytes() < reserved_bytes || self.shared.lock().is_idle() {
             self.remove_spare()?;
         }
-        self.shared.is_full.store(self.free_bytes() < reserved_bytes, Ordering::Relaxed);
+        let missing_bytes = reserved_bytes.saturating_sub(self.free_bytes());
+        if missing_bytes > 0 {
+            let census = Census { pressure: Pressure::Full, ..self.census() };
+            self.shared.frees_enough.store(census.will_free(missing_bytes), Ordering::Release);
+        }
+        self.shared.is_full.store(missing_bytes > 0, Ordering::Release);
         Ok(())
     }
 

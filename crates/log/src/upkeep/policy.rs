@@ -113,17 +113,30 @@ impl Census {
 
     /// Whether the sealed segments hold more garbage than is tolerated.
     pub fn has_excess_garbage(&self) -> bool {
-        // Without the unused ends of segments, which cleaning would only reproduce.
-        let garbage =
-            self.sealed.iter().map(Segment::garbage_bytes).sum::<u64>() + self.deletes_bytes;
+        let garbage = self.garbage_bytes();
         let tolerated = match self.pressure {
             Pressure::None => self.tolerated_bytes(),
             Pressure::Short => {
                 self.tolerated_bytes().min(self.segment_bytes + self.live_bytes / 16)
             }
-            Pressure::Full => return garbage > self.min_gain_bytes() + self.live_bytes / 16,
+            Pressure::Full => return garbage > self.lasting_garbage_bytes(),
         };
         self.sealed_bytes() > self.live_bytes + tolerated && garbage > tolerated / 2
+    }
+
+    /// Whether cleaning a full disk will free this many bytes.
+    pub fn will_free(&self, bytes: u64) -> bool {
+        self.garbage_bytes() >= self.lasting_garbage_bytes() + bytes && self.choose().is_some()
+    }
+
+    /// Without the unused ends of segments, which cleaning would only reproduce.
+    fn garbage_bytes(&self) -> u64 {
+        self.sealed.iter().map(Segment::garbage_bytes).sum::<u64>() + self.deletes_bytes
+    }
+
+    /// The garbage that may stay even on a full disk.
+    fn lasting_garbage_bytes(&self) -> u64 {
+        self.min_gain_bytes() + self.live_bytes / 16
     }
 
     /// Whether cleaning must go before writers: the disk is running out, or the log grows faster

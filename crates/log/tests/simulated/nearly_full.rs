@@ -25,6 +25,23 @@ fn what_does_not_count_goes_before_the_disk_is_full() {
     }
 }
 
+#[test]
+fn a_full_log_knows_whether_cleaning_will_make_room() {
+    for (keys, is_garbage) in [(16, true), (u16::MAX, false)] {
+        let (log, _) = log_on_disk(40, 64 << 10);
+        let view = log.view();
+        for key in (0..keys).cycle().take_while(|_| !log.is_full()) {
+            let change = Change::Put { space: 0, key: &key.to_be_bytes(), value: &[7; 2 << 10] };
+            log.commit(&[change], Durability::Now).unwrap();
+            while log.tidy().unwrap() {}
+        }
+        assert_eq!(log.frees_enough(), is_garbage);
+        drop(view);
+        while log.tidy().unwrap() {}
+        assert_eq!(log.is_full(), !is_garbage);
+    }
+}
+
 /// Who writes on while the log is cleaned must not take the space for that.
 #[test]
 fn a_disk_full_of_old_values_gives_back_what_does_not_count() {

@@ -55,7 +55,7 @@ impl Replica {
         }
         let _share = match self.share_for(&command, deadline).await {
             Ok(share) => share,
-            Err(why) => return Ok(Err(Refusal::Full(why))),
+            Err(refusal) => return Ok(Err(refusal)),
         };
         let queue = if self.is_small_renewal(&command) {
             WriteQueue::Renewals

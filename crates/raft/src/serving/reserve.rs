@@ -14,7 +14,7 @@ use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::types::{AppendRequest, Entry, Payload, Request};
 use kv::v2::Write;
-use kv::{Key, MAX_VALUE_BYTES, RequestTable};
+use kv::{Key, MAX_VALUE_BYTES, Refusal, RequestTable};
 use tree::Kind;
 
 /// What the refreshes in flight may write to a full disk together. A larger one goes alone.
@@ -106,18 +106,21 @@ impl Replica {
     /// Lets a leader append a command, or says who lacks the room. The caller holds the share until
     /// the command is applied.
     ///
-    /// A full leader hands over if a majority has room, so the command waits for that. It waits for
-    /// half of its time, so that a rejection still reaches its client.
+    /// A shortage passes if the store can free enough garbage, or if the leader can hand over to a
+    /// majority with room. The command then waits, but only for half of its time, so that a
+    /// rejection still reaches its client.
     pub(super) async fn share_for(
         &self,
         command: &Command,
         deadline: Instant,
-    ) -> Result<Share<'_>, String> {
+    ) -> Result<Share<'_>, Refusal> {
         let mut waits_until = None;
         loop {
             let share = self.try_share_for(command, deadline).await;
-            if share.is_ok() || !self.has_successor_with_room() {
-                return share;
+            match &share {
+                Err(Refusal::Overloaded) => {}
+                Err(_) if self.has_successor_with_room() => {}
+                _ => return share,
             }
             let now = Instant::now();
             let until = *waits_until.get_or_insert(now + (deadline - now) / 2);
@@ -137,7 +140,7 @@ impl Replica {
         &self,
         command: &Command,
         deadline: Instant,
-    ) -> Result<Share<'_>, String> {
+    ) -> Result<Share<'_>, Refusal> {
         let Some((room, shortage)) = self.shortage_as_leader() else {
             return Ok(Share { _permit: None });
         };
@@ -154,7 +157,11 @@ impl Replica {
             Ok(_) => Box::pin(self.share_of_reserve(command, cost, deadline)).await,
             Err(_) => None,
         };
-        share.ok_or_else(|| room.explain(shortage, self.settings.id))
+        share.ok_or_else(|| match shortage {
+            // Clients take a lack of space for a reason to call an operator, and not to try again.
+            Shortage::Disk if self.state.disk().frees_enough() => Refusal::Overloaded,
+            _ => Refusal::Full(room.explain(shortage, self.settings.id)),
+        })
     }
 
     /// Takes the disk space that an admitted command needs, if the reserve has that.
