@@ -130,7 +130,8 @@ fn bootstrap(
             can_be_called: true,
             ..Flags::default()
         },
-        awaits_restore: plan.node.await_restore && env::var_os(RESTORE_NEEDS_ALL).is_none(),
+        awaits_restore: plan.node.await_restore
+            && env::var_os(RESTORE_NEEDS_ALL).is_none_or(|it| it != "1"),
         member_urls,
         save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
     };

@@ -88,6 +88,7 @@ impl Handover {
     /// Skips to the last step, if this replica still leads with `vote` and `to` has the committed
     /// entries. The entries in flight may be lost. If `to` loses, an ordinary election follows.
     pub async fn force(&self, vote: Vote, to: ReplicaId) {
+        let _turn = self.turn.lock().await;
         let has_committed = |it: &Metrics| matched(it, to) >= it.cluster_committed;
         if self.consensus.with_metrics(|it| it.vote == vote && has_committed(it)) {
             let _ = timeout(self.election_timeout, self.request_campaign(vote, to)).await;

@@ -263,13 +263,15 @@ impl Placement {
         let (eligible, preferences) = (reachability.eligible(now), lock(&self.preferences));
         let own_unreached = reachability.unreached(now, membership);
         let cut_off = reachability.cut_off(now);
-        let can_report = |id| self.state.feature_level() >= LEVEL_6 && !cut_off.contains(&id);
+        let has_reports = self.state.feature_level() >= LEVEL_6;
+        let can_report = |id| has_reports && !cut_off.contains(&id);
         let is_remote = |id| preferences.standing_of(now, id).unreached >= peer_count(membership);
         let remote = membership.voter_ids().filter(|id| *id != me && is_remote(*id)).count() as u32;
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
             let Standing { priority, unreached } = preferences.standing_of(now, id);
-            let needs_leader = needs_leader(membership, me, unreached.max(remote));
+            let assumed = if has_reports { remote } else { own_unreached };
+            let needs_leader = needs_leader(membership, me, unreached.max(assumed));
             // Distance does not override priorities, and a member without contact is not eligible.
             let unreached =
                 if unreached < peer_count(membership) { unreached } else { own_unreached };

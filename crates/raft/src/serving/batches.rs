@@ -190,10 +190,11 @@ impl Replica {
     }
 
     /// Whether a full follower gets the entry at `index`, which holds the last of these commands. It
-    /// rejects new data, and takes a delete only if it has the entries before that.
+    /// rejects new data while a quorum has room, and takes a delete only if it has the entries before that.
     async fn takes_entry(&self, commands: &[Command], index: u64, deadline: Instant) -> bool {
         let may_grow = commands.iter().any(|it| matches!(it, Command::V3(it) if it.may_grow()));
-        let patience = if may_grow { Duration::ZERO } else { APPLY_TIMEOUT };
+        let is_rejected = may_grow && self.full_quorum().is_none();
+        let patience = if is_rejected { Duration::ZERO } else { APPLY_TIMEOUT };
         let mut appended = self.appended.subscribe();
         let arrival = appended.wait_until(|last| *last >= Some(index));
         timeout_at(deadline.min(Instant::now() + patience), arrival).await.is_ok()

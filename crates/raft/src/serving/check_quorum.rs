@@ -163,7 +163,7 @@ impl Replica {
         match leads {
             Some(_) => self.check_outages(now, silence, distance, looks),
             None => {
-                looks.outages.note_following();
+                looks.outages.note_following(metrics.current_leader.is_some());
                 looks.silent_until = None;
             }
         }

@@ -34,15 +34,15 @@ pub struct Outages {
     latest: Option<Instant>,
     /// Since when the row has been long enough.
     due_since: Option<Instant>,
-    /// Whether it has tried to make way since it was elected.
+    /// Whether it has tried to make way since another member last led.
     has_tried: bool,
     times_replaced: u32,
 }
 
 impl Outages {
-    /// This member does not lead.
-    pub fn note_following(&mut self) {
-        let was_replaced = std::mem::take(&mut self.has_tried);
+    /// This member does not lead. While no other does, it may still be elected again.
+    pub fn note_following(&mut self, has_leader: bool) {
+        let was_replaced = has_leader && std::mem::take(&mut self.has_tried);
         self.times_replaced = MAX_DOUBLINGS.min(self.times_replaced + u32::from(was_replaced));
         (self.repeats_at, self.due_since, self.in_a_row) = (None, None, 0);
     }
@@ -119,7 +119,7 @@ mod tests {
                 let noticed = now + gap + NOTICE_ELECTIONS * TIMEOUT;
                 let makes_way = outages.makes_way(noticed, ZERO, distance, TIMEOUT, || true);
                 if makes_way && is_replaced {
-                    outages.note_following();
+                    outages.note_following(true);
                 }
                 makes_way
             };
