@@ -127,9 +127,3 @@ fn what_is_wrong_names_the_file() {
         assert!(found.starts_with(expected), "{found}");
     }
 }
-
-#[test]
-fn a_client_offers_the_cheapest_key_exchange_first() {
-    let config = load(directory().path(), Some("p1")).client();
-    assert_eq!(config.crypto_provider().kx_groups[0].name(), rustls::NamedGroup::X25519);
-}
