@@ -2,7 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::mem::replace;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -273,6 +273,9 @@ impl PeerClient {
         };
         let copies = async {
             resender.hold_back().await;
+            if self.transfers.spares_handshakes() {
+                pending::<()>().await;
+            }
             resender.resend(&connected, &copy).await
         };
         let (result, took) = tokio::select! {
@@ -333,7 +336,7 @@ impl PeerClient {
                 let result = transfer.wait(timeout, replies).await;
                 result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.to_owned().into())))
             }
-            () = self.pool.handshake_stalls(transfer.progress()) => {
+            () = self.pool.handshake_stalls(transfer.progress(), &self.transfers) => {
                 Err(Failure::NotSent("timeout during the TLS handshake".to_owned().into()))
             }
         }
@@ -380,7 +383,9 @@ impl PeerClient {
             let other = responder::of_rejection(response.headers(), &start);
             let is_misdirected = other.is_some();
             // New connections would only add to the load of a node that is too slow.
-            if start != responder::TOO_SLOW && response.status() != StatusCode::REQUEST_TIMEOUT {
+            if start == responder::TOO_SLOW || response.status() == StatusCode::REQUEST_TIMEOUT {
+                self.transfers.note_overload();
+            } else {
                 self.pool.report(other.unwrap_or(Responder::Unknown));
             }
             return Err(match response.status() {

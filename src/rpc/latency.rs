@@ -5,6 +5,9 @@
 //! to batches that have timed out. If a response comes after all, later batches get more time.
 //!
 //! Only a response raises that time, so a dead link is noticed no later for having been dead before.
+//!
+//! A TLS handshake costs both nodes milliseconds of CPU time. If either of them is overloaded, new
+//! connections would only make that worse, so the links then wait much longer for those they have.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -19,6 +22,9 @@ use crate::raft::lock;
 pub const ROUND_TRIPS: u32 = 5;
 /// The most time that a batch gets in this way, and for which a link listens to it.
 pub const MAX_ALLOWANCE: Duration = Duration::from_secs(5);
+/// How long a link with TLS waits for a connection during an overload, and for how long a sign of
+/// overload counts.
+pub const OVERLOAD_PATIENCE: Duration = Duration::from_secs(15);
 
 static BY_URL: Mutex<BTreeMap<String, Weak<Latency>>> = Mutex::new(BTreeMap::new());
 
@@ -31,6 +37,7 @@ struct Observed {
     /// The shortest response time since the latest overdue response, or zero without one.
     round_trip: Duration,
     responded_at: Option<Instant>,
+    overloaded_at: Option<Instant>,
 }
 
 impl Latency {
@@ -58,6 +65,19 @@ impl Latency {
         let mut observed = lock(&self.0);
         observed.round_trip = if is_overdue { took } else { took.min(observed.round_trip) };
         observed.responded_at = Some(Instant::now());
+        if is_overdue {
+            observed.overloaded_at = observed.responded_at;
+        }
+    }
+
+    /// Records that the other node, or this one, has done its work too late.
+    pub fn note_overload(&self) {
+        lock(&self.0).overloaded_at = Some(Instant::now());
+    }
+
+    /// Whether there has been a recent sign of overload. Silence is not one.
+    pub fn is_overloaded(&self) -> bool {
+        lock(&self.0).overloaded_at.is_some_and(|at| at.elapsed() < OVERLOAD_PATIENCE)
     }
 
     /// Records that a batch has used up its allowance in vain. If the node has responded to nothing

@@ -9,8 +9,8 @@ use requests::context::context;
 use resolver::Responder;
 use tokio::time::sleep;
 
-use super::latency::{MAX_ALLOWANCE, ROUND_TRIPS};
-use super::stall::MAX_LISTENERS;
+use super::latency::{MAX_ALLOWANCE, OVERLOAD_PATIENCE, ROUND_TRIPS};
+use super::stall::{MAX_LISTENERS, Transfers};
 use super::window::MAX_BATCHES;
 use crate::client::{Bounds, Destination, Progress, http_client_to, tls_generation, unix_client};
 
@@ -79,12 +79,12 @@ impl Pool {
         }
     }
 
-    /// Resolves if TLS takes too long on the connection of a request that has just begun. For a
-    /// caller that does not ask, the limit is [`MAX_ALLOWANCE`].
-    pub async fn handshake_stalls(&self, progress: &Progress) {
+    /// Resolves if TLS takes too long on the connection of a request that has just begun. During an
+    /// overload, and for a caller that does not ask, the limit is [`OVERLOAD_PATIENCE`].
+    pub async fn handshake_stalls(&self, progress: &Progress, transfers: &Transfers) {
         if self.generation.get().is_some() {
             sleep(at_distance(self.handshake_timeout.get())).await;
-            if progress.is_connected() {
+            if progress.is_connected() && !transfers.spares_handshakes() {
                 return;
             }
         }
@@ -143,7 +143,7 @@ impl Pool {
         let unix = url.strip_prefix("unix").map(|rest| format!("http{rest}"));
         let mut clients = self.clients.borrow_mut();
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
-            let (connect, handshake) = (raised(CONNECT_TIMEOUT), at_distance(MAX_ALLOWANCE));
+            let (connect, handshake) = (raised(CONNECT_TIMEOUT), at_distance(OVERLOAD_PATIENCE));
             let connections = MAX_BATCHES + MAX_LISTENERS;
             let bounds = Bounds { connections, connect, handshake, idle: IDLE };
             if unix.is_some() {

@@ -322,7 +322,7 @@ impl Peers for OtherReplicas {
                 results.push(tokio::select! {
                     biased;
                     reply = reply => reply.unwrap_or_else(|_| lost("the node is stopping")),
-                    () = async { if !is_over { timer.as_mut().await } } => {
+                    () = async { if !is_over { timer.as_mut().await; } } => {
                         is_over = true;
                         lost(NO_ANSWER)
                     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::latency::{Latency, MAX_ALLOWANCE};
+use super::latency::{Latency, MAX_ALLOWANCE, OVERLOAD_PATIENCE};
 use crate::client::Progress;
 
 /// A proxy takes a request at once and passes it on unseen. From this size on, that may take long.
@@ -18,11 +18,14 @@ const UNSEEN_TIME_PER_BYTE: Duration = Duration::from_micros(64);
 const MAX_UNSEEN_TIME: Duration = Duration::from_secs(60);
 /// A node that works responds to something this often.
 const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
+/// A timer that fires this late shows that this node is overloaded.
+const LATE_TIMER: Duration = Duration::from_millis(100);
 /// To how many requests that have timed out a link listens. It has as many more connections.
 pub const MAX_LISTENERS: usize = 8;
 
 /// Resolves once `timeout` has passed since this call, and since the time that `silent_from` gives.
-pub async fn stalled<F>(timeout: Duration, silent_from: impl Fn() -> F)
+/// Returns how late it is.
+pub async fn stalled<F>(timeout: Duration, silent_from: impl Fn() -> F) -> Duration
 where
     F: Future<Output = Option<Instant>>,
 {
@@ -31,7 +34,7 @@ where
         sleep_until(from + timeout).await;
         match silent_from().await {
             Some(later) if later > from => from = later,
-            _ => return,
+            _ => return (from + timeout).elapsed(),
         }
     }
 }
@@ -42,6 +45,7 @@ pub struct Transfers {
     /// When a slow one last succeeded. The calls behind it have been waiting for a working link.
     slow_ended_at: Cell<Option<Instant>>,
     latency: Arc<Latency>,
+    has_tls: bool,
     /// To how many requests that have timed out the link still listens.
     listeners: Rc<Cell<usize>>,
 }
@@ -87,6 +91,7 @@ impl Transfers {
             in_flight: RefCell::default(),
             slow_ended_at: Cell::default(),
             latency: Latency::of(url),
+            has_tls: url.starts_with("https:"),
             listeners: Rc::default(),
         }
     }
@@ -101,6 +106,15 @@ impl Transfers {
     pub fn begin_copy(&self) -> Transfer<'_> {
         let request = Request { progress: Progress::default(), began: Instant::now(), bytes: 0 };
         Transfer { transfers: self, request }
+    }
+
+    pub fn note_overload(&self) {
+        self.latency.note_overload();
+    }
+
+    /// Whether to wait for a connection that the other host has accepted, instead of opening another.
+    pub fn spares_handshakes(&self) -> bool {
+        self.has_tls && self.latency.is_overloaded()
     }
 
     pub fn note_slow_success(&self) {
@@ -158,9 +172,14 @@ impl Transfer<'_> {
         let mut is_overdue = false;
         let silence = || stalled(timeout, || ready(self.request.silent_from(latency)));
         let patience = async {
-            silence().await;
+            if silence().await >= LATE_TIMER {
+                latency.note_overload();
+            }
             is_overdue = true;
             sleep_until(left_at + latency.allowance()).await;
+            if self.transfers.spares_handshakes() && !self.request.progress.is_in_transit() {
+                sleep_until(left_at + OVERLOAD_PATIENCE).await;
+            }
             // A large response may have begun to arrive meanwhile.
             if self.request.silent_from(latency).is_some_and(|at| at.elapsed() < timeout) {
                 silence().await;
@@ -223,6 +242,23 @@ mod tests {
             assert_eq!(exchange(&link, 0, slow).await, (true, slow));
             assert_eq!(exchange(&link, 0, SECOND / 10).await, (true, SECOND / 10));
             assert_eq!(exchange(&link, 0, 1000 * SECOND).await, (false, SECOND));
+        };
+        LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_link_with_tls_waits_longer_only_after_a_sign_of_overload() {
+        let (link, never) = (Transfers::to("https://overloaded.test"), 1000 * SECOND);
+        let test = async {
+            for _ in 0..2 {
+                assert_eq!(exchange(&link, 0, never).await, (false, SECOND));
+            }
+            assert_eq!(exchange(&link, 0, SECOND * 3 / 2).await, (false, SECOND));
+            sleep(SECOND).await;
+            assert!(exchange(&link, 0, SECOND / 100).await.0);
+            assert_eq!(exchange(&link, 0, 9 * SECOND).await, (true, 9 * SECOND));
+            assert_eq!(exchange(&link, 0, never).await, (false, OVERLOAD_PATIENCE));
+            assert_eq!(exchange(&link, 0, never).await, (false, SECOND));
         };
         LocalSet::new().run_until(test).await;
     }
