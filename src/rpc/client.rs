@@ -137,6 +137,11 @@ impl PeerClient {
         self.transfers.is_any_transferring()
     }
 
+    /// Whether a new connection would add to an overload of either node.
+    pub(super) fn spares_handshakes(&self) -> bool {
+        self.transfers.spares_handshakes()
+    }
+
     /// Sends a batch and waits for the replies. The batch's timeout begins once there is a
     /// connection, and begins again whenever bytes move on it.
     ///

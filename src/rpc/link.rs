@@ -48,6 +48,12 @@ pub trait Destination: 'static {
         false
     }
 
+    /// Whether a new connection would add to an overload of either node.
+    #[doc(hidden)]
+    fn spares_handshakes(&self) -> bool {
+        false
+    }
+
     /// No less than what the call takes in a batch, in bytes.
     fn size_bytes(call: &Self::Call) -> usize;
 
@@ -307,7 +313,9 @@ impl<D: Destination> Link<D> {
                 if result.is_ok() {
                     state.round_trip = began.elapsed();
                     let took = state.round_trip;
-                    state.window.note_route(bytes, took);
+                    if !link.0.destination.spares_handshakes() {
+                        state.window.note_route(bytes, took);
+                    }
                     state.meter.iter_mut().for_each(|meter| meter.note_answer(bytes, took));
                     link.0.round_trips.iter().for_each(|all| all.observe(took.as_secs_f64()));
                 }
@@ -328,6 +336,9 @@ impl<D: Destination> Link<D> {
         let is_due = state.due.is_some_and(|due| due <= now);
         let is_full = state.queue.len() >= MAX_BATCH_CALLS;
         let wait = state.window.wait(now).filter(|_| is_due || is_full)?;
+        if state.window.is_at_peak() && self.0.destination.spares_handshakes() {
+            return None;
+        }
         if !wait.is_zero() {
             if !std::mem::replace(&mut state.awaits_window, true) {
                 self.later(wait, |link| {

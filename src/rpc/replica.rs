@@ -71,6 +71,10 @@ impl Destination for ReplicaDestination {
         self.lane == Lane::Forward
     }
 
+    fn spares_handshakes(&self) -> bool {
+        self.client.spares_handshakes()
+    }
+
     fn size_bytes(message: &Message) -> usize {
         message.call.size_bytes()
     }

@@ -6,6 +6,9 @@
 //! Forwarded writes wait for the leader's disk. If that is slow, a third batch would miss the next
 //! sync while two wait for the current one, so such a link has a wider window too.
 //!
+//! An overloaded node responds as late as a distant one. More batches in flight need more
+//! connections, so the link then keeps to the number that it has used before.
+//!
 //! A batch that timed out may have been too large for a slow node or link. The next one would then be just
 //! as large and fail too, so each timeout halves the size, and responses let it grow again.
 
@@ -34,6 +37,7 @@ const MIN_BATCH_CALLS: usize = 8;
 #[derive(Default)]
 pub struct Window {
     in_flight: usize,
+    most_in_flight: usize,
     last_sent: Option<Instant>,
     fastest: Option<Duration>,
     /// How many of the latest round trips took at least [`MOVED`], and the shortest of them.
@@ -64,6 +68,11 @@ impl Window {
         }
         let fastest = self.fastest.filter(|it| *it >= DISTANT && self.in_flight < MAX_BATCHES)?;
         Some((self.last_sent? + fastest / BATCHES_PER_ROUND_TRIP).saturating_duration_since(now))
+    }
+
+    /// Whether the node is nearby, and the next batch would need one more connection than ever.
+    pub fn is_at_peak(&self) -> bool {
+        self.in_flight >= self.most_in_flight.max(1) && self.fastest < Some(DISTANT)
     }
 
     /// The most calls in the next batch.
@@ -100,6 +109,7 @@ impl Window {
     /// A batch leaves.
     pub fn begin(&mut self, now: Instant) {
         self.in_flight += 1;
+        self.most_in_flight = self.most_in_flight.max(self.in_flight);
         self.last_sent = Some(now);
     }
 
@@ -132,6 +142,19 @@ impl Window {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_nearby_link_is_limited_to_the_connections_that_it_has_used() {
+        for (round_trip, is_limited) in [(Duration::from_millis(1), true), (DISTANT, false)] {
+            let mut window = Window::default();
+            assert!(!window.is_at_peak());
+            (0..2).for_each(|_| window.begin(Instant::now()));
+            window.end(Some(round_trip));
+            assert!(!window.is_at_peak());
+            window.begin(Instant::now());
+            assert_eq!(window.is_at_peak(), is_limited);
+        }
+    }
 
     /// The waits before each batch that fits, after responses that took so many milliseconds.
     fn waits(round_trips: &[u64]) -> Vec<u128> {
