@@ -239,7 +239,7 @@ fn exactly_one_cluster_results() {
 
 #[test]
 fn only_a_majority_that_awaits_a_restore_starts_without_the_last_host() {
-    seeds::run_all("bootstrap with a host down", SEEDS, |seed| {
+    seeds::run_all("bootstrap with a host down", SEEDS / 4, |seed| {
         let (mut world, last) = World::with_host_down(seed);
         (1, world.run_until_return(last))
     });

@@ -35,8 +35,7 @@ async fn execute(world: &World, command: Command) -> Option<i64> {
     ask(world, any_member(world), Client::Flooder, request).await.ok()
 }
 
-async fn overwrite(world: &World, key_count: usize) -> Option<i64> {
-    let first = world.random().random_range(0..key_count);
+async fn put_batch(world: &World, first: usize, key_count: usize) -> Option<i64> {
     let puts = (first..first + BATCH_KEYS).map(|number| {
         let key = format!("/config/{}", number % key_count).into();
         Request::RequestPut(PutRequest { key, ..PutRequest::default() })
@@ -67,6 +66,11 @@ async fn script(world: &Rc<World>, directory: &Path) -> Result<(), String> {
     hosting::bootstrap(world, directory, Settings { fits_history: true, quota_bytes }).await;
     let key_count = world.random().random_range(BATCH_KEYS..10 * BATCH_KEYS);
     let mut revision = 0;
+    // The shortages concern the history. The live data exists before them, and always fits.
+    for first in (0..key_count).step_by(BATCH_KEYS) {
+        revision = put_batch(world, first, key_count).await.unwrap_or(revision);
+    }
+    sleep(SETTLING_TIME).await;
     for _ in 0..ROUNDS {
         let (id, fault) = (any_member(world), world.random().random_range(0..5));
         match fault {
@@ -77,7 +81,8 @@ async fn script(world: &Rc<World>, directory: &Path) -> Result<(), String> {
         }
         let batches = world.random().random_range(0..80);
         for _ in 0..batches {
-            revision = overwrite(world, key_count).await.unwrap_or(revision);
+            let first = world.random().random_range(0..key_count);
+            revision = put_batch(world, first, key_count).await.unwrap_or(revision);
             sleep(PAUSE).await;
         }
         sleep(SETTLING_TIME).await;
