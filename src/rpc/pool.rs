@@ -25,9 +25,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node that responds within this time needs no more than that, even behind a proxy.
 const QUICK_RESPONSE: Duration = Duration::from_millis(100);
 
-/// How long a connection is kept without a batch, which is less than the other node keeps
-/// it.
-const IDLE: Duration = Duration::from_secs(15);
+/// How long a connection is kept without a batch. That is less than the other node or a usual proxy
+/// keeps it, and long enough that the quiet lanes need no new handshakes after an overload.
+const IDLE: Duration = Duration::from_secs(50);
 
 /// Connections to an unexpected server are replaced at most this often.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
