@@ -257,6 +257,7 @@ mod tests {
             sleep(SECOND).await;
             assert!(exchange(&link, 0, SECOND / 100).await.0);
             assert_eq!(exchange(&link, 0, 9 * SECOND).await, (true, 9 * SECOND));
+            sleep(SECOND).await;
             assert_eq!(exchange(&link, 0, never).await, (false, OVERLOAD_PATIENCE));
             assert_eq!(exchange(&link, 0, never).await, (false, SECOND));
         };

@@ -31,7 +31,8 @@ fn a_full_log_knows_whether_cleaning_will_make_room() {
         let (log, _) = log_on_disk(40, 64 << 10);
         let view = log.view();
         for key in (0..keys).cycle().take_while(|_| !log.is_full()) {
-            let change = Change::Put { space: 0, key: &key.to_be_bytes(), value: &[7; 2 << 10] };
+            // It nearly fills its sectors, because their padding would be garbage too.
+            let change = Change::Put { space: 0, key: &key.to_be_bytes(), value: &[7; 16_200] };
             log.commit(&[change], Durability::Now).unwrap();
             while log.tidy().unwrap() {}
         }
