@@ -21,7 +21,7 @@ use raft::{ReplicaId, ShortcutBug};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use seeds::{Slowest, pick};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::clients::submit;
 use super::coordination::pause;
@@ -68,6 +68,10 @@ pub async fn interrupt(world: &Rc<World>, voters: &[ReplicaId]) -> bool {
     if !is_drawn || voters.len() < 3 {
         return false;
     }
+    // A slow link is a fault until its queue is empty: late heartbeats renew a dead leader's lease.
+    let drained_at = world.network.drained_at();
+    world.note(|| format!("the links drain for {:?}", drained_at - Instant::now()));
+    sleep_until(drained_at).await;
     let mut quorum = voters.to_vec();
     quorum.shuffle(&mut *world.random());
     quorum.split_off(voters.len() / 2 + 1).into_iter().for_each(|id| stop(world, id));

@@ -151,6 +151,11 @@ impl Network {
         world.count(|counts| counts.closed_connections += closed as u64);
     }
 
+    /// When the last packet that is queued on a slow link will have been transmitted.
+    pub fn drained_at(&self) -> Instant {
+        self.busy_until.borrow().values().copied().fold(Instant::now(), Instant::max)
+    }
+
     /// Takes the time that these bytes need, in turn with the other messages on their link. Returns
     /// false if their senders give up first, which closes the connection.
     async fn transmit(
