@@ -121,6 +121,15 @@ impl Account {
         state_bytes <= self.memory.bytes_at(spare_percent).min(budget_bytes / 8)
     }
 
+    /// How many bytes of entries a follower applies before it asks the account again.
+    pub fn step_bytes(&self) -> u64 {
+        /// A short key takes about three times as much in the index as in its entry.
+        const MAX_GROWTH: u64 = 8;
+        let most_bytes = self.memory.bytes_at(Stage::Exhausted.backstop_percent());
+        let taken_bytes = self.memory.unpooled_bytes().min(most_bytes);
+        (self.memory.bytes_at(100) - taken_bytes) / MAX_GROWTH
+    }
+
     /// Whether a follower takes a snapshot of this size, given the size of one of its own data.
     ///
     /// Values stay on the disk, so the size says little about memory, and the other members' counts

@@ -40,6 +40,13 @@ fn excess_units(account: &Account, voters: &[Option<Budget>]) -> Option<u64> {
 }
 
 #[test]
+fn a_followers_steps_shrink_with_its_room_but_never_to_nothing() {
+    let steps = [200, 920, 970, 2000].map(|keys| holding(keys, 0, 0).step_bytes() / UNIT);
+    assert_eq!(steps, [100, 10, 3, 3]);
+    assert!(Account::default().step_bytes() > u64::MAX / 10);
+}
+
+#[test]
 fn stages_follow_the_counted_data_and_end_below_their_start() {
     let mut account = account(|_| ());
     let stages = [690, 750, 800, 790, 880, 950, 750, 600].map(|keys| {

@@ -248,6 +248,11 @@ fn no_flood_passes_a_limit_and_each_has_a_way_out() {
 }
 
 #[test]
+fn a_nearly_full_member_that_catches_up_stays_within_its_limit() {
+    assert_eq!(run(180, None).1, Ok(()));
+}
+
+#[test]
 #[ignore = "it replays the seed in SIM_SEED"]
 fn replay() {
     let seed = seeds::number_from_environment("SIM_SEED").expect("SIM_SEED is the seed to replay");

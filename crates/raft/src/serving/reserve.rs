@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use identity::ReplicaId;
-use room::{Account, Cost, Effect, Role, Shortage, Source};
+use room::{Account, Cost, Effect, Holdings, Role, Shortage, Source, Stage};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
@@ -59,6 +59,11 @@ fn costs_of(entries: &[Entry]) -> Vec<Cost> {
         }
     }
     costs
+}
+
+fn rejects_entries(account: &Account) -> bool {
+    let role = Role::Follower { is_quorum_full: false, is_committed: true };
+    account.admit(role, Cost::of(Effect::Adds)).is_err()
 }
 
 /// Permission to append a command, which may include a part of the reserve.
@@ -222,8 +227,7 @@ impl Replica {
     /// Whether this replica falls behind if the others go on adding data.
     #[doc(hidden)]
     pub fn rejects_entries(&self) -> bool {
-        let role = Role::Follower { is_quorum_full: false, is_committed: true };
-        self.state.disk().account().admit(role, Cost::of(Effect::Adds)).is_err()
+        rejects_entries(&self.state.disk().account())
     }
 
     /// Whether new data is rejected, because the leader is full or no quorum has room.
@@ -233,10 +237,36 @@ impl Replica {
         self.leader().is_some_and(|leader| full.contains(&leader)) || self.full_quorum().is_some()
     }
 
+    /// The account with what has been applied since the last survey.
+    pub(super) fn recounted_account(&self) -> Account {
+        let mut account = self.state.disk().account();
+        let holdings = self.state.holdings();
+        // Only a survey counts all that leases take.
+        let lease_bytes = account.memory.holdings.lease_bytes.max(holdings.lease_bytes);
+        account.memory.holdings = Holdings { lease_bytes, ..holdings };
+        account.update_stage();
+        account
+    }
+
+    /// The account that judges a message. A follower that catches up outruns its surveys, which
+    /// matters once its memory is low.
+    pub(super) fn account_for(&self, rpc: &AppendRequest) -> Account {
+        let account = self.state.disk().account();
+        let committed = rpc.leader_commit.map(|id| id.index);
+        let catches_up = rpc.entries.first().is_some_and(|it| Some(it.log_id.index) <= committed);
+        if catches_up && account.stage > Stage::Ample { self.recounted_account() } else { account }
+    }
+
     /// Whether a follower takes entries.
-    pub(super) fn has_room_for(&self, rpc: &AppendRequest) -> bool {
+    pub(super) fn has_room_for(&self, rpc: &AppendRequest, account: &Account) -> bool {
         // Only a follower that rejects some entries needs to look at them.
-        let costs = if self.rejects_entries() { costs_of(&rpc.entries) } else { Vec::new() };
+        if !rejects_entries(account) {
+            return true;
+        }
+        // A leader sends a message again although some of its steps have been applied.
+        let applied = self.applied_position().map(|(_, index)| index);
+        let first = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= applied);
+        let costs = costs_of(&rpc.entries[first..]);
         let Some(cost) = costs.iter().copied().reduce(|sum, cost| sum + cost) else { return true };
         let disk = self.state.disk();
         let is_quorum_full = self.full_quorum().is_some();
@@ -244,7 +274,7 @@ impl Replica {
         let is_committed = last <= rpc.leader_commit.map(|id| id.index);
         let frees_many = costs.iter().any(|cost| cost.effect == Effect::FreesMany);
         let bytes = if frees_many { disk.deletion_bytes() } else { 0 };
-        match disk.account().admit(Role::Follower { is_quorum_full, is_committed }, cost) {
+        match account.admit(Role::Follower { is_quorum_full, is_committed }, cost) {
             Err(_) => false,
             Ok(Source::Free) => true,
             Ok(Source::Reserve) if is_quorum_full => {

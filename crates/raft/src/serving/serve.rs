@@ -43,7 +43,7 @@ impl Replica {
             return Err(refused(why));
         }
         Ok(match call {
-            Call::Append(rpc) => Reply::Appended(self.append_entries(rpc).await.map_err(refused)?),
+            Call::Append(rpc) => Reply::Appended(self.append_in_steps(rpc).await.map_err(refused)?),
             Call::Vote(rpc) => {
                 Reply::Voted(self.consensus.request_vote(rpc).await.map_err(refused)?)
             }
@@ -144,7 +144,7 @@ impl Replica {
     /// marks that others make each second: they would use the reserve up.
     fn has_space_for(&self, from: ReplicaId, call: &Call) -> bool {
         match call {
-            Call::Append(rpc) => self.has_room_for(rpc),
+            Call::Append(rpc) => self.has_room_for(rpc, &self.account_for(rpc)),
             Call::Snapshot(chunk) => self.has_memory_for_snapshot(chunk.total_bytes),
             Call::Announce(Announcement { generation, .. }) if self.state.is_disk_full() => {
                 let generations = &lock(&self.log).generations;
