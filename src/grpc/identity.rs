@@ -119,6 +119,13 @@ pub fn is_within(directory: &str, key: &[u8], range_end: &[u8]) -> bool {
     range_end.is_empty() || range_end.strip_prefix(root).is_some_and(|end| end <= highest_end)
 }
 
+/// The largest ranges that are [within](is_within) `directory`, each as a key and its range end.
+pub fn ranges_within(directory: &str) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let name = |root: &str, end: &str| format!("{root}{directory}{end}").into_bytes();
+    let ranges = |root: &str| [(name(root, ""), Vec::new()), (name(root, "/"), name(root, "0"))];
+    ["", "/"].into_iter().flat_map(ranges).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -49,4 +49,5 @@ mod unsent;
 
 pub(crate) use authority::authority_of;
 
+pub(crate) use identity::{is_within, ranges_within};
 pub(crate) use server::{Api, Server};

@@ -10,10 +10,11 @@ use std::rc::Rc;
 
 use actix_web::HttpMessage;
 use actix_web::dev::ServiceRequest;
+use actix_web::http::Method;
 use actix_web::http::header::AUTHORIZATION;
 
 use super::ApiError;
-use super::admin::page::Viewer;
+use super::admin::viewer::Viewer;
 use super::api::v2;
 use super::request::authorization::Authorization;
 use super::routes::{RAW_KEYS, Route, V2_KEYS, is_balancer_check};
@@ -43,8 +44,7 @@ impl Access {
             return Ok(());
         }
         let route = Route::find(self.routes, path);
-        let needed = route.map_or(Some(Role::Admin), |route| route.role(request.method()));
-        let Some(needed) = needed else { return Ok(()) };
+        let Some(needed) = needed_role(route, request.method()) else { return Ok(()) };
         let users = self.users.borrow();
         let caller = request.conn_data::<Caller>();
         let Some((name, user)) = user(request, &users)?.or_else(|| named(caller, &users)) else {
@@ -64,17 +64,37 @@ impl Access {
             request.extensions_mut().insert(Viewer { name: name.clone(), user: user.clone() });
             return Ok(());
         }
-        match user.keys.as_ref() {
-            Some(_) if needed == Role::Read && DISCOVERY.contains(&path) => Ok(()),
-            Some(own) if !key(route, request).is_some_and(|key| user.may_use(&key)) => {
-                Err(ApiError::Forbidden(format!(
-                    "this user may use {own:?} and what is below it, at /v2/keys/ and /, and \
-                     nothing else"
-                )))
-            }
-            Some(_) | None => Ok(()),
-        }
+        check_keys(user, needed, path, || key(route, request))
     }
+}
+
+/// Whether [`Access::check`] admits a user's GET of a path that is not part of the dashboard itself.
+pub(super) fn may_get(user: &User, route: Option<&Route>, path: &str, key: Option<&str>) -> bool {
+    needed_role(route, &Method::GET).is_none_or(|needed| {
+        user.role >= needed && check_keys(user, needed, path, || key.map(str::to_owned)).is_ok()
+    })
+}
+
+/// `None` if everybody may send the request.
+fn needed_role(route: Option<&Route>, method: &Method) -> Option<Role> {
+    route.map_or(Some(Role::Admin), |route| route.role(method))
+}
+
+/// An error if the user is limited to some keys, and the request is about anything else.
+fn check_keys(
+    user: &User,
+    needed: Role,
+    path: &str,
+    key: impl FnOnce() -> Option<String>,
+) -> Result<(), ApiError> {
+    let Some(own) = &user.keys else { return Ok(()) };
+    let is_discovery = needed == Role::Read && DISCOVERY.contains(&path);
+    if is_discovery || key().is_some_and(|key| user.may_use(&key)) {
+        return Ok(());
+    }
+    Err(ApiError::Forbidden(format!(
+        "this user may use {own:?} and what is below it, at /v2/keys/ and /, and nothing else"
+    )))
 }
 
 impl From<Access> for Authorization {
@@ -109,7 +129,6 @@ pub(super) fn key(route: Option<&Route>, request: &ServiceRequest) -> Option<Str
 
 #[cfg(test)]
 mod tests {
-    use actix_web::http::Method;
     use actix_web::test::TestRequest;
     use base64::Engine;
     use base64::engine::general_purpose::STANDARD;

@@ -98,16 +98,23 @@ async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
 
 /// `None` if the route is open to everybody.
 fn acting_for(request: &HttpRequest, v3: &V3, state: &ClientState) -> Option<V3> {
-    let requirement = requirement(request)?;
+    let path = request.match_info().as_str();
+    let requirement = requirement(route(request), request.method(), path)?;
     let credentials = request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes);
     let common_name = state.certified_name(request.conn_data::<Caller>());
     Some(v3.acting_for(Login::new(requirement, credentials, common_name)))
 }
 
-fn requirement(request: &HttpRequest) -> Option<Requirement> {
-    let (path, method) = (request.match_info().as_str(), request.method());
-    let is_read = is_read(request);
-    match route(request) {
+/// Whether a client that has logged in is admitted to a GET of this path.
+pub(super) fn may_get(client: &V3, route: Option<&Route>, path: &str) -> bool {
+    let auth = client.auth();
+    requirement(route, &Method::GET, path) != Some(Requirement::Root)
+        || auth.rights(client.principal()).is_ok_and(|rights| rights.is_root())
+}
+
+fn requirement(route: Option<&Route>, method: &Method, path: &str) -> Option<Requirement> {
+    let is_read = matches!(*method, Method::GET | Method::HEAD);
+    match route {
         _ if is_balancer_check(method, path) => None,
         Some(route) if route.role(method).is_none() || is_read && route.path == "/metrics" => None,
         Some(route) if is_read && route.is_page() => Some(Requirement::User),

@@ -12,7 +12,7 @@ use actix_web::middleware::DefaultHeaders;
 use actix_web::{FromRequest, Handler, HttpResponse, Resource, Responder, web};
 
 use super::admin::{
-    acceptors, backup, chaos, clients, configuration, copies, load, page, restore, upgrade,
+    acceptors, backup, chaos, clients, configuration, copies, load, page, restore, upgrade, viewer,
 };
 use super::api::{gryadka, member_changes, members, raw, stats, v2};
 use super::monitoring::{debug, figures, health, probes};
@@ -68,7 +68,7 @@ const CLIENTS: Route = route("/clients", Admin, Admin, |config, path| {
     add(config, readable(path, clients::of_cluster))
 });
 const VIEWER: Route =
-    route("/viewer", Read, Admin, |config, path| add(config, readable(path, page::viewer)));
+    route("/viewer", Read, Admin, |config, path| add(config, readable(path, viewer::describe)));
 const PAGE: Route = route("/", Read, Admin, |config, _| page::routes(config));
 const PAGE_FILES: Route = route("/{file}", Read, Admin, |_, _| {});
 

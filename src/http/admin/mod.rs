@@ -14,3 +14,4 @@ pub mod restore;
 mod root_user;
 pub mod scrub;
 pub mod upgrade;
+pub(super) mod viewer;

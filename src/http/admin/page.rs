@@ -6,15 +6,13 @@ use std::time::Duration;
 
 use actix_web::dev::RequestHead;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
-use actix_web::{HttpMessage, HttpRequest, HttpResponse, body, web};
+use actix_web::{HttpResponse, body, web};
 use charts::uplot;
 use futures::future::join_all;
-use requests::V3;
 use requests::context::context;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::client::{Bounds, ErrorKind, http_client};
-use crate::config::User;
 use crate::grpc::gateway;
 use crate::http::ClientState;
 use crate::http::api::members;
@@ -116,41 +114,6 @@ pub fn routes(config: &mut web::ServiceConfig) {
         let resource = web::resource(path).route(web::get().to(file)).route(web::head().to(file));
         config.service(resource.default_service(otherwise("GET, HEAD", JSON)));
     }
-}
-
-/// The entry of the users file that a request for the page was admitted as.
-pub struct Viewer {
-    pub name: String,
-    pub user: User,
-}
-
-/// `GET /viewer`: who the caller is and what this listener has, so that the page asks only for
-/// what it may have. Each request is still checked.
-pub async fn viewer(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    let extensions = request.extensions();
-    let (listed, login) = (extensions.get::<Viewer>(), extensions.get::<V3>());
-    let etcd = state.etcd();
-    HttpResponse::Ok().insert_header((CACHE_CONTROL, "no-store")).json(json!({
-        "user": listed.map(|it| &it.name),
-        "role": listed.map(|it| it.user.role),
-        "keys": listed.and_then(|it| it.user.keys.as_ref()),
-        "etcdUser": login.map(|it| it.principal().name.to_string()),
-        "etcdRoles": login.and_then(permissions_by_role),
-        "redis": state.service.redis_address.is_some(),
-        "replacesEtcd": etcd.is_etcd,
-        "v2": !etcd.is_etcd || etcd.serves_v2,
-        "v3": state.service.v3().is_some() && state.service.has_keyspace(),
-        "v3Writes": serves_v3(V3_WRITE),
-        "clientUrl": members::client_urls(&state).get(&state.node),
-    }))
-}
-
-/// From this member's own state, because the gateway would need a quorum.
-fn permissions_by_role(login: &V3) -> Option<Map<String, Value>> {
-    let auth = login.auth();
-    let roles = auth.account(&login.principal().name).ok()?.user.roles.iter();
-    let permissions = |name| auth.role(name).map_or(&[][..], |role| &role.key_permission);
-    Some(roles.map(|name| (name.clone(), json!(permissions(name)))).collect())
 }
 
 /// `GET /nodes`: what `GET /metrics` of each node says, or why it says nothing.

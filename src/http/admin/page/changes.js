@@ -18,7 +18,7 @@ function entryLine(entry) {
   const undo = () => restoreKey(key, modified - 1n, entry);
   const actions = [
     actionButton("Compare", "compare", () => showChange(entry)), " ",
-    lease ? element("span", { class: "remark" }, "leased") : !whyReadOnly("v3", key) && actionButton(version ? "Undo" : "Restore", "undo", undo),
+    lease ? element("span", { class: "remark" }, "leased") : !whyReadOnly("v3") && actionButton(version ? "Undo" : "Restore", "undo", undo),
   ];
   return { cells: [kindBadge(entry), keyLink("v3", key), preview(value)], actions };
 }

@@ -28,8 +28,8 @@ function facts(entry, json, times) {
 
 function drawEntry(entry, parameters, times) {
   const json = parsedJson(entry.value);
-  const isEditable = !parameters.revision && !whyReadOnly(entry.space, entry.key);
-  const hasCopies = entry.space !== "v3" && !viewer.isLimited && !viewer.replacesEtcd;
+  const isEditable = !parameters.revision && !whyReadOnly(entry.space);
+  const hasCopies = entry.space !== "v3" && mayGet("/copies") && !viewer.replacesEtcd;
   return [
     json && parameters.as !== "bytes" ? drawJson(entry.value) : drawBytes(entry.value),
     element("div", { class: "bar tools", "data-id": "tools" },
@@ -48,7 +48,7 @@ function versionRow({ revision, time, entries: [entry] }, shown, parameters) {
   const to = (words, change, attributes) => element("a", { href: fragment("keys", { ...parameters, ...change }), ...attributes }, words);
   const actions = exists && [
     !isShown && to("compare", { base: revision }, { class: "compare" }), " ",
-    !isCurrent && !whyReadOnly("v3", entry.key) && actionButton("Restore", "restore", () => restoreKey(entry.key, revision)),
+    !isCurrent && !whyReadOnly("v3") && actionButton("Restore", "restore", () => restoreKey(entry.key, revision)),
   ];
   const title = exists ? to(name, { revision }, { "aria-current": isShown && "true" }) : name;
   return { id: name, cells: [drawTime(time), title, kindBadge(entry), preview(entry.value), actions] };
@@ -119,16 +119,16 @@ view("keys", "detail", (parameters, signal) => {
   const read = (space === "v3" ? storedHistory : observedHistory)(parameters, signal);
   // The rest of the list would otherwise lie between a key's link and its buttons.
   if (document.activeElement.matches("#list td a")) queueMicrotask(() => $("detail-title").focus());
-  return async () => {
-    const title = keyTitle(space, key);
-    if (!hasSpace(space) || !keyspaces[space].mayRead(key)) {
-      const why = viewer.isLimited ? "This user may not read this key." : `There is no such ${space} key on this node.`;
-      return { content: [title, warning(await elsewhere(space, key, signal) ?? why)] };
+  const title = () => keyTitle(space, key);
+
+  async function draw() {
+    if (!hasSpace(space) || !keyspaces[space].canAddress(key)) {
+      return { content: [title(), warning(await elsewhere(space, key, signal) ?? `There is no such ${space} key on this node.`)] };
     }
     const { entry, problem, history, isBusy } = await read();
-    const obstacle = whyReadOnly(space, key);
+    const obstacle = whyReadOnly(space);
     const content = [
-      title,
+      title(),
       space === "v3" && toRevision(revision) > 0n
         && warning(`At revision ${revision}. `, link("Show the current value.", "keys", { ...parameters, revision: 0 })),
       entry ? drawEntry(entry, parameters, await leaseTimes([entry], signal))
@@ -136,5 +136,12 @@ view("keys", "detail", (parameters, signal) => {
       obstacle && remark(obstacle), history,
     ];
     return { content, isBusy };
-  };
+  }
+
+  // The request is not repeated, because the node counts each rejection. New permissions reopen the view.
+  return () => draw().catch(async error => {
+    if (error.status !== 403) throw error;
+    const hint = isRedis(space) ? REDIS_THROUGH_V2 : await elsewhere(space, key, signal);
+    return { content: [title(), warning(`The node rejected the request: ${error.message}.`), hint && warning(hint)], isFinal: true };
+  });
 }, ["revision", "base", "until", "as"]);

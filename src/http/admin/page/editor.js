@@ -69,8 +69,8 @@ function showConflict({ seen, value }, current) {
 async function saveDraft() {
   const [space, name] = [$("target").value, strictlyUnescaped($("name").value)];
   const key = space === "v2" ? rooted(name) : name;
-  const obstacle = name === "" && !draft.seen ? "Enter a key." : whyReadOnly(space, key);
-  if (obstacle) throw new Error(obstacle);
+  if (name === "" && !draft.seen) throw new Error("Enter a key.");
+  if (!keyspaces[space].canAddress(key)) throw new Error(`This is not a valid ${space} key.`);
   const ttl = $("ttl").value === "" ? null : $("ttl").valueAsNumber;
   const change = { space, key, seen: draft.seen, value: draftValue(), ttl };
   if (!await write(change)) return showConflict(change, await keyspaces[space].get(key));

@@ -74,7 +74,7 @@ function keyRow(entry, { space, by, prefix = "", from, after, ...selected }, { t
 function keyTools({ space, by, prefix = "" }) {
   return element("div", { class: "bar tools" }, choice("keys", { space, by, prefix }, "by", LAYOUTS),
     writableSpaces().length > 0 ? button("New key", () => openCreator(space, prefix), { id: "create" })
-      : remark(whyReadOnly(viewer.v3 ? "v3" : "v2")));
+      : remark(whyReadOnly("v3")));
 }
 
 view("keys", "list", (parameters, signal) => {
@@ -99,7 +99,7 @@ view("keys", "list", (parameters, signal) => {
     const totals = `${counted(entries.length, "row")} on this page`
       + (total === null ? "" : `; ${counted(total, "v3 key")} in all`);
     const content = [keyTools(parameters), element("div", { class: "bar" }, parents("keys", parameters),
-      element("span", { class: "remark" }, totals), pager(parameters, next))];
+      element("span", { class: "remark" }, totals), pager(parameters, next)), unlistedRedisKeys(parameters)];
     if (rows.length > 0) content.push(table(columns, rows));
     else content.push(remark(next || parameters.from ? "No keys on this page." : "No keys here."));
     if (rows.length === 0 && space && !parameters.from) content.push(await otherMatches(space, prefix, signal));

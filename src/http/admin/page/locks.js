@@ -92,9 +92,8 @@ class LockSearch {
 
 // A user who may read only part of a queue cannot tell who holds the lock.
 async function v3Queue(name, signal) {
-  const end = prefixEnd(name);
-  if (!viewer.ranges.some(([from, to]) => from <= name && end <= to)) return { count: 0 };
-  return range({ ...span(name, end), sort_target: "CREATE", sort_order: "ASCEND", limit: SHOWN_CONTENDERS }, signal);
+  if (!readsWholly(name)) return { count: 0 };
+  return range({ ...span(name, prefixEnd(name)), sort_target: "CREATE", sort_order: "ASCEND", limit: SHOWN_CONTENDERS }, signal);
 }
 
 async function v2Queue(space, name, signal) {
@@ -141,7 +140,7 @@ view("locks", "locks", (parameters, signal) => {
     const searched = searches.reduce((total, search) => total + search.searched, 0);
     const covered = Math.min(...searches.map(({ coveredTime }) => coveredTime ?? Infinity));
     const content = [
-      parents("locks", parameters),
+      parents("locks", parameters), unlistedRedisKeys(parameters),
       isSearching() && warning(`Partial: still searching, ${number(searched)} keys so far.`),
       searches.some(({ isPartial }) => isPartial)
         && warning(`Partial: the search ended after ${number(SEARCHED_KEYS)} keys. Enter a longer prefix.`),
@@ -178,7 +177,7 @@ async function leasePage(wanted, seen, signal) {
     ({ leases = [] } = await gateway("lease/leases", {}, signal));
   } catch (error) {
     if (error.status !== 403) throw error;
-    return [warning("Listing leases needs read access to all leased keys. To see a lease, open one of your ",
+    return [warning(`The node rejected the listing: ${error.message}. To see a lease, open one of your `,
       link("keys", "keys"), " and follow its link to the lease.")];
   }
   const all = leases.map(({ ID }) => BigInt(ID)).sort((one, other) => one < other ? -1 : 1);

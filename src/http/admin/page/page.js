@@ -332,7 +332,7 @@ let stall;
 async function showNodes() {
   // A hung node would look alive until the request times out.
   stall = setTimeout(showOwnFailure, STALE_MS, new Error(`${own.name} is not responding`));
-  if (viewer.isLimited) {
+  if (!mayGet("/nodes")) {
     await ask("version");
     $("summary").textContent = $("tolerance").textContent = "";
   } else {

@@ -38,7 +38,7 @@ function redisDatabase(space, directory) {
     },
     stored,
     past: folder => v2.past(stored(folder)),
-    mayRead: key => v2.mayRead(stored(key)),
+    canAddress: key => v2.canAddress(stored(key)),
     async get(key, signal) {
       const entry = await v2.get(stored(key), signal);
       return entry && named(entry);
@@ -67,6 +67,18 @@ keyspaces.v2 = {
     return { entries: [...entries, ...rest.entries], next: rest.next };
   },
 };
+
+const REDIS_THROUGH_V2 = "The dashboard reaches Redis keys through the v2 API, so a Redis client may have access to more of them.";
+
+/**
+ * Explains a listing that cannot cover all Redis keys.
+ * @param {{ space?: string }} parameters
+ */
+function unlistedRedisKeys({ space }) {
+  const home = viewer.readableDirectory;
+  const isPartial = viewer.redis && (!space || isRedis(space)) && !(home && REDIS_ROOT.startsWith(home));
+  return isPartial && warning("This page cannot list all of this user's Redis keys. ", REDIS_THROUGH_V2);
+}
 
 /**
  * The databases above 0 that have keys, as fields of the viewer. Without a quorum they stay the same.

@@ -8,9 +8,9 @@ function showTab() {
   leaving = new AbortController();
   const { tab: wanted, parameters } = place();
   const { space, by, prefix = "" } = parameters;
-  const offered = { cluster: !viewer.isLimited, keys: true, changes: viewer.v3, locks: true, leases: viewer.v3, usage: true,
-    clients: !viewer.isLimited && (viewer.role ?? "admin") === "admin" };
-  const tab = offered[wanted] === true ? wanted : viewer.isLimited ? "keys" : "cluster";
+  const offered = { cluster: mayGet("/nodes"), keys: true, changes: viewer.v3, locks: true, leases: viewer.v3, usage: true,
+    clients: mayGet("/clients") };
+  const tab = offered[wanted] === true ? wanted : offered.cluster ? "cluster" : "keys";
   const hasSearch = name => ["keys", "changes", "locks", "usage"].includes(name);
   for (const name in offered) {
     const anchor = $(`to-${name}`);
@@ -39,7 +39,7 @@ async function showViewer() {
   if (JSON.stringify(found) === JSON.stringify(viewer)) return;
   viewer = found;
   const name = viewer.user ?? viewer.etcdUser;
-  const limit = viewer.keys ? `, only ${escaped(viewer.keys)}` : viewer.isLimited ? ", only the keys of its roles" : "";
+  const limit = viewer.keys ? `, only ${escaped(fromText(viewer.keys))}` : readsWholly("") ? "" : ", only the keys of its roles";
   $("viewer").textContent = `served by ${own.name}`
     + (name ? ` to ${escaped(fromText(name))}${viewer.role ? ` (${viewer.role})` : ""}${limit}` : "");
   showTab();
@@ -59,9 +59,9 @@ async function start() {
   addEventListener("hashchange", showTab);
   repeat(showViewer, undefined, 5000);
   repeat(showNodes, showOwnFailure);
-  const unlessLimited = show => async () => viewer.isLimited || show();
-  if (!viewer.replacesEtcd) repeat(unlessLimited(showMatrix), error => matrixSource.failed(error));
-  if (!own.isRaft) repeat(unlessLimited(showAcceptors), error => acceptorsSource.failed(error));
+  const withClusterTab = show => async () => mayGet("/nodes") && show();
+  if (!viewer.replacesEtcd) repeat(withClusterTab(showMatrix), error => matrixSource.failed(error));
+  if (!own.isRaft) repeat(withClusterTab(showAcceptors), error => acceptorsSource.failed(error));
 }
 
 // The node may have ended since it sent the page.

@@ -1,5 +1,6 @@
 "use strict";
-// Reads both keyspaces through the v2 API and the v3 gateway, within the viewer's permissions.
+// Reads both keyspaces through the v2 API and the v3 gateway. A listing covers what the node reports
+// as readable. A request for one key is always sent, and the node decides.
 // An entry is { space, key, value, created, modified }, with { version, lease } in v3 and
 // { ttl, isDirectory } in v2. A v2 key has its leading slash. Lease IDs are hexadecimal, and
 // revisions are BigInts.
@@ -56,7 +57,7 @@ const stream = (method, requests, signal, take) => call(`v3/${method}`, post(sig
 
 // ---- The viewer ----
 
-// GET /viewer, with the readable v3 `ranges`, sorted and disjoint, and the `writable` ones.
+// GET /viewer, with its readable v3 ranges as `ranges`, sorted and disjoint.
 let viewer = null;
 
 function prefixEnd(prefix) {
@@ -66,17 +67,8 @@ function prefixEnd(prefix) {
 
 async function readViewer() {
   const found = await ask("viewer");
-  let ranges = [["", END]];
-  found.keys &&= fromText(found.keys);
-  found.isLimited = Boolean(found.keys);
-  if (found.keys) {
-    ranges = [found.keys, `/${found.keys}`].flatMap(key => [[key, `${key}\0`], [`${key}/`, `${key}0`]]);
-  } else if (found.etcdUser) {
-    const roles = found.etcdRoles ?? {};
-    found.isLimited = !roles.root;
-    if (found.isLimited) [found.v2, ranges] = [false, rangesOf(roles, "READ")];
-  }
-  found.writable = found.etcdUser && found.isLimited ? rangesOf(found.etcdRoles ?? {}, "WRITE") : ranges;
+  const ranges = found.readableRanges.map(bounds);
+  found.readableDirectory &&= fromText(found.readableDirectory);
   if (found.redis) Object.assign(found, await usedDatabases());
   found.ranges = [];
   for (const [from, to] of ranges.sort(([one], [other]) => one < other ? -1 : 1)) {
@@ -87,17 +79,19 @@ async function readViewer() {
   return found;
 }
 
-function rangesOf(roles, access) {
-  return Object.values(roles).flat().filter(({ permType = "READ" }) => permType.includes(access)).map(permission => {
-    const [from, to] = [atob(permission.key ?? ""), atob(permission.range_end ?? "")];
-    return [from === "\0" ? "" : from, to === "\0" ? END : to || `${from}\0`];
-  });
+// The reverse of `span`.
+function bounds({ key, range_end }) {
+  const [from, to] = [atob(key), atob(range_end)];
+  return [from === "\0" ? "" : from, to === "\0" ? END : max(to, `${from}\0`)];
 }
 
-const isWithin = (ranges, key) => ranges.some(([from, to]) => from <= key && key < to);
+const mayGet = path => viewer.readablePaths.includes(path);
+const readsWholly = prefix => viewer.ranges.some(([from, to]) => from <= prefix && prefixEnd(prefix) <= to);
 
+// The keyspaces that can be listed.
 const spacesOf = ({ space }) => Object.keys(keyspaces).sort()
-  .filter(each => viewer[each] && (!space || space === each || space === "redis" && isRedis(each)));
+  .filter(each => viewer[each] && (each === "v3" || viewer.readableDirectory))
+  .filter(each => !space || space === each || space === "redis" && isRedis(each));
 
 // ---- v3 ----
 
@@ -152,7 +146,7 @@ const v3 = {
   past: folder => folder + "\xff".repeat(4),
 
   count: (prefix, signal) => countKeys(readable(prefix), signal),
-  mayRead: key => key !== "" && isWithin(viewer.ranges, key),
+  canAddress: key => key !== "",
   get: async (key, signal, revision) => (await range({ key: btoa(key), revision }, signal)).entries[0] ?? null,
 };
 
@@ -212,7 +206,8 @@ function before(stem) {
 const v2 = {
   // The API lists directories, so a prefix is a directory and a cursor in it.
   async page(wanted, after, limit, signal) {
-    const home = viewer.keys ? `/${viewer.keys}/` : "/";
+    const home = viewer.readableDirectory;
+    if (!home) return { entries: [], next: null };
     const prefix = home.startsWith(rooted(wanted)) ? home : rooted(wanted);
     const isPossible = prefix.startsWith(home) && !hasOddSegment(prefix) && toText(prefix + (after ?? "")) !== null;
     if (!isPossible) return { entries: [], next: null };
@@ -234,8 +229,8 @@ const v2 = {
   // The name of a key in the v2 API.
   stored: rooted,
 
-  mayRead: key => toText(key) !== null && key.length <= 4096 && !hasOddSegment(`${rooted(key)}/`)
-    && (!viewer.keys || `${rooted(key)}/`.startsWith(`/${viewer.keys}/`)),
+  // The URL of any other name would lead to a different key.
+  canAddress: key => toText(key) !== null && !hasOddSegment(`${rooted(key)}/`),
 
   isDirectory: async (key, signal) => Boolean((await v2Read(key, "&limit=1", signal)).node?.dir),
 
@@ -254,8 +249,9 @@ async function elsewhere(space, key, signal) {
   if (isRedis(space)) return null;
   const other = space === "v2" ? "v3" : "v2";
   const names = other === "v2" ? [rooted(key)] : [rooted(key), rooted(key).slice(1)];
-  for (const name of names.filter(name => viewer[other] && keyspaces[other].mayRead(name))) {
-    if (await keyspaces[other].get(name, signal)) {
+  for (const name of viewer[other] ? names.filter(keyspaces[other].canAddress) : []) {
+    const { entries: [first] } = await keyspaces[other].page(name, "", 1, signal);
+    if (first?.key === name) {
       return [`Not in ${space}, but it exists in the ${other} keyspace: `, keyLink(other, name)];
     }
   }

@@ -82,13 +82,12 @@ function drawCommand(command) {
 function showRevert(prefix, { revision, time }) {
   const command = revertCommand(prefix, revision - 1n);
   const keys = prefix ? ["the keys that start with ", element("b", { class: "key" }, brief(prefix))] : element("b", {}, "all v3 keys");
-  const isReadable = viewer.ranges.some(([from, to]) => from <= prefix && prefixEnd(prefix) <= to);
   return showDialog("Revert a whole prefix", [
     element("p", {}, "This puts ", keys, ` back as they were before revision ${revision}${time ? `, at ${moment(time)}` : ""}:`),
     drawCommand(command),
     element("p", {}, "This only brings back those that have been deleted since:"),
     drawCommand(`${command} --deleted-only`),
-    !isReadable && warning("This user may not read all of these keys. Search for a longer prefix first."),
+    !readsWholly(prefix) && warning("This user may not read all of these keys. Search for a longer prefix first."),
     remark("Both show what they would do, and write only if you add --yes. They leave keys with leases alone. ",
       "Pass your login and certificates as for any gryadkactl command."),
   ]);

@@ -107,6 +107,7 @@ view("usage", "usage", (parameters, signal) => {
     const content = [
       element("div", { class: "bar" }, parents("usage", parameters),
         !isBusy && element("button", { "data-scan": "again" }, "Scan again")),
+      unlistedRedisKeys(parameters),
       scans.toSorted((one, other) => other.total.size - one.total.size).map(drawUsage),
       remark("Sizes are names plus current values; an empty v2 directory counts as a key. "
         + "Uncompacted v3 history and the store's own records take more space."),

@@ -1,14 +1,9 @@
 "use strict";
 // Writes one key, on the condition that it is still the version that the user saw.
 
-// Null if the viewer may write the key or, without one, some key. The node checks each write itself.
-function whyReadOnly(space, key) {
-  if (viewer.role === "read" || viewer.writable.length === 0) return "This user may only read.";
-  const isPermitted = key === undefined || keyspaces[space].mayRead(key) && (space !== "v3" || isWithin(viewer.writable, key));
-  if (!isPermitted) return viewer.isLimited ? "This user may not write this key." : `This is not a valid ${space} key.`;
-  if (space !== "v3" || viewer.v3Writes) return null;
-  return "To change v3 keys here, start this node with GRYADKA_DASHBOARD_WRITES=true.";
-}
+// Null if the listener accepts writes to a keyspace. Whether the user may write is left to the node.
+const whyReadOnly = space => space !== "v3" || viewer.v3Writes ? null
+  : "To change v3 keys here, start this node with GRYADKA_DASHBOARD_WRITES=true.";
 
 const hasSpace = space => viewer[isRedis(space) ? "redis" : space];
 
@@ -58,7 +53,8 @@ async function write(change) {
   } catch ({ status, told, message }) {
     const reasons = [message, told?.cause].filter(Boolean);
     const why = status === 403 && reasons.some(each => each.startsWith('Origin "')) ? REFUSED_ORIGIN : reasons.join(": ");
-    if (status < 500 && status !== 408 || told?.outcome === "failed") throw new Error(`Nothing was written: ${why}.`);
+    const hint = status === 403 && why !== REFUSED_ORIGIN && isRedis(change.space) ? ` ${REDIS_THROUGH_V2}` : "";
+    if (status < 500 && status !== 408 || told?.outcome === "failed") throw new Error(`Nothing was written: ${why}.${hint}`);
     const advice = "It is safe to try again, because each write checks the key's version.";
     throw Object.assign(new Error(`The write may or may not have taken effect: ${why}. ${advice}`), { isUnknown: true });
   }

@@ -2,17 +2,21 @@
 
 use super::*;
 
+const DENIED: &str = "etcdserver: permission denied";
+
 fn transaction(key: &str) -> String {
     json!({ "success": [{ "request_put": pair(key, "written") }] }).to_string()
 }
 
 fn a_reader_cannot_write(page: &Browser, node: &Node) {
     visit(page, "keys?in=v3&key=shop/b");
-    shows(page, "#detail", "This user may only read.");
+    click(page, "[name=delete]");
+    click(page, "#accept");
+    shows(page, "#question", &format!("Nothing was written: {DENIED}"));
+    click(page, "#decline");
     visit(page, "changes");
     shows(page, "#changes tbody", "created shop/b y");
     assert_eq!(count(page, "#changes tbody tr"), 1);
-    assert_eq!(count(page, "#create, [name=edit], [name=delete], [name=undo]"), 0);
     assert_eq!(node.send("ann:first", "POST", "18200/v3/kv/txn", &transaction("shop/b")).0, 403);
 }
 
@@ -26,7 +30,7 @@ fn a_writer_is_limited_and_audited(page: &Browser, node: &Node, audit_log: &Path
     click(page, "#create");
     page.fill("#name", "shopping/new");
     click(page, "#save");
-    shows(page, "#said", "This user may not write this key.");
+    shows(page, "#said", &format!("Nothing was written: {DENIED}"));
     page.fill("#name", "shop/new");
     commit(page, "#save", "Saved shop/new.");
     wait_until("the audit log has the write", || {
@@ -113,22 +117,30 @@ fn users_see_only_their_own_keys() {
         page.go(&format!("http://ann:first@{}:18200/", node.host));
         shows(&page, "#viewer", "to ann");
         wait_until(expected, || text(&page, "#list tbody") == expected);
-        a_reader_cannot_write(&page, node);
-        visit(&page, "keys?in=v3&key=shopping/b");
-        shows(&page, "#detail", "This user may not read this key.");
-        page.screenshot("limited-user");
+        assert_eq!(text(&page, "nav"), "Keys Changes Locks Leases Usage");
         click(&page, "#to-usage");
         shows(&page, "#usage", "v3 1 key, 7 B");
+        assert_eq!(complaints(&page), [""; 0], "listings ask only for what is readable");
+        a_reader_cannot_write(&page, node);
+        visit(&page, "keys?in=v3&key=shopping/b");
+        shows(&page, "#detail", &format!("The node rejected the request: {DENIED}"));
+        page.screenshot("limited-user");
+        let console = complaints(&page);
+        assert!(console.iter().all(|line| line.contains("status of 403")), "{console:?}");
     }
-    assert_eq!(complaints(&page), [""; 0]);
 
     let mut leased = pair("shopping/c", "z");
     leased["lease"] = etcd.v3("root:secret", "lease/grant", json!({ "TTL": 9000 }))["ID"].take();
     etcd.v3("root:secret", "kv/put", leased);
     click(&page, "#to-leases");
-    shows(&page, "#leases", "Listing leases needs read access to all leased keys.");
+    shows(&page, "#leases", &format!("The node rejected the listing: {DENIED}"));
 
     for (node, log) in [(&listed, "raftkvd.audit"), (&etcd, "gryadka-etcd.audit")] {
         a_writer_is_limited_and_audited(&page, node, &directory.path().join(log));
+        page.go(&format!("http://root:secret@{}:18200/#keys", node.host));
+        shows(&page, "#viewer", "to root");
+        shows(&page, "#list tbody", "v2 /shopping/a");
+        shows(&page, "#list tbody", "v3 shopping/b");
+        assert_eq!(text(&page, "nav"), "Cluster Keys Changes Locks Leases Usage Clients");
     }
 }

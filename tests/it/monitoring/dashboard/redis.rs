@@ -64,6 +64,46 @@ fn redis_keys_and_locks_have_their_own_names() {
     assert!(console.iter().all(is_expected), "{console:?}");
 }
 
+/// The user may use `shop:color` through the Redis API, but not through the v2 API.
+#[test]
+fn a_limited_user_learns_why_its_redis_keys_are_missing() {
+    let (address, directory) = (own_address(), tempfile::tempdir().unwrap());
+    let users = json!({
+        "ann": { "role": "read", "token": Token::of("first") },
+        "shop": { "role": "write", "keys": "shop", "token": Token::of("second") },
+    });
+    let users_file = directory.path().join("users.json");
+    std::fs::write(&users_file, users.to_string()).unwrap();
+    let mut file = file_at(&address, Protocol::Caspaxos, 1);
+    file["users"] = json!(users_file);
+    file["nodes"]["p1"]["listen"]["redis"] = format!("{address}:6379").into();
+    let client = ::redis::Client::open(format!("redis://shop:second@{address}:6379")).unwrap();
+    let cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
+    wait_until("the key is set", || {
+        let mut set = ::redis::cmd("SET");
+        set.arg("shop:color").arg("green");
+        client.get_connection().and_then(|mut it| set.exec(&mut it)).is_ok()
+    });
+    let url = |login: &str| {
+        let origin = cluster.admin_url(0).replace("//", &format!("//{login}@"));
+        format!("{origin}/#keys?in=redis&key=shop:color")
+    };
+
+    let page = Browser::open(&url("shop:second"));
+    shows(&page, "#list", "This page cannot list all of this user's Redis keys.");
+    shows(&page, "#detail", r#"The node rejected the request: this user may use "shop""#);
+    shows(&page, "#detail", "a Redis client may have access");
+    visit(&page, "keys?space=v2");
+    shows(&page, "#list", "No keys here.");
+    assert!(!text(&page, "#list").contains("Redis"));
+
+    page.go(&url("ann:first"));
+    shows(&page, "#detail pre", "green");
+    shows(&page, "#list tbody", "redis shop:color green");
+    assert!(!text(&page, "#list").contains("cannot list"));
+    assert_eq!(text(&page, "nav"), "Cluster Keys Locks Usage");
+}
+
 fn edit_strings(page: &Browser, redis: &mut ::redis::Connection) {
     let mut run = |line: &str| -> Option<String> {
         ::redis::Cmd::new().arg(Vec::from_iter(line.split(' '))).query(redis).unwrap()

@@ -1,0 +1,120 @@
+//! `GET /viewer`: who uses the dashboard, and where it can list keys for that user.
+//!
+//! The page has no rules about permissions. It sends each read and write of a key, and shows the
+//! rejection. But a listing must name what it covers, so this route proposes paths and ranges to the
+//! functions that check requests, and returns those that pass.
+
+use actix_web::http::header::CACHE_CONTROL;
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, web};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use requests::V3;
+use serde_json::{Map, Value, json};
+
+use super::page::accepts_writes;
+use crate::config::User;
+use crate::grpc::{is_within, ranges_within};
+use crate::http::api::members;
+use crate::http::routes::Route;
+use crate::http::{ClientState, access, root_access};
+
+/// The page offers a tab or a button for each of these.
+const OPTIONAL_PATHS: [&str; 3] = ["/nodes", "/clients", "/copies"];
+
+/// The entry of the users file that a request for the page was admitted as.
+pub(in crate::http) struct Viewer {
+    pub name: String,
+    pub user: User,
+}
+
+/// Who the caller is, and what this listener has.
+pub(in crate::http) async fn describe(
+    request: HttpRequest,
+    state: web::Data<ClientState>,
+) -> HttpResponse {
+    let extensions = request.extensions();
+    let (listed, login) = (extensions.get::<Viewer>(), extensions.get::<V3>());
+    let routes = request.app_data::<Vec<Route>>().map_or(&[][..], Vec::as_slice);
+    let caller = Caller { user: listed.map(|it| &it.user), login, routes };
+    let paths: Vec<&str> =
+        OPTIONAL_PATHS.into_iter().filter(|path| caller.may_get(path, None)).collect();
+    let etcd = state.etcd();
+    HttpResponse::Ok().insert_header((CACHE_CONTROL, "no-store")).json(json!({
+        "user": listed.map(|it| &it.name),
+        "role": listed.map(|it| it.user.role),
+        "keys": caller.keys(),
+        "etcdUser": login.map(|it| it.principal().name.to_string()),
+        "etcdRoles": login.and_then(permissions_by_role),
+        "redis": state.service.redis_address.is_some(),
+        "replacesEtcd": etcd.is_etcd,
+        "v2": !etcd.is_etcd || etcd.serves_v2,
+        "v3": state.service.v3().is_some() && state.service.has_keyspace(),
+        "v3Writes": accepts_writes(),
+        "clientUrl": members::client_urls(&state).get(&state.node),
+        "readablePaths": paths,
+        "readableDirectory": caller.readable_directory(),
+        "readableRanges": caller.readable_ranges(),
+    }))
+}
+
+/// From this member's own state, because the gateway would need a quorum.
+fn permissions_by_role(login: &V3) -> Option<Map<String, Value>> {
+    let auth = login.auth();
+    let roles = auth.account(&login.principal().name).ok()?.user.roles.iter();
+    let permissions = |name| auth.role(name).map_or(&[][..], |role| &role.key_permission);
+    Some(roles.map(|name| (name.clone(), json!(permissions(name)))).collect())
+}
+
+/// What limits a caller's requests. With neither a user nor a login, nothing does.
+struct Caller<'a> {
+    /// Its entry of the users file.
+    user: Option<&'a User>,
+    /// Its login, while etcd's authentication is enabled.
+    login: Option<&'a V3>,
+    routes: &'a [Route],
+}
+
+impl Caller<'_> {
+    fn keys(&self) -> Option<&str> {
+        self.user?.keys.as_deref()
+    }
+
+    /// `key` is the key or directory that the request would be about.
+    fn may_get(&self, path: &str, key: Option<&str>) -> bool {
+        let route = Route::find(self.routes, path);
+        self.user.is_none_or(|user| access::may_get(user, route, path, key))
+            && self.login.is_none_or(|login| root_access::may_get(login, route, path))
+    }
+
+    /// The highest v2 directory that it may list, with a slash at both ends.
+    fn readable_directory(&self) -> Option<String> {
+        let may_list = |directory: &str| self.may_get("/v2/keys/", Some(directory));
+        if may_list("") {
+            return Some("/".into());
+        }
+        self.keys().filter(|own| may_list(own)).map(|own| format!("/{own}/"))
+    }
+
+    /// The v3 ranges that it may read, as the gateway writes ranges. They may overlap.
+    fn readable_ranges(&self) -> Vec<Value> {
+        let mut ranges: Vec<(Vec<u8>, Vec<u8>)> = vec![(vec![0], vec![0])];
+        ranges.extend(self.keys().into_iter().flat_map(ranges_within));
+        if let Some(login) = self.login {
+            let auth = login.auth();
+            let account = auth.account(&login.principal().name).ok();
+            let names = account.into_iter().flat_map(|account| &account.user.roles);
+            for role in names.filter_map(|name| auth.role(name).ok()) {
+                let granted = role.key_permission.iter();
+                ranges.extend(granted.map(|it| (it.key.to_vec(), it.range_end.to_vec())));
+            }
+            let rights = auth.rights(login.principal()).ok();
+            ranges.retain(|(key, end)| rights.is_some_and(|it| it.check_read(key, end).is_ok()));
+        }
+        ranges.retain(|(key, end)| self.keys().is_none_or(|own| is_within(own, key, end)));
+        let encode = |(key, end): (Vec<u8>, Vec<u8>)| {
+            let (key, end) = (STANDARD.encode(key), STANDARD.encode(end));
+            json!({ "key": key, "range_end": end })
+        };
+        ranges.into_iter().map(encode).collect()
+    }
+}
