@@ -20,7 +20,7 @@ function facts(entry, json, times) {
     size: bytes(entry.value.length), created: `${counter} ${entry.created}`,
     modified: `${counter} ${entry.modified}`, version: entry.version,
     lease: entry.lease && leaseLink(entry.lease), "expires in": expiry(entry, times),
-    lock: lock && link(brief(lock), "locks", { space: entry.space, prefix: lock }),
+    [isWellKnown(entry) ? "lock" : "possible lock"]: lock && link(brief(lock), "locks", { space: entry.space, prefix: lock }),
   };
   return element("dl", { "data-id": "facts" }, Object.entries(all).filter(([, value]) => value)
     .map(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]));

@@ -26,7 +26,7 @@ function baseDraftOn(seen, action = seen ? "Save" : "Create") {
   fill($("about"),
     seen?.lease && remark(`The key keeps its lease, ${seen.lease}.`),
     seen?.ttl != null && remark("The key keeps its TTL, unless you enter another, or 0 for none."),
-    seen && lockName(seen) && warning("This key may be a lock, whose holder may rely on its value."),
+    seen && mayBeLock(seen) && warning("This key may be a lock, whose holder may rely on its value."),
     draft.isNew && viewer.v3 && whyReadOnly("v3") && remark(whyReadOnly("v3")));
 }
 

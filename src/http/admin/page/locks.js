@@ -1,5 +1,6 @@
 "use strict";
-// The Locks and Leases tabs. The store has no list of locks, so they are recognized by their keys.
+// The Locks and Leases tabs. The store has no list of locks, and any key that expires may be one.
+// The forms of well-known locks decide only how a key is grouped and described.
 
 const SHOWN_LOCKS = 20;
 const SHOWN_CONTENDERS = 10;
@@ -20,12 +21,16 @@ function claimant({ ttl, value }) {
   }
 }
 
-// The lock that an entry holds or waits for. In v3, each contender puts NAME/LEASE.
+const mayBeLock = ({ lease, ttl, isDirectory }) => !isDirectory && (Boolean(lease) || ttl != null);
+
+// In etcd's locks and elections, each contender puts NAME/LEASE.
+const isContender = ({ key, lease }) => Boolean(lease) && key.endsWith(`/${lease}`);
+const isWellKnown = entry => isContender(entry) || entry.space === "v2" && claimant(entry) !== null;
+
+// The lock that an entry may hold or wait for.
 function lockName(entry) {
-  const { space, key, lease } = entry;
-  if (isRedis(space)) return entry.ttl == null ? null : key;
-  if (space === "v2") return claimant(entry) === null ? null : key;
-  return lease && key.endsWith(`/${lease}`) ? key.slice(0, -lease.length) : null;
+  if (isContender(entry)) return entry.key.slice(0, -entry.lease.length);
+  return mayBeLock(entry) ? entry.key : null;
 }
 
 // etcd's locks have no value, and `gryadkactl v3 lock` names its process.
@@ -34,13 +39,15 @@ const isProclamation = ({ value }) => !/^(pid \d+ on \S*)?$/.test(value);
 // Passes over a keyspace again and again, a page at a time, and counts each lock's contenders.
 class LockSearch {
   names = new Map();
+  // The names that have a well-known form. In v3, these are queues, and the others are single keys.
+  wellKnown = new Set();
   // The names whose contenders were seen to have values: elections and service registrations.
   valued = new Set();
   isFirstPass = true;
   isPartial = false;
   searched = 0;
   after = "";
-  // A later pass over v3 asks only for keys that were created since the previous one began.
+  // A later pass over v3 asks only for keys that were written since the previous one began.
   since = 0n;
   began = 0n;
   // When this pass began, and when the last complete one did.
@@ -55,8 +62,10 @@ class LockSearch {
     if (!this.after) this.passTime = Date.now();
     const { entries, next } = await (this.space === "v3" ? this.v3Page(signal)
       : keyspaces[this.space].page(this.prefix, this.after, SEARCH_PAGE_KEYS, signal));
-    for (const name of entries.map(lockName).filter(Boolean)) {
-      this.names.set(name, this.space === "v3" ? (this.names.get(name) ?? 0) + 1 : 1);
+    for (const entry of entries.filter(lockName)) {
+      const name = lockName(entry);
+      if (isWellKnown(entry)) this.wellKnown.add(name);
+      this.names.set(name, isContender(entry) ? (this.names.get(name) ?? 0) + 1 : 1);
     }
     this.searched += entries.length;
     this.after = next;
@@ -69,7 +78,7 @@ class LockSearch {
   async v3Page(signal) {
     const entries = [];
     for (const [from, to] of readable(this.prefix, this.after)) {
-      const request = { ...span(from, to), keys_only: true, limit: SEARCH_PAGE_KEYS, min_create_revision: this.since + 1n };
+      const request = { ...span(from, to), keys_only: true, limit: SEARCH_PAGE_KEYS, min_mod_revision: this.since + 1n };
       const found = await range(request, signal);
       this.began ||= found.revision;
       entries.push(...found.entries);
@@ -80,13 +89,16 @@ class LockSearch {
 
   // The contenders in order, of which the first is the holder, and their number.
   async read(name, signal) {
-    const queue = await (this.space === "v3" ? v3Queue(name, signal) : v2Queue(this.space, name, signal));
+    const isQueue = this.space === "v3" && this.wellKnown.has(name);
+    const queue = await (isQueue ? v3Queue(name, signal) : singleKey(this.space, name, signal));
     if (queue.count > 0) this.names.set(name, queue.count);
     else this.names.delete(name);
-    const hasValues = this.space === "v3" && queue.count > 0 && queue.entries.some(isProclamation);
+    if (queue.count > 0 && (isQueue || isWellKnown(queue.entries[0]))) this.wellKnown.add(name);
+    else this.wellKnown.delete(name);
+    const hasValues = isQueue && queue.count > 0 && queue.entries.some(isProclamation);
     if (hasValues) this.valued.add(name);
     else this.valued.delete(name);
-    return { space: this.space, name, hasValues, ...queue };
+    return { space: this.space, name, hasValues, isKnown: this.wellKnown.has(name), ...queue };
   }
 }
 
@@ -96,19 +108,19 @@ async function v3Queue(name, signal) {
   return range({ ...span(name, prefixEnd(name)), sort_target: "CREATE", sort_order: "ASCEND", limit: SHOWN_CONTENDERS }, signal);
 }
 
-async function v2Queue(space, name, signal) {
+async function singleKey(space, name, signal) {
   const entry = await keyspaces[space].get(name, signal);
-  return entry && lockName(entry) ? { entries: [entry], count: 1 } : { count: 0 };
+  return entry && mayBeLock(entry) ? { entries: [entry], count: 1 } : { count: 0 };
 }
 
-function drawLock({ space, name, entries, count, hasValues }, times) {
-  const kind = space === "v2" ? "gryadkactl lock or election; waiters are not recorded"
-    : isRedis(space) ? "key with a TTL: a lock, or else a counter or a cached value"
+function drawLock({ space, name, entries, count, hasValues, isKnown }, times) {
+  const kind = !isKnown ? `key with a ${space === "v3" ? "lease" : "TTL"}: a lock, or else a value that expires`
+    : space === "v2" ? "gryadkactl lock or election; waiters are not recorded"
     : hasValues ? `election or service registration, ${counted(count, "key")}` : `lock, ${number(count - 1)} waiting`;
   const rows = entries.map((entry, at) => [
     at === 0 ? element("b", { class: "good" }, hasValues ? "oldest (leader)" : "holder")
       : `${hasValues ? "next" : "waiter"} ${at}`,
-    keyLink(space, entry.key, brief(space === "v2" ? claimant(entry) || entry.key : entry.value || entry.key)),
+    keyLink(space, entry.key, brief((space === "v2" ? claimant(entry) ?? entry.value : entry.value) || entry.key)),
     entry.lease ? leaseLink(entry.lease) : "", isRedis(space) ? "" : String(entry.created), expiry(entry, times),
   ]);
   const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };
@@ -121,7 +133,7 @@ function drawLock({ space, name, entries, count, hasValues }, times) {
 view("locks", "locks", (parameters, signal) => {
   const searches = spacesOf(parameters).map(space => new LockSearch(space, parameters.prefix ?? ""));
   const known = () => searches.flatMap(search => [...search.names].map(([name, count]) =>
-    ({ search, space: search.space, name, count, hasValues: search.valued.has(name) })));
+    ({ search, space: search.space, name, count, hasValues: search.valued.has(name), isKnown: search.wellKnown.has(name) })));
   const isSearching = () => searches.some(({ isFirstPass }) => isFirstPass);
   return async () => {
     const until = Date.now() + 1000;
@@ -129,7 +141,7 @@ view("locks", "locks", (parameters, signal) => {
       do await search.step(signal); while (search.isFirstPass && Date.now() < until);
     }
     // Locks come first, then longer queues. A name counts as a lock until it has been read.
-    const seemsCached = ({ space, name }) => isRedis(space) && !/lock|mutex|leader/i.test(name);
+    const seemsCached = ({ isKnown, name }) => !isKnown && !/lock|mutex|leader/i.test(name);
     const order = (one, other) => seemsCached(one) - seemsCached(other) ||
       one.hasValues - other.hasValues || other.count - one.count || (one.name < other.name ? -1 : 1);
     const chosen = known().sort(order).slice(0, SHOWN_LOCKS);

@@ -4,7 +4,7 @@
 const CHANGED_MEANWHILE = "The key has changed in the meantime. This is its current state.";
 
 function lockWarning(entry) {
-  return lockName(entry) !== null && warning(`This key ${isRedis(entry.space) ? "has a TTL, so it may be" : "is part of"} a lock. `,
+  return mayBeLock(entry) && warning(`This key has a ${entry.lease ? "lease" : "TTL"}, so it may be a lock. `,
     "Its holder will not know that it was deleted, and may keep working while another client takes the lock.");
 }
 
