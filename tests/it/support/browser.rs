@@ -120,6 +120,13 @@ impl Browser {
         self.command("url", &json!({ "url": url }));
     }
 
+    /// Gives the page the screen of a small phone, which is narrower than a window can be.
+    pub fn emulate_phone(&self) {
+        let screen = json!({ "width": 320, "height": 640, "deviceScaleFactor": 1, "mobile": true });
+        let command = json!({ "cmd": "Emulation.setDeviceMetricsOverride", "params": screen });
+        self.command("goog/cdp/execute", &command);
+    }
+
     /// Saves `NAME.png` in the directory that `SCREENSHOTS` names, if that is set.
     pub fn screenshot(&self, name: &str) {
         let Some(directory) = std::env::var_os("SCREENSHOTS") else { return };

@@ -66,6 +66,13 @@ function showConflict({ seen, value }, current) {
   $("said").scrollIntoView({ block: "nearest" });
 }
 
+// Resolves to false if the text would replace JSON with something else, and the user declines that.
+async function confirmFormat({ seen, value }) {
+  if (!seen || !parsedJson(seen.value) || isJson(value)) return true;
+  const why = warning("The stored value is JSON, but your text is not valid JSON. Applications may fail to read it.");
+  return showDialog("Save invalid JSON?", why, "Save anyway", "danger");
+}
+
 async function saveDraft() {
   const [space, name] = [$("target").value, strictlyUnescaped($("name").value)];
   const key = space === "v2" ? rooted(name) : name;
@@ -73,6 +80,7 @@ async function saveDraft() {
   if (!keyspaces[space].canAddress(key)) throw new Error(`This is not a valid ${space} key.`);
   const ttl = $("ttl").value === "" ? null : $("ttl").valueAsNumber;
   const change = { space, key, seen: draft.seen, value: draftValue(), ttl };
+  if (!await confirmFormat(change)) return;
   if (!await write(change)) return showConflict(change, await keyspaces[space].get(key));
   $("editor").close();
   showWritten(`Saved ${brief(key)}.`, { in: space, key });

@@ -120,7 +120,7 @@ function drawLock({ space, name, entries, count, hasValues, isKnown }, times) {
   const rows = entries.map((entry, at) => [
     at === 0 ? element("b", { class: "good" }, hasValues ? "oldest (leader)" : "holder")
       : `${hasValues ? "next" : "waiter"} ${at}`,
-    keyLink(space, entry.key, brief((space === "v2" ? claimant(entry) ?? entry.value : entry.value) || entry.key)),
+    keyLink(space, entry.key, oneLine((space === "v2" ? claimant(entry) ?? entry.value : entry.value) || entry.key, 200)),
     entry.lease ? leaseLink(entry.lease) : "", isRedis(space) ? "" : String(entry.created), expiry(entry, times),
   ]);
   const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };

@@ -40,6 +40,15 @@ function parsedJson(value) {
   }
 }
 
+function isJson(value) {
+  try {
+    JSON.parse(toText(value) ?? "");
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 // Yields [text, style] for the tokens of valid JSON and for new white space between them.
 function* indented(value) {
   const tokens = /("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?|([[{]\s*[\]}])|[[\]{},]|[^\s[\]{},]+/g;
@@ -92,7 +101,14 @@ function kubernetesName(value, json) {
 
 // ---- Elements ----
 
-const preview = value => kubernetesName(value, parsedJson(value)) ?? brief(value, 80);
+// The start of a value. Text has an arrow for each line break, and binary data keeps its escapes.
+function oneLine(value, most) {
+  const start = cut(value, most);
+  if (toText(start) === null || start.includes("\0")) return brief(value, most);
+  return start.replaceAll("\t", " ").split(/\r?\n/).map(escaped).join("↵") + (value.length > most ? "…" : "");
+}
+
+const preview = value => kubernetesName(value, parsedJson(value)) ?? oneLine(value, 80);
 
 // It can be scrolled by keyboard.
 const block = (children, style) => element("pre", { tabindex: "0", class: style }, children);

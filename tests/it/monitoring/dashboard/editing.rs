@@ -6,6 +6,7 @@ pub fn check(page: &Browser, node: &Node) {
     create_and_delete_by_keyboard(page, node);
     keep_untouched_bytes(page, node);
     keep_the_text_after_a_conflict(page, node);
+    ask_before_breaking_json(page, node);
     keep_the_lease(page, node);
     report_an_unknown_outcome(page, node);
     explain_a_refused_address(page, node);
@@ -82,6 +83,30 @@ fn keep_the_text_after_a_conflict(page: &Browser, node: &Node) {
     assert_eq!(node.value("/shared").unwrap(), b"their text");
     commit(page, "#save", "Saved");
     assert_eq!(node.value("/shared").unwrap(), b"my text");
+}
+
+fn ask_before_breaking_json(page: &Browser, node: &Node) {
+    let (valid, broken) = (r#"{"a":1}"#, r#"{"a":1,}"#);
+    let save_over = |stored: &str, typed: &str| {
+        node.put("/settings", stored);
+        edit(page, "v3", "/settings");
+        page.fill("#value", typed);
+        click(page, "#save");
+    };
+    save_over(valid, broken);
+    shows(page, "#question", "Save invalid JSON?");
+    click(page, "#decline");
+    assert_eq!(draft(page), broken);
+    assert_eq!(node.value("/settings").unwrap(), valid.as_bytes());
+    click(page, "#save");
+    commit(page, "#accept", "Saved");
+    assert_eq!(node.value("/settings").unwrap(), broken.as_bytes());
+
+    for (stored, typed) in [(valid, "[2]"), (valid, "null"), (broken, "{"), ("5", "five")] {
+        save_over(stored, typed);
+        notifies(page, "Saved");
+        assert_eq!(node.value("/settings").unwrap(), typed.as_bytes());
+    }
 }
 
 fn keep_the_lease(page: &Browser, node: &Node) {

@@ -6,6 +6,7 @@ pub fn check(page: &Browser, node: &Node) {
     browse_folders(page, node);
     show_json(page, node);
     name_kubernetes_objects(page, node);
+    preview_line_breaks(page, node);
     bound_comparisons(page);
 }
 
@@ -59,6 +60,30 @@ fn name_kubernetes_objects(page: &Browser, node: &Node) {
     for preview in ["a Pod shop/web", "b Widget w", r"c k8s\x00\x0A\xFF\xFF"] {
         shows(page, "#list tbody", preview);
     }
+}
+
+fn preview_line_breaks(page: &Browser, node: &Node) {
+    node.put("/lines/binary", b"\xff\n");
+    node.put("/lines/text", "one\n\ttwo\r\n\\x0A");
+    visit(page, "keys?prefix=/lines/");
+    shows(page, "#list tbody", r"/lines/binary \xFF\x0A");
+    shows(page, "#list tbody", r"/lines/text one↵ two↵\\x0A");
+}
+
+#[test]
+fn headings_stay_whole_on_a_phone() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::raftkvd(directory.path(), WRITES);
+    node.put("/color", "green");
+    node.put("/color", "blue");
+    let page = Browser::open(&format!("http://{}:18200/#keys?in=v3&key=/color", node.host));
+    page.emulate_phone();
+    shows(&page, "#detail tbody", "Restore");
+    let lines = "const words = document.createRange();
+                 words.selectNodeContents(document.querySelector('#detail th.revision'));
+                 return words.getClientRects().length";
+    assert_eq!(page.run(lines), 1);
+    assert_eq!(page.run("return document.documentElement.scrollWidth <= 320"), true);
 }
 
 fn bound_comparisons(page: &Browser) {
