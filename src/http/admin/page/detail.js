@@ -142,6 +142,8 @@ view("keys", "detail", (parameters, signal) => {
   return () => draw().catch(async error => {
     if (error.status !== 403) throw error;
     const hint = isRedis(space) ? REDIS_THROUGH_V2 : await elsewhere(space, key, signal);
-    return { content: [title(), warning(`The node rejected the request: ${error.message}.`), hint && warning(hint)], isFinal: true };
+    // The v2 API has one message for all such errors, and gives the reason as the cause.
+    const why = error.told?.cause ?? error.message;
+    return { content: [title(), warning(`The node rejected the request: ${why}.`), hint && warning(hint)], isFinal: true };
   });
 }, ["revision", "base", "until", "as"]);

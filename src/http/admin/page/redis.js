@@ -70,13 +70,15 @@ keyspaces.v2 = {
 
 const REDIS_THROUGH_V2 = "The dashboard reaches Redis keys through the v2 API, so a Redis client may have access to more of them.";
 
+/** @param {{ readableDirectory: string | null }} user */
+const listsRedis = ({ readableDirectory }) => readableDirectory !== null && REDIS_ROOT.startsWith(readableDirectory);
+
 /**
  * Explains a listing that cannot cover all Redis keys.
  * @param {{ space?: string }} parameters
  */
 function unlistedRedisKeys({ space }) {
-  const home = viewer.readableDirectory;
-  const isPartial = viewer.redis && (!space || isRedis(space)) && !(home && REDIS_ROOT.startsWith(home));
+  const isPartial = viewer.redis && (!space || isRedis(space)) && !listsRedis(viewer);
   return isPartial && warning("This page cannot list all of this user's Redis keys. ", REDIS_THROUGH_V2);
 }
 

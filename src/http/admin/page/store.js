@@ -69,7 +69,7 @@ async function readViewer() {
   const found = await ask("viewer");
   const ranges = found.readableRanges.map(bounds);
   found.readableDirectory &&= fromText(found.readableDirectory);
-  if (found.redis) Object.assign(found, await usedDatabases());
+  if (found.redis && listsRedis(found)) Object.assign(found, await usedDatabases());
   found.ranges = [];
   for (const [from, to] of ranges.sort(([one], [other]) => one < other ? -1 : 1)) {
     const last = found.ranges.at(-1);
