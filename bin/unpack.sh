@@ -90,6 +90,7 @@ provide_test_programs() {
     etcd:etcd-server etcdctl:etcd-client prometheus:prometheus promtool:prometheus \
     ssh:openssh-client ssh-keygen:openssh-client sshd:openssh-server \
     chromium:chromium chromedriver:chromium-driver ip:iproute2 \
+    certutil:libnss3-tools pk12util:libnss3-tools \
     iptables:iptables iptables-restore:iptables \
     kill:procps pgrep:procps pkill:procps ps:procps strace:strace wrk:wrk curl:curl \
     python3:python3 openssl:openssl xz:xz-utils faketime:faketime mount:mount

@@ -130,7 +130,8 @@ def purge(lab: Lab, host: int, kept: str) -> None:
 
 def etcd_guide(lab: Lab) -> None:
     # The guide names a revision, so nobody else may write yet.
-    printed = follow(lab, GUIDE, r"\d")
+    # The later steps need a browser, and tests/it/monitoring/dashboard/guide.rs follows them.
+    printed = follow(lab, GUIDE, "[1-5]")
     assert printed.endswith("/app/color\nblue"), printed
     get = "etcdctl get --print-value-only"
     with writing(lab, "gryadka-etcd", ETCD_SHELL + AS_APP, "etcdctl put", get):

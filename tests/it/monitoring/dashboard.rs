@@ -3,6 +3,7 @@
 mod access;
 mod changes;
 mod editing;
+mod guide;
 mod locks;
 mod redis;
 mod scale;

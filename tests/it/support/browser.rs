@@ -17,7 +17,7 @@ use super::{get, request, require, start, wait_until};
 /// What a reference to an element is called (WebDriver, 12.1).
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
-/// The one browser of this process. Starting it takes longer than most tests use it.
+/// The browser that the tests of this process share. Starting it takes longer than most tests use it.
 static CHROMIUM: OnceLock<Mutex<Chromium>> = OnceLock::new();
 
 struct Chromium {
@@ -27,29 +27,38 @@ struct Chromium {
     first_window: Value,
     /// The lines on the consoles of all windows that no test has taken yet.
     console: Vec<String>,
-    /// A static is never dropped, so these end when this process does.
+    /// A static is never dropped, so those of the shared browser end when this process does.
     _driver: Process,
     _cleaner: Child,
 }
 
 impl Chromium {
     /// A session has one current window, so the tests take turns for each command.
-    fn lock() -> MutexGuard<'static, Chromium> {
-        let chromium = CHROMIUM.get_or_init(|| Mutex::new(Chromium::start()));
+    fn lock(own: Option<&Mutex<Chromium>>) -> MutexGuard<'_, Chromium> {
+        let start = || Mutex::new(Chromium::start(&super::directory().keep(), None));
+        let chromium = own.unwrap_or_else(|| CHROMIUM.get_or_init(start));
         // One failed test must not fail the others.
         chromium.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn start() -> Chromium {
+    /// `profile` is removed afterwards. With a `certified_site`, it is also the home directory, and
+    /// the browser gives that site its client certificate without asking.
+    fn start(profile: &Path, certified_site: Option<&str>) -> Chromium {
         let (driver, binary) = (require("chromedriver"), require("chromium"));
-        let profile = super::directory().keep();
         let mut cleaner = Command::new("/bin/sh");
-        cleaner.args(["-c", r#"read _; sleep 1; rm -rf "$0""#]).arg(&profile).process_group(0);
+        cleaner.args(["-c", r#"read _; sleep 1; rm -rf "$0""#]).arg(profile).process_group(0);
         cleaner.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let cleaner = cleaner.spawn().expect("a shell");
         let mut command = ends_with_stdin(driver);
         // Browsers leave files where temporary ones are.
-        command.arg("--port=0").env("TMPDIR", &profile);
+        command.arg("--port=0").env("TMPDIR", profile);
+        let mut preferences = json!({});
+        if let Some(site) = certified_site {
+            command.env("HOME", profile).env_remove("XDG_DATA_HOME");
+            let choices =
+                &mut preferences["profile.content_settings.exceptions.auto_select_certificate"];
+            choices[format!("{site},*")] = json!({ "setting": { "filters": [{}] } });
+        }
         let driver = start(command, &profile.join("driver.log"));
         let mut port = None;
         wait_until("the browser's driver listens", || {
@@ -66,10 +75,11 @@ impl Chromium {
             "--disable-gpu",
             "--disable-background-networking",
             "--disable-component-update",
+            "--no-proxy-server",
             &directory,
         ];
         let wanted = json!({ "capabilities": { "alwaysMatch": {
-            "goog:chromeOptions": { "args": arguments, "binary": binary },
+            "goog:chromeOptions": { "args": arguments, "binary": binary, "prefs": preferences },
             "goog:loggingPrefs": { "browser": "ALL" },
         } } });
         let id = ask("POST", &sessions, &wanted)["sessionId"].clone();
@@ -92,24 +102,36 @@ pub struct Browser {
     window: Value,
     /// The hosts of the pages that it has opened. Each test has addresses of its own.
     hosts: Mutex<Vec<Option<String>>>,
+    /// `None` for a window of the shared browser.
+    own: Option<Mutex<Chromium>>,
 }
 
 impl Browser {
     /// Opens a page.
     pub fn open(url: &str) -> Browser {
+        Browser::open_in(None, url)
+    }
+
+    /// Opens a site in a browser of its own, which uses the authorities and the client certificate
+    /// that have been imported in the directory `home`. The directory is removed afterwards.
+    pub fn open_with_certificate(site: &str, home: &Path) -> Browser {
+        Browser::open_in(Some(Mutex::new(Chromium::start(home, Some(site)))), site)
+    }
+
+    fn open_in(own: Option<Mutex<Chromium>>, url: &str) -> Browser {
         let window = {
-            let chromium = Chromium::lock();
+            let chromium = Chromium::lock(own.as_ref());
             chromium.switch_to(&chromium.first_window);
             chromium.command("window/new", &json!({ "type": "window" }))["handle"].take()
         };
-        let browser = Browser { window, hosts: Mutex::default() };
+        let browser = Browser { window, hosts: Mutex::default(), own };
         browser.command("window/rect", &json!({ "width": 1280, "height": 1000 }));
         browser.go(url);
         browser
     }
 
-    fn focus(&self) -> MutexGuard<'static, Chromium> {
-        let chromium = Chromium::lock();
+    fn focus(&self) -> MutexGuard<'_, Chromium> {
+        let chromium = Chromium::lock(self.own.as_ref());
         chromium.switch_to(&self.window);
         chromium
     }
@@ -200,7 +222,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        let chromium = Chromium::lock();
+        let chromium = Chromium::lock(self.own.as_ref());
         let (url, window) =
             (format!("{}/window", chromium.session), json!({ "handle": self.window }));
         let switched =
