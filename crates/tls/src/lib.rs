@@ -25,6 +25,7 @@ mod provider;
 mod shared;
 mod signer;
 mod stand_in;
+mod system;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
@@ -59,6 +60,8 @@ use pem_file::Stamp;
 #[doc(hidden)]
 pub use policy::{ClientCertificates, Policy, Versions};
 use shared::{Shared, UNPOISONED};
+#[doc(hidden)]
+pub use system::system_bundle;
 pub use validation::Purpose;
 
 /// The certificates of a process. Clones share them.

@@ -1,6 +1,5 @@
 //! etcd's TLS settings, for the client side and for the peer side.
 
-use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -9,14 +8,6 @@ use log::Level;
 
 use crate::addresses::Url;
 use crate::given::{Given, Note, invalid};
-
-/// Where Linux distributions keep the CAs that Go trusts by default.
-const SYSTEM_BUNDLES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
@@ -184,8 +175,6 @@ impl Certificates {
 }
 
 fn system_bundle() -> Result<PathBuf, String> {
-    let named = env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let found = named.or_else(|| SYSTEM_BUNDLES.iter().map(PathBuf::from).find(|it| it.exists()));
     let why = "this system has no CA bundle; set --trusted-ca-file or --peer-trusted-ca-file";
-    found.ok_or_else(|| why.to_owned())
+    tls::system_bundle().ok_or_else(|| why.to_owned())
 }
