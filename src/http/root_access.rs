@@ -24,6 +24,8 @@ use crate::tls::Caller;
 
 const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a user with the role \
                             root. TOKEN is NAME:PASSWORD, or the result of a v3 login.";
+const WRONG_LOGIN: &str = "The name, password or token is wrong, or the token has expired. TOKEN is \
+                           NAME:PASSWORD, or the result of a v3 login.";
 
 /// What [`require_root`] needs. Only a replica's listeners for clients have one.
 pub(crate) struct Gate {
@@ -134,6 +136,7 @@ fn rejection(error: Error) -> ApiError {
         }
         Error::TooManyRequests => Refusal::Overloaded.into(),
         error if error.code() == Code::FailedPrecondition => ApiError::Forbidden(error.to_string()),
+        Error::AuthFailed | Error::InvalidAuthToken => ApiError::Unauthorized(WRONG_LOGIN),
         _ => ApiError::Unauthorized(UNAUTHORIZED),
     }
 }

@@ -9,8 +9,9 @@ use actix_web::dev::HttpServiceFactory;
 use actix_web::guard::{Options, Post, fn_guard};
 use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
-use actix_web::{FromRequest, Handler, HttpResponse, Resource, Responder, web};
+use actix_web::{FromRequest, Handler, HttpRequest, HttpResponse, Resource, Responder, web};
 
+use super::ClientState;
 use super::admin::{
     acceptors, backup, chaos, clients, configuration, copies, load, page, restore, upgrade, viewer,
 };
@@ -59,7 +60,7 @@ const READY_CHECK: Route =
     open("/readyz/{check}", |config, path| add(config, probed(path, probes::one)));
 const LIVE_CHECK: Route =
     open("/livez/{check}", |config, path| add(config, probed(path, probes::one)));
-const VERSION: Route = open("/version", |config, path| add(config, probed(path, health::version)));
+const VERSION: Route = open("/version", |config, path| add(config, probed(path, version)));
 
 // The dashboard.
 const NODES: Route =
@@ -188,6 +189,18 @@ const fn keys(
 /// What everybody may read.
 const fn open(path: &'static str, add: fn(&mut web::ServiceConfig, &'static str)) -> Route {
     Route { path, read: None, put: Admin, other: Admin, add }
+}
+
+/// Also names the kind of listener, so that tools can explain a wrong address.
+async fn version(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let routes = request.app_data::<Vec<Route>>().map_or(&[][..], Vec::as_slice);
+    let has = |path: &str| routes.iter().any(|route| route.path == path);
+    let listener = match (has("/debug"), has(VIEWER.path)) {
+        (true, _) => "admin",
+        (false, true) => "dashboard",
+        (false, false) => "client",
+    };
+    health::version(state, listener)
 }
 
 fn add(config: &mut web::ServiceConfig, resource: impl HttpServiceFactory + 'static) {

@@ -106,7 +106,7 @@ pub async fn live() -> HttpResponse {
 }
 
 /// `GET /version`.
-pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
+pub fn version(state: web::Data<ClientState>, listener: &str) -> HttpResponse {
     let (server, cluster) = etcd_versions(&state);
     let mut shown = json!({
         "etcdserver": server,
@@ -117,6 +117,7 @@ pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
         "clusterId": state.cluster_id.get(),
         "node": state.node,
         "protocol": state.protocol,
+        "listener": listener,
         "pid": std::process::id(),
     });
     if state.service.v3().is_some() {
