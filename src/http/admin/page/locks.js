@@ -7,6 +7,8 @@ const SHOWN_CONTENDERS = 10;
 const SEARCH_PAGE_KEYS = 5000;
 // The search for locks ends after this many keys of each keyspace.
 const SEARCHED_KEYS = 500000;
+// A store may have any number of values that expire, so only this many of their names are kept.
+const KEPT_NAMES = 5000;
 const PAGE_LEASES = 25;
 const SHOWN_LEASE_KEYS = 200;
 
@@ -22,6 +24,8 @@ function claimant({ ttl, value }) {
 }
 
 const mayBeLock = ({ lease, ttl, isDirectory }) => !isDirectory && (Boolean(lease) || ttl != null);
+
+const isNamedLikeLock = name => /lock|mutex|leader/i.test(name);
 
 // In etcd's locks and elections, each contender puts NAME/LEASE.
 const isContender = ({ key, lease }) => Boolean(lease) && key.endsWith(`/${lease}`);
@@ -45,6 +49,8 @@ class LockSearch {
   valued = new Set();
   isFirstPass = true;
   isPartial = false;
+  // Whether names were left out for lack of room.
+  isCrowded = false;
   searched = 0;
   after = "";
   // A later pass over v3 asks only for keys that were written since the previous one began.
@@ -65,6 +71,10 @@ class LockSearch {
     for (const entry of entries.filter(lockName)) {
       const name = lockName(entry);
       if (isWellKnown(entry)) this.wellKnown.add(name);
+      else if (this.names.size >= KEPT_NAMES && !this.names.has(name) && !isNamedLikeLock(name)) {
+        this.isCrowded = true;
+        continue;
+      }
       this.names.set(name, isContender(entry) ? (this.names.get(name) ?? 0) + 1 : 1);
     }
     this.searched += entries.length;
@@ -141,7 +151,7 @@ view("locks", "locks", (parameters, signal) => {
       do await search.step(signal); while (search.isFirstPass && Date.now() < until);
     }
     // Locks come first, then longer queues. A name counts as a lock until it has been read.
-    const seemsCached = ({ isKnown, name }) => !isKnown && !/lock|mutex|leader/i.test(name);
+    const seemsCached = ({ isKnown, name }) => !isKnown && !isNamedLikeLock(name);
     const order = (one, other) => seemsCached(one) - seemsCached(other) ||
       one.hasValues - other.hasValues || other.count - one.count || (one.name < other.name ? -1 : 1);
     const chosen = known().sort(order).slice(0, SHOWN_LOCKS);
@@ -159,7 +169,8 @@ view("locks", "locks", (parameters, signal) => {
       Date.now() - covered > STALE_MS
         && warning(`Locks taken since ${clock(covered)} may be missing. A longer prefix makes the search faster.`),
       locks.map(lock => drawLock(lock, times)),
-      hidden > 0 && warning(`Up to ${number(hidden)} more locks are not shown. Enter a longer prefix.`),
+      searches.some(({ isCrowded }) => isCrowded) ? warning("Many more keys expire, and may be locks. Enter a longer prefix.")
+        : hidden > 0 && warning(`Up to ${number(hidden)} more locks are not shown. Enter a longer prefix.`),
       locks.length + hidden === 0 && !isSearching() && remark("No locks or elections found."),
     ];
     // Released locks, or names that turned out not to be locks, have taken the places of others.

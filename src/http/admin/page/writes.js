@@ -9,7 +9,7 @@ const hasSpace = space => viewer[isRedis(space) ? "redis" : space];
 
 // The recommended ones come first.
 const writableSpaces = () => ["v3", ...Object.keys(keyspaces).filter(isRedis), "v2"]
-  .filter(space => hasSpace(space) && !whyReadOnly(space));
+  .filter(space => hasSpace(space) && !whyReadOnly(space) && (space === "v3" || viewer.readableDirectory));
 
 async function writeV3({ key: name, seen, value }) {
   const key = btoa(name);
