@@ -66,7 +66,7 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
 
 fn said(output: &Output) -> String {
     let both = [&output.stdout[..], &output.stderr[..]].concat();
-    String::from_utf8_lossy(&both).into_owned()
+    crate::support::without_cluster_name(&String::from_utf8_lossy(&both))
 }
 
 #[test]

@@ -315,7 +315,7 @@ fn what_is_unsafe_is_refused_with_the_remedy() {
     let members = Members::start();
     let refused = |members: &Members, words: &[&str], code: i32, needle: &str| {
         let output = members.run(words);
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        let said = crate::support::without_cluster_name(&String::from_utf8_lossy(&output.stderr));
         assert_eq!(output.status.code(), Some(code), "{words:?}: {said}");
         assert!(said.contains(needle) && said.trim_end().lines().count() == 1, "{words:?}: {said}");
     };

@@ -41,7 +41,8 @@ fn the_page_of_gryadkactl_is_current() {
             code.iter().any(|span| begins(span, &command)) || PAGE.lines().any(is_in_row);
         assert!(is_named, "the page does not name `{command}`");
     }
-    let options = code.iter().flat_map(|span| span.split(' ')).filter(|it| it.starts_with("--"));
+    let options =
+        code.iter().flat_map(|span| span.split([' ', ',', '\n'])).filter(|it| it.starts_with("--"));
     // These are flags of the servers.
     for option in options.filter(|it| !["--await-restore", "--enable-v2"].contains(it)) {
         assert!(helps.iter().any(|(_, help)| help.contains(option)), "no command has {option}");

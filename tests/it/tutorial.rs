@@ -7,7 +7,7 @@ use crate::support::hosts::run_on_own_host;
 /// once, in this shell, and must succeed.
 ///
 /// `mask` replaces the fields that differ between runs, in the page and in the output: who leads,
-/// terms, indices, times, sizes, fencing tokens and the release.
+/// terms, indices, times, sizes, fencing tokens, cluster IDs and the release.
 const STEP: &str = r#"
 set +e
 export ETCD_HEARTBEAT_INTERVAL=200 ETCD_ELECTION_TIMEOUT=2000 ETCD_BCRYPT_COST=4
@@ -21,6 +21,7 @@ mask() {
     s/TIME \([^)]*\)/TIME/
     s/on the disk of m[0-9]/on the disk of NODE/
     s/^token [0-9]+$/token TOKEN/
+    s/^using cluster [0-9a-f]+ /using cluster ID /
     s/ [0-9]+\.[0-9]+\.[0-9]+$/ RELEASE/'
 }
 

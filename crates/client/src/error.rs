@@ -87,7 +87,7 @@ fn described(error: &ConnectError) -> String {
              {variable}"
         ),
         ConnectError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
-            format!("{error}; check that {variable} is the node's CA certificate")
+            format!("{error}; set {variable} to the node's CA certificate")
         }
         ConnectError::Resolver(error) => error.to_string(),
         error => error.to_string(),

@@ -203,6 +203,12 @@ impl Security {
         format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
     }
 
+    /// Whether the process has a token, and sends it to this URL.
+    #[doc(hidden)]
+    pub fn sends_token_to(url: &str) -> bool {
+        Credentials::default().authorization(url).is_some()
+    }
+
     /// Whether requests to this URL carry the token.
     #[doc(hidden)]
     pub fn may_send_token_to(url: &str) -> bool {
@@ -269,7 +275,7 @@ fn stays_secret(url: &str) -> bool {
     let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
     uri.scheme_str() == Some("https")
         || host == "localhost"
-        || address.is_ok_and(|address| address.is_loopback())
+        || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
 }
 
 /// How nodes are asked whose address does not say it.

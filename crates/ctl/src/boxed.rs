@@ -14,6 +14,7 @@ use futures::future::LocalBoxFuture;
 use crate::backup::{ArchiveHealth, EtcdSource, Merge, RestoreOptions, Retention};
 use crate::dump::Format;
 use crate::error::ControlError;
+use crate::handle::ClusterHandle;
 use crate::import::Import;
 use crate::keys::{KeyCommand, KeyError, Keys};
 use crate::listing::KeyFormat;
@@ -48,41 +49,47 @@ boxed! {
     list_registers(control: &'a AcceptorControl, acceptor: &'a str, is_deleted: bool)
         -> Done = AcceptorControl::list;
     wipe(control: &'a AcceptorControl, acceptor: &'a str) -> Done = AcceptorControl::wipe;
-    back_up(admins: &'a [String], path: &'a Path) -> Counted = crate::back_up;
+    back_up(cluster: &'a ClusterHandle, path: &'a Path) -> Counted = crate::backup::back_up_in;
     back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::back_up_listed;
-    export_etcd(nodes: &'a [Endpoint], path: &'a Path)
-        -> Result<i64, ControlError> = crate::export_etcd;
-    restore_at(path: &'a Path, are_lines: bool, at: Option<When>, nodes: &'a [Endpoint],
+    export_etcd(cluster: &'a ClusterHandle, path: &'a Path)
+        -> Result<i64, ControlError> = crate::backup::export_etcd;
+    restore_at(path: &'a Path, are_lines: bool, at: Option<When>, cluster: &'a ClusterHandle,
         options: RestoreOptions) -> Counted = crate::backup::restore_at;
-    follow(nodes: &'a [Endpoint], path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
+    follow(cluster: &'a ClusterHandle, path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
         -> Done = crate::backup::follow;
-    abort_restore(nodes: &'a [Endpoint]) -> Done = crate::abort_restore;
-    import(import: Import, nodes: &'a [Endpoint], timeout: Duration) -> Done = Import::perform;
+    abort_restore(cluster: &'a ClusterHandle) -> Done = crate::backup::abort_restore_in;
+    import(import: Import, cluster: &'a ClusterHandle, timeout: Duration) -> Done = Import::perform_in;
     connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
         &'a str)>) -> Result<EtcdSource, ControlError> = EtcdSource::connect;
     back_up_etcd(source: &'a EtcdSource, path: &'a Path) -> Counted = EtcdSource::back_up;
-    import_etcd(source: &'a EtcdSource, nodes: &'a [Endpoint], merge: Option<Merge>, bump: u64)
-        -> Counted = EtcdSource::import;
+    import_etcd(source: &'a EtcdSource, cluster: &'a ClusterHandle, merge: Option<Merge>, bump: u64)
+        -> Counted = EtcdSource::import_into;
     show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::show_status_at;
     show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::show_status_of;
-    show_top_at(nodes: &'a [Endpoint], every: Duration, count: Option<u64>)
-        -> Done = crate::show_top_at;
-    show_top_of(cluster: &'a Cluster, every: Duration, count: Option<u64>)
-        -> Done = crate::show_top_of;
-    show_clients(nodes: &'a [Endpoint], most: usize, format: crate::Format)
-        -> Done = crate::show_clients;
-    disconnect_clients(nodes: &'a [Endpoint], user: Option<&'a str>, address: Option<std::net::IpAddr>)
-        -> Done = crate::disconnect_clients;
-    scrub(nodes: &'a [Endpoint]) -> Done = crate::scrub;
-    show_upgrade(nodes: &'a [Endpoint]) -> Done = crate::show_upgrade;
-    finish_upgrade(nodes: &'a [Endpoint]) -> Done = crate::finish_upgrade;
+    show_top_at(cluster: &'a ClusterHandle, every: Duration, count: Option<u64>)
+        -> Done = crate::top::show_top_at;
+    show_top_of(admins: &'a ClusterHandle, every: Duration, count: Option<u64>)
+        -> Done = crate::top::show_top_of;
+    show_clients(cluster: &'a ClusterHandle, most: usize, format: crate::Format)
+        -> Done = crate::clients::show_clients;
+    disconnect_clients(cluster: &'a ClusterHandle, user: Option<&'a str>, address: Option<std::net::IpAddr>)
+        -> Done = crate::clients::disconnect_clients;
+    scrub(cluster: &'a ClusterHandle) -> Done = crate::scrub::scrub;
+    show_upgrade(cluster: &'a ClusterHandle) -> Done = crate::upgrade::show;
+    finish_upgrade(cluster: &'a ClusterHandle) -> Done = crate::upgrade::finish;
+    check(cluster: &'a ClusterHandle) -> Result<(), String> = ClusterHandle::check;
+    cluster_id(cluster: &'a ClusterHandle) -> Option<String> = ClusterHandle::id;
+    find_wrong_listener(cluster: &'a ClusterHandle, kind: &'a str)
+        -> Option<String> = ClusterHandle::find_wrong_listener;
+    debug(cluster: &'a ClusterHandle, path: &'a str, merges: bool)
+        -> Result<serde_json::Value, KeyError> = crate::debug::debug;
     perform(keys: &'a mut Keys, command: KeyCommand) -> KeyDone = Keys::perform;
     show_changes(watcher: Watcher, initial: bool, count: Option<usize>, format: KeyFormat)
         -> KeyDone = crate::show_changes;
     show_leaders(watcher: Watcher) -> KeyDone = crate::show_leaders;
-    hint_at_v2(nodes: &'a [Endpoint], key: &'a str) -> Option<String> = crate::hint_at_v2;
-    hint_at_v3(nodes: &'a [Endpoint], key: &'a str) -> Option<String> = crate::hint_at_v3;
-    v3_keys(nodes: &'a [Endpoint], timeout: Duration, format: KeyFormat)
+    hint_at_v2(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v2;
+    hint_at_v3(cluster: &'a ClusterHandle, key: &'a str) -> Option<String> = crate::other_keyspace::hint_at_v3;
+    v3_keys(cluster: &'a ClusterHandle, format: KeyFormat)
         -> Result<V3Keys, KeyError> = V3Keys::new;
     v3_resolve(keys: &'a mut V3Keys, prefix: Bytes, when: When)
         -> Result<i64, KeyError> = V3Keys::resolve;

@@ -11,7 +11,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 pub async fn reload_certificates() {
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
-        let Some(tls) = Security::tls_of_process() else { return };
+        let Some(tls) = Security::tls_of_process() else { continue };
         // A slow volume must not stall the event loop.
         if let Ok(Some(Err(error))) =
             tokio::task::spawn_blocking(move || tls.reload_if_changed()).await

@@ -7,10 +7,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::{ControlError, require_one_cluster};
+use super::ControlError;
+use super::denial::explain;
+use super::handle::{ClusterHandle, Node};
 use ::chaos::{BadMatrix, ConnectionMatrix, Delay, MatrixNode, Probability, Square};
 use client::{Operator, OperatorError};
 use config::{ChaosNode, Cluster};
@@ -84,8 +85,7 @@ impl ChaosControl {
     }
 
     /// The matrix of a node; `None` when it has none.
-    async fn matrix_of(&self, place: usize) -> Result<Option<ConnectionMatrix>, OperatorError> {
-        let admin = &self.admins[place];
+    async fn matrix_of(admin: &Operator) -> Result<Option<ConnectionMatrix>, OperatorError> {
         let shown = admin.get("/chaos", Self::TIMEOUT).await?;
         let matrix = serde_json::from_value(shown["matrix"].clone());
         matrix.map_err(|error| OperatorError::Silent {
@@ -96,10 +96,17 @@ impl ChaosControl {
 
     /// The newest matrix that any node has.
     pub async fn newest(&self) -> Result<ConnectionMatrix, ControlError> {
-        let answers = join_all((0..self.size()).map(|place| self.matrix_of(place)));
-        let one_cluster = require_one_cluster(self.admins.iter().map(Operator::url));
-        let (answers, one_cluster) = futures::join!(answers, one_cluster);
-        one_cluster?;
+        self.newest_in(&self.open().await?).await
+    }
+
+    /// Each operation has its own handle, because nodes are killed and revived in between.
+    async fn open(&self) -> Result<ClusterHandle, ControlError> {
+        let names = self.nodes.iter().map(|node| node.name.clone());
+        ClusterHandle::of(names.zip(self.admins.iter().cloned())).checked().await
+    }
+
+    async fn newest_in(&self, cluster: &ClusterHandle) -> Result<ConnectionMatrix, ControlError> {
+        let answers = cluster.ask_all(async |admin| Self::matrix_of(admin).await).await;
         let mut newest = self.healthy(0)?;
         let (mut silent, mut silence) = (0, None);
         for answer in answers {
@@ -128,11 +135,19 @@ impl ChaosControl {
 
     /// Changes the matrix at all nodes, and says which version it has then.
     pub async fn change(&self, change: impl Fn(&mut ConnectionMatrix)) -> Done {
+        self.change_in(&self.open().await?, change).await
+    }
+
+    async fn change_in(
+        &self,
+        cluster: &ClusterHandle,
+        change: impl Fn(&mut ConnectionMatrix),
+    ) -> Done {
         for _ in 0..Self::TRIES {
-            let mut matrix = self.newest().await?;
+            let mut matrix = self.newest_in(cluster).await?;
             change(&mut matrix);
             matrix.version += 1;
-            if self.install(&matrix).await? {
+            if self.install(cluster, &matrix).await? {
                 return Ok(format!("version {} at {} nodes", matrix.version, self.size()));
             }
         }
@@ -140,11 +155,15 @@ impl ChaosControl {
     }
 
     /// Sends a matrix to all nodes; false when one of them has a newer one.
-    async fn install(&self, matrix: &ConnectionMatrix) -> Result<bool, ControlError> {
+    async fn install(
+        &self,
+        cluster: &ClusterHandle,
+        matrix: &ConnectionMatrix,
+    ) -> Result<bool, ControlError> {
         let body = serde_json::to_value(matrix).expect("a matrix can be written");
-        let sent = self.admins.iter().map(|admin| admin.put("/chaos", &body, Self::TIMEOUT));
+        let sent = cluster.ask_all(async |admin| admin.put("/chaos", &body, Self::TIMEOUT).await);
         let mut silent = Vec::new();
-        for (node, answer) in self.nodes.iter().zip(join_all(sent).await) {
+        for (node, answer) in self.nodes.iter().zip(sent.await) {
             match answer {
                 Ok(_) => {}
                 Err(OperatorError::Refused { status: 409, .. }) => return Ok(false),
@@ -212,11 +231,11 @@ impl ChaosControl {
 
     /// Lets everything through at once, and revives the nodes that were killed.
     pub async fn heal(&self) -> Done {
-        let healed = self.change(ConnectionMatrix::heal).await;
-        let nothing = json!({});
-        let revived = self.admins.iter();
-        let revived = revived.map(|admin| admin.post("/chaos/revive", &nothing, Self::TIMEOUT));
-        let revived = join_all(revived).await;
+        let (cluster, nothing) = (self.open().await?, json!({}));
+        let healed = self.change_in(&cluster, ConnectionMatrix::heal).await;
+        let revive =
+            async |admin: &Node| admin.post("/chaos/revive", &nothing, Self::TIMEOUT).await;
+        let revived = cluster.ask_all(revive).await;
         // A dead node does not stop the others.
         let done = healed?;
         revived.into_iter().try_for_each(|answer| answer.map(drop).map_err(refused))?;
@@ -227,7 +246,11 @@ impl ChaosControl {
     pub async fn get(&self, node: Option<&str>, is_delay: bool) -> Done {
         let matrix = match node {
             None => self.newest().await?,
-            Some(node) => match self.matrix_of(self.place(node)?).await.map_err(refused)? {
+            Some(node) => match Self::matrix_of(&self.admins[self.place(node)?])
+                .await
+                .map_err(explain)
+                .map_err(refused)?
+            {
                 Some(matrix) => matrix,
                 None => self.healthy(0)?,
             },
@@ -241,7 +264,7 @@ impl ChaosControl {
     pub async fn kill(&self, node: &str, process: bool) -> Done {
         let place = self.place(node)?;
         // One that does not answer now cannot be told from one that is killed.
-        self.matrix_of(place).await.map_err(refused)?;
+        Self::matrix_of(&self.admins[place]).await.map_err(explain).map_err(refused)?;
         let kill = json!({ "process": process });
         match self.admins[place].post("/chaos/kill", &kill, Self::TIMEOUT).await {
             Err(OperatorError::Silent { .. }) if process => {}
@@ -261,7 +284,7 @@ impl ChaosControl {
                  bin/start_server.sh CONFIG"
             ))),
             answer => {
-                answer.map_err(refused)?;
+                answer.map_err(explain).map_err(refused)?;
                 Ok(format!("{name} lives"))
             }
         }

@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 
 use super::ControlError;
 use super::dump::{Format, aligned, row};
+use super::handle::ClusterHandle;
 use super::output::{say, warn};
-use client::{Endpoint, Operator};
+use client::{Operator, OperatorError};
 
 /// Where a node reports its own clients.
 pub const CLIENTS_PATH: &str = "/v2/admin/clients";
@@ -80,22 +81,25 @@ fn add(sum: &mut Value, client: &Value) {
 }
 
 /// The given nodes and the other members that they name, each with its own report.
-async fn ask_all(endpoints: &[Endpoint]) -> Vec<(String, Operator, Result<Value, String>)> {
+async fn ask_all(cluster: &ClusterHandle) -> Vec<(String, Operator, Result<Value, String>)> {
+    let named = |name: &str, node: &Operator, report: Result<Value, OperatorError>| {
+        let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(name);
+        (name.to_owned(), node.clone(), report.map_err(|error| error.to_string()))
+    };
     let ask = async |name: &str, url: &str| {
         let node = Operator::new(url);
-        let report = node.get(CLIENTS_PATH, TIMEOUT).await.map_err(|error| error.to_string());
-        let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(name);
-        (name.to_owned(), node, report)
+        named(name, &node, node.get(CLIENTS_PATH, TIMEOUT).await)
     };
-    let mut all = join_all(endpoints.iter().map(|it| ask(it.name(), it.url()))).await;
+    let reports = cluster.ask_all(async |node| node.get(CLIENTS_PATH, TIMEOUT).await).await;
+    let given = cluster.nodes().iter().zip(reports);
+    let mut all = Vec::from_iter(given.map(|(node, report)| named(node.name(), node, report)));
     let members = match all.iter().find(|(.., report)| report.is_ok()) {
         Some((_, node, _)) => node.get("/v2/members", TIMEOUT).await.unwrap_or_default(),
         None => Value::Null,
     };
     let others = members["members"].as_array().into_iter().flatten().filter_map(|member| {
         let (name, url) = (member["name"].as_str()?, member["clientURLs"][0].as_str()?);
-        let is_asked =
-            all.iter().any(|it| it.0 == name) || endpoints.iter().any(|it| it.url() == url);
+        let is_asked = all.iter().any(|it| it.0 == name) || cluster.urls().contains(&url);
         (!is_asked).then(|| ask(name, url))
     });
     let others = join_all(others).await;
@@ -108,11 +112,11 @@ async fn ask_all(endpoints: &[Endpoint]) -> Vec<(String, Operator, Result<Value,
 
 /// Prints up to `most` clients of all members. Fails if a member does not report its own.
 pub async fn show_clients(
-    endpoints: &[Endpoint],
+    cluster: &ClusterHandle,
     most: usize,
     format: Format,
 ) -> Result<(), ControlError> {
-    let reports = ask_all(endpoints).await.into_iter().map(|(name, _, report)| (name, report));
+    let reports = ask_all(cluster).await.into_iter().map(|(name, _, report)| (name, report));
     let merged = merge_clients(reports.collect());
     match format {
         Format::Json => say(&format!("{merged:#}")),
@@ -155,14 +159,14 @@ fn table(merged: &Value, most: usize) -> Vec<String> {
 
 /// Closes the connections of a user, of an address, or of a user at an address, on all members.
 pub async fn disconnect_clients(
-    endpoints: &[Endpoint],
+    cluster: &ClusterHandle,
     user: Option<&str>,
     address: Option<IpAddr>,
 ) -> Result<(), ControlError> {
     let (path, body) =
         (format!("{CLIENTS_PATH}/disconnect"), json!({ "user": user, "address": address }));
     let mut failures = Vec::new();
-    for (name, node, report) in ask_all(endpoints).await {
+    for (name, node, report) in ask_all(cluster).await {
         let closed = match report {
             Ok(_) => node.post(&path, &body, TIMEOUT).await.map_err(|error| error.to_string()),
             Err(error) => Err(error),

@@ -41,7 +41,7 @@ impl FromStr for Format {
 impl AcceptorControl {
     /// Shows all of it. A node that does not answer is shown as that.
     pub async fn dump(&self, format: Format) -> Result<(), ControlError> {
-        let survey = Survey::of(self.proposers()).await;
+        let survey = Survey::of(&self.cluster).await;
         let acceptors = self.acceptors(&survey).await;
         match format {
             Format::Json => {

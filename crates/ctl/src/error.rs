@@ -1,5 +1,6 @@
 //! Why something was not done, and the exit code that says so.
 
+use super::denial::is_denied;
 use super::plan::PlanError;
 use client::OperatorError;
 use config::ConfigError;
@@ -30,11 +31,6 @@ impl ControlError {
             ControlError::Refused(_) => 3,
         }
     }
-}
-
-/// Whether the credentials are missing or insufficient, which no retry changes.
-pub(super) fn is_denied(error: &OperatorError) -> bool {
-    matches!(error, OperatorError::Refused { status: 401 | 403, .. })
 }
 
 /// Converts the error of a request that is retried after [`ControlError::NotNow`].

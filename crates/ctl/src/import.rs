@@ -11,9 +11,11 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::ControlError;
 use super::backup::MissingKeys;
+use super::denial::explain_v2;
+use super::handle::ClusterHandle;
 use super::output::say;
-use super::{ControlError, require_one_cluster};
 use client::{ClientError, Connection, Endpoint, ErrorKind, Written};
 use config::RedisAddress;
 use kv::{Key, MAX_VALUE_BYTES};
@@ -76,15 +78,19 @@ impl Import {
         endpoints: &[Endpoint],
         timeout: Duration,
     ) -> Result<(), ControlError> {
-        let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
+        self.perform_in(&ClusterHandle::open(endpoints).await?, timeout).await
+    }
+
+    pub(super) async fn perform_in(
+        self,
+        cluster: &ClusterHandle,
+        timeout: Duration,
+    ) -> Result<(), ControlError> {
         let is_dry = self.is_dry;
         let found = tokio::task::spawn_blocking(move || self.read());
         let found = found.await.expect("reading does not panic")?;
-        let mut urls = endpoints.iter().map(Endpoint::url);
-        let first = urls.next().expect("a cluster file has a node that serves clients");
-        let mut nodes =
-            urls.fold(Connection::new(first, timeout).with_pin(&pin), Connection::with_other);
-        let run = if is_dry { None } else { MissingKeys::start(endpoints, &pin).await? };
+        let mut nodes = cluster.connect(0, timeout).with_pin(cluster.pin());
+        let run = if is_dry { None } else { MissingKeys::start(cluster).await? };
         let created = match run {
             Some(run) => Some(create_missing(run, &mut nodes, &found).await?),
             None => None,
@@ -234,6 +240,7 @@ async fn compare(
 
 fn failed(name: &str) -> impl Fn(ClientError) -> ControlError {
     move |error| {
+        let error = explain_v2(error);
         ControlError::NotNow(format!(
             "key {name:?}: {error}; imported keys are kept: rerun the command to resume"
         ))

@@ -9,11 +9,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
+use super::denial::explain_v2;
+use super::handle::{ClusterHandle, Timeouts};
 use super::output::{print, print_value, say};
-use super::{KeyFormat, listing, one_cluster};
-use client::{
-    ClientError, ClusterPin, Connection, Endpoint, Entry, Expected, KeyNode, Retries, Written,
-};
+use super::{KeyFormat, listing};
+use client::{ClientError, Connection, Endpoint, Entry, Expected, KeyNode, Retries, Written};
 
 /// Why there is nothing to print.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -104,23 +104,18 @@ pub enum KeyCommand {
 }
 
 /// A connection to the first node that answers, until a time.
-fn connect(urls: &[String], timeout: Duration, pin: &ClusterPin) -> (Connection, Instant) {
-    let deadline = Instant::now() + timeout;
-    let connection = Connection::new(&urls[0], timeout.min(Keys::NODE_TIMEOUT))
+fn connect(cluster: &ClusterHandle, deadline: Instant) -> Connection {
+    let timeout = cluster.timeouts().request;
+    let connection = cluster.connect(0, timeout.min(Keys::NODE_TIMEOUT));
+    connection
         .with_retries(Some(Retries { tries: u32::MAX, within: timeout }))
-        .with_deadline(deadline);
-    let connection = urls[1..]
-        .iter()
-        .fold(connection, |connection, url| connection.with_other(url).with_pin(pin));
-    (connection, deadline)
+        .with_deadline(deadline)
 }
 
 /// Keys of a cluster.
 pub struct Keys {
     connection: Connection,
-    urls: Vec<String>,
-    pin: ClusterPin,
-    timeout: Duration,
+    cluster: ClusterHandle,
     deadline: Instant,
     format: KeyFormat,
     ttl: Option<Duration>,
@@ -134,10 +129,15 @@ impl Keys {
     /// The keys that these nodes serve; at least one. After `timeout` from now it is
     /// tried no more. It belongs to an actix system.
     pub fn new(endpoints: &[Endpoint], timeout: Duration, format: KeyFormat) -> Keys {
-        let urls: Vec<String> = endpoints.iter().map(|each| each.url().to_owned()).collect();
-        let pin = ClusterPin::default();
-        let (connection, deadline) = connect(&urls, timeout, &pin);
-        Keys { connection, urls, pin, timeout, deadline, format, ttl: None }
+        Keys::of(&ClusterHandle::new(endpoints, Timeouts::within(timeout)), format)
+    }
+
+    /// Like [`Keys::new`], with the nodes and the timeout of a handle.
+    #[doc(hidden)]
+    pub fn of(cluster: &ClusterHandle, format: KeyFormat) -> Keys {
+        let deadline = Instant::now() + cluster.timeouts().request;
+        let connection = connect(cluster, deadline);
+        Keys { connection, cluster: cluster.clone(), deadline, format, ttl: None }
     }
 
     /// Makes the value of a [`KeyCommand::Put`] expire after `ttl`.
@@ -146,15 +146,18 @@ impl Keys {
     }
 
     /// The connection, after checking that the nodes belong to one cluster.
-    pub async fn into_connection(self) -> Result<Connection, KeyError> {
+    pub async fn into_connection(mut self) -> Result<Connection, KeyError> {
         self.check_cluster().await?;
         Ok(self.connection)
     }
 
-    async fn check_cluster(&self) -> Result<(), KeyError> {
-        // An unresponsive node must leave most of the time to the command.
-        let timeout = (self.time_left() / 10).min(one_cluster::TIMEOUT);
-        one_cluster::check(&self.pin, &self.urls, timeout).await.map_err(KeyError::Failed)
+    async fn check_cluster(&mut self) -> Result<(), KeyError> {
+        if !self.cluster.is_checked() {
+            self.cluster.check().await.map_err(KeyError::Failed)?;
+            // It now begins at a node that responds.
+            self.connection = connect(&self.cluster, self.deadline);
+        }
+        Ok(())
     }
 
     fn time_left(&self) -> Duration {
@@ -311,6 +314,7 @@ impl From<KeyError> for Trial {
 
 impl From<ClientError> for Trial {
     fn from(error: ClientError) -> Self {
+        let error = explain_v2(error);
         match (error.is_unknown(), error.may_pass()) {
             (true, _) => Trial::Over(KeyError::Unknown(error.to_string())),
             (false, true) => Trial::Again(error.to_string()),

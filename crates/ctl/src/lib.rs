@@ -26,9 +26,12 @@ pub mod boxed;
 mod certificates;
 mod chaos;
 mod clients;
+mod debug;
+mod denial;
 mod destination;
 mod dump;
 mod error;
+mod handle;
 mod import;
 #[doc(hidden)]
 pub mod journal;
@@ -37,7 +40,6 @@ mod layout;
 mod listing;
 mod lock;
 mod metrics;
-mod one_cluster;
 mod operate;
 mod other_keyspace;
 mod output;
@@ -60,7 +62,7 @@ mod v3_keys;
 mod watch;
 
 #[doc(hidden)]
-pub use backup::{ArchiveHealth, RestoreOptions, Retention, export_etcd, verify_archive};
+pub use backup::{ArchiveHealth, RestoreOptions, Retention, verify_archive};
 pub use backup::{
     EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
     restore_with_bump, verify as verify_backup,
@@ -69,20 +71,22 @@ pub use backup::{
 pub use certificates::reload_certificates;
 pub use chaos::ChaosControl;
 #[doc(hidden)]
-pub use clients::{CLIENTS_PATH, disconnect_clients, merge_clients, show_clients, sort_clients};
+pub use clients::{CLIENTS_PATH, merge_clients, sort_clients};
 #[doc(hidden)]
 pub use destination::{FileKind, is_stream};
 pub use dump::{Format, UnknownFormat};
 pub use error::ControlError;
+pub use handle::require_one_cluster;
+#[doc(hidden)]
+pub use handle::{ClusterHandle, Timeouts};
 pub use import::Import;
+#[doc(hidden)]
+pub use keys::directory::confirm;
 pub use keys::{KeyCommand, KeyError, Keys};
 pub use layout::{Layout, ProposerAt};
 pub use listing::KeyFormat;
 pub use lock::{hold_lock, pass_on_ctrl_c, run_if_lock_guard};
-pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
-#[doc(hidden)]
-pub use other_keyspace::{hint_at_v2, hint_at_v3};
 pub use output::{output_failure, say};
 #[doc(hidden)]
 pub use output::{report_error, warn};
@@ -90,15 +94,11 @@ pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
 #[doc(hidden)]
 pub use recover::describe_loss;
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
-#[doc(hidden)]
-pub use scrub::scrub;
 pub use status::show_status;
 #[doc(hidden)]
 pub use status::{StatusOptions, show_status_at, show_status_of};
 pub use stored::show_store;
 pub use top::show_top;
-#[doc(hidden)]
-pub use top::{show_top_at, show_top_of};
 pub use upgrade::{finish_upgrade, show_upgrade};
 #[doc(hidden)]
 pub use v3_data::{selection::Selection, when::When};

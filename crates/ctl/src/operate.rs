@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::error::final_if_denied;
+use super::handle::ClusterHandle;
 use super::output::say;
 use super::plan::{self, Lists, Next, NextLists, Operation, listed};
 use super::single::{SingleStep, describe};
@@ -59,6 +60,9 @@ impl Pace {
 pub struct AcceptorControl {
     /// Where everybody is.
     pub(super) layout: Layout,
+    /// The admin listeners of the proposers, in the same order.
+    #[doc(hidden)]
+    pub cluster: ClusterHandle,
     /// How long what fails is tried again.
     timeout: Duration,
 }
@@ -76,7 +80,8 @@ impl AcceptorControl {
     /// A hand on the cluster of this layout. What fails because somebody does
     /// not answer is tried again for as long as `timeout`.
     pub fn new(layout: Layout, timeout: Duration) -> AcceptorControl {
-        AcceptorControl { layout, timeout }
+        let admins = layout.proposers.iter().map(|it| (it.name.clone(), it.admin.clone()));
+        AcceptorControl { cluster: ClusterHandle::of(admins), layout, timeout }
     }
 
     pub(super) fn proposers(&self) -> &[ProposerAt] {
@@ -117,7 +122,7 @@ impl AcceptorControl {
         attempt: usize,
         told_down: &mut Vec<String>,
     ) -> Result<bool, ControlError> {
-        let survey = Survey::agreed(self.proposers()).await?;
+        let survey = Survey::agreed(&self.cluster).await?;
         self.tell_down(&survey, told_down);
         let lists = survey.newest().expect("one answered");
         let next = plan::next(lists, operation)?;
@@ -160,7 +165,7 @@ impl AcceptorControl {
         acceptor: &str,
         quorum: usize,
     ) -> Result<(), ControlError> {
-        let survey = Survey::agreed(self.proposers()).await?;
+        let survey = Survey::agreed(&self.cluster).await?;
         self.tell_down(&survey, &mut Vec::new());
         let lists = survey.newest().expect("one answered");
         let id = AcceptorId::from(acceptor);
@@ -198,7 +203,7 @@ impl AcceptorControl {
 
     async fn try_to_wipe(&self, acceptor: &str) -> Result<(), ControlError> {
         let (_, place) = self.layout.acceptor(acceptor)?;
-        let survey = Survey::agreed(self.proposers()).await?;
+        let survey = Survey::agreed(&self.cluster).await?;
         let (index, _) = survey.up().next().expect("one answered");
         let admin = &self.proposers()[index].admin;
         admin.post("/acceptors/wipe", &place, Self::WIPE_TIMEOUT).await.map_err(final_if_denied)?;
@@ -208,7 +213,7 @@ impl AcceptorControl {
 
     /// Prints the keys that an acceptor holds: key, modified index, ballot.
     pub async fn list(&self, acceptor: &str, is_deleted: bool) -> Result<(), ControlError> {
-        let survey = Survey::agreed(self.proposers()).await?;
+        let survey = Survey::agreed(&self.cluster).await?;
         let (index, lists) = survey.up().next().expect("one answered");
         if !lists.has(&acceptor.into()) {
             self.layout.acceptor(acceptor)?;
@@ -267,7 +272,7 @@ impl AcceptorControl {
         let took = started.elapsed();
         let version = parse(&answer).map_or(lists.epoch.next(), |now| now.epoch);
         say(&format!("version {}: {words} ({:.0} ms)", version.0, took.as_secs_f64() * 1000.0));
-        Survey::agreed(self.proposers()).await.map(drop)
+        Survey::agreed(&self.cluster).await.map(drop)
     }
 
     /// That an acceptor in the lists has not lost its data: it would never serve.
@@ -330,7 +335,7 @@ impl AcceptorControl {
             return Ok(());
         };
         if let Err(unknown) = self.layout.acceptor(&old.to_string()) {
-            let survey = Survey::agreed(self.proposers()).await?;
+            let survey = Survey::agreed(&self.cluster).await?;
             if !survey.newest().expect("one answered").has(old) {
                 return Err(unknown);
             }
@@ -339,13 +344,13 @@ impl AcceptorControl {
     }
 
     pub(super) fn tell_down(&self, survey: &Survey, told: &mut Vec<String>) {
-        for (proposer, why) in survey.down(self.proposers()) {
-            if !told.contains(&proposer.name) {
+        for (proposer, why) in survey.down(&self.cluster) {
+            if !told.iter().any(|name| name == proposer.name()) {
                 eprintln!(
                     "proposer {} is down and will catch up when it returns: {why}",
-                    proposer.name
+                    proposer.name()
                 );
-                told.push(proposer.name.clone());
+                told.push(proposer.name().to_owned());
             }
         }
     }

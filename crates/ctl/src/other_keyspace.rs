@@ -8,19 +8,20 @@ use etcd_proto::RangeRequest;
 use futures::future::select_ok;
 use kv::Key;
 
+use crate::handle::ClusterHandle;
 use client::v3::{Client, prefix_range};
-use client::{Connection, Endpoint, Operator, Pages};
+use client::{Connection, Operator, Pages};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Says where a missing v2 key or directory exists in v3, in which names often start with a slash.
-pub async fn hint_at_v3(endpoints: &[Endpoint], key: &str) -> Option<String> {
+pub async fn hint_at_v3(cluster: &ClusterHandle, key: &str) -> Option<String> {
     let bare = key.trim_matches('/');
     let (names, prefixes) = (
         [key.to_owned(), bare.to_owned(), format!("/{bare}")],
         [format!("{bare}/"), format!("/{bare}/")],
     );
-    ask(endpoints, async |url| {
+    ask(cluster, async |url| {
         if Operator::new(url).get("/version", TIMEOUT).await.ok()?["protocol"] == "caspaxos" {
             return Some(None);
         }
@@ -48,9 +49,9 @@ pub async fn hint_at_v3(endpoints: &[Endpoint], key: &str) -> Option<String> {
 }
 
 /// Says that a missing v3 key exists in v2.
-pub async fn hint_at_v2(endpoints: &[Endpoint], key: &str) -> Option<String> {
+pub async fn hint_at_v2(cluster: &ClusterHandle, key: &str) -> Option<String> {
     let name = Some(key.trim_matches('/')).filter(|name| !name.is_empty())?;
-    ask(endpoints, async |url| {
+    ask(cluster, async |url| {
         let found = Connection::new(url, TIMEOUT).entry(name).await.ok()?;
         Some(found.map(|entry| match entry.is_directory {
             true => format!("the v2 directory {name:?} does; see `gryadkactl ls`"),
@@ -63,11 +64,11 @@ pub async fn hint_at_v2(endpoints: &[Endpoint], key: &str) -> Option<String> {
 /// Says that no v3 key has one of these names or prefixes, and how to undo a change of a v2 or Redis
 /// key that has.
 pub(crate) async fn explain_no_match(
-    endpoints: &[Endpoint],
+    cluster: &ClusterHandle,
     names: &[Bytes],
     is_prefix: bool,
 ) -> String {
-    let found = ask(endpoints, async |url| {
+    let found = ask(cluster, async |url| {
         let mut connection = Connection::new(url, TIMEOUT);
         for name in names {
             let v2 = str::from_utf8(name).ok().map(|it| it.trim_start_matches('/'));
@@ -104,9 +105,9 @@ async fn has_v2_key(connection: &mut Connection, name: &str, is_prefix: bool) ->
 
 /// The hint of the first node that responds. `look` returns `None` if its node does not.
 async fn ask(
-    endpoints: &[Endpoint],
+    cluster: &ClusterHandle,
     look: impl AsyncFn(&str) -> Option<Option<String>>,
 ) -> Option<String> {
-    let looks = endpoints.iter().map(|node| Box::pin(async { look(node.url()).await.ok_or(()) }));
+    let looks = cluster.nodes().iter().map(|it| Box::pin(async { look(it.url()).await.ok_or(()) }));
     tokio::time::timeout(TIMEOUT, select_ok(looks)).await.ok()?.ok()?.0
 }

@@ -4,8 +4,10 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Deserialize;
+use serde_json::json;
 
 use super::error::final_if_denied;
+use super::handle::{ClusterHandle, Node};
 use super::output::say;
 use super::plan::{Lists, NextLists};
 use super::survey::Survey;
@@ -29,7 +31,7 @@ impl AcceptorControl {
 
     /// Rescans every key and tells the cluster so. Repeated, it does it anew.
     pub async fn rescan(&self, pace: Pace) -> Result<(), ControlError> {
-        let survey = Survey::agreed(self.proposers()).await?;
+        let survey = Survey::agreed(&self.cluster).await?;
         self.tell_down(&survey, &mut Vec::new());
         let up: Vec<usize> = survey.up().map(|(index, _)| index).collect();
         self.rescan_and_settle(survey.newest().expect("one answered"), &up, pace).await
@@ -45,7 +47,7 @@ impl AcceptorControl {
     ) -> Result<(), ControlError> {
         let started = Instant::now();
         let bar = self.progress_bar(up).await;
-        let rescanned = self.rescan_pages(lists, up, pace, &bar).await;
+        let rescanned = self.rescan_pages(lists, &self.cluster.only(up), pace, &bar).await;
         bar.finish_and_clear();
         let rescanned = rescanned?;
         let seconds = started.elapsed().as_secs_f64();
@@ -57,7 +59,7 @@ impl AcceptorControl {
         }
         let step = NextLists { prepare: lists.prepare.clone(), accept: lists.accept.clone() };
         // The pages may have taken long, and the first proposer be gone since.
-        let survey = Survey::agreed(self.proposers()).await?;
+        let survey = Survey::agreed(&self.cluster).await?;
         let (index, _) = survey.up().next().expect("one answered");
         self.make(&self.proposers()[index], lists, &step, true, &words).await
     }
@@ -65,7 +67,7 @@ impl AcceptorControl {
     async fn rescan_pages(
         &self,
         lists: &Lists,
-        up: &[usize],
+        up: &ClusterHandle,
         pace: Pace,
         bar: &ProgressBar,
     ) -> Result<u64, ControlError> {
@@ -94,7 +96,7 @@ impl AcceptorControl {
     /// One page, at the first proposer that does it.
     async fn rescan_page(
         &self,
-        up: &[usize],
+        up: &ClusterHandle,
         pace: Pace,
         after: Option<&str>,
     ) -> Result<Page, ControlError> {
@@ -106,29 +108,15 @@ impl AcceptorControl {
             query.append_pair("limit", &most.to_string());
         }
         let path = format!("/rescan?{}", query.finish());
-        let started = Instant::now();
-        for &index in up.iter().cycle() {
-            let proposer = &self.proposers()[index];
-            let nothing = serde_json::json!({});
-            let answer = proposer.admin.post(&path, &nothing, Self::PAGE_TIMEOUT).await;
-            match answer {
-                Ok(answer) => {
-                    let page = Page::deserialize(&answer);
-                    return page.map_err(|error| {
-                        let name = &proposer.name;
-                        ControlError::NotNow(format!("{name}: invalid response: {error}"))
-                    });
-                }
-                Err(error) if is_changed(&error) || started.elapsed() > Self::PAGE_RETRIES => {
-                    return Err(ControlError::NotNow(error.to_string()));
-                }
-                Err(error) => match final_if_denied(error) {
-                    ControlError::NotNow(_) => tokio::time::sleep(Self::RETRY_AFTER).await,
-                    permanent => return Err(permanent),
-                },
-            }
-        }
-        unreachable!("one proposer at least is up")
+        let nothing = json!({});
+        let may_pass = |error: &OperatorError| {
+            !is_changed(error) && matches!(final_if_denied(error.clone()), ControlError::NotNow(_))
+        };
+        let post = async |proposer: &Node| proposer.post(&path, &nothing, Self::PAGE_TIMEOUT).await;
+        let answer =
+            up.ask_any(Self::PAGE_RETRIES, may_pass, post).await.map_err(final_if_denied)?;
+        Page::deserialize(&answer)
+            .map_err(|error| ControlError::NotNow(format!("invalid response: {error}")))
     }
 
     /// Shows on a terminal how far it is; the number of keys is that of the

@@ -7,12 +7,13 @@ mod member;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use client::{Endpoint, Operator};
+use client::Operator;
 use futures::future::join_all;
 
 pub use self::growth::Growth;
 use self::member::Member;
-use crate::metrics;
+use crate::handle::{ClusterHandle, Node, may_pass};
+use crate::metrics::Metrics;
 use crate::output::warn;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -21,13 +22,15 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Members(Vec<(String, Member)>);
 
 impl Members {
-    pub async fn read(endpoints: &[Endpoint]) -> Members {
-        let urls = member_urls(endpoints).await;
-        let reads = urls.iter().map(async |url| metrics::read(&Operator::new(url), TIMEOUT).await);
+    pub async fn read(cluster: &ClusterHandle) -> Members {
+        let given = cluster.ask_all(async |node| Metrics::read(node, TIMEOUT).await).await;
+        let others = other_members(cluster).await;
+        let reads = join_all(others.iter().map(|node| Metrics::read(node, TIMEOUT))).await;
+        let urls = cluster.urls().into_iter().chain(others.iter().map(Operator::url));
         let mut members = Vec::new();
-        for (url, metrics) in urls.iter().zip(join_all(reads).await) {
+        for (url, metrics) in urls.zip(given.into_iter().chain(reads)) {
             match metrics {
-                Ok(text) => members.push((url.clone(), Member(text))),
+                Ok(metrics) => members.push((url.to_owned(), Member(metrics))),
                 Err(error) => warn(format!("note: a node's free space was not checked: {error}")),
             }
         }
@@ -54,19 +57,19 @@ impl Members {
     }
 }
 
-/// The endpoints, and the other members as far as their advertised URLs lead to the same cluster.
-async fn member_urls(endpoints: &[Endpoint]) -> BTreeSet<String> {
-    let mut urls = BTreeSet::from_iter(endpoints.iter().map(|it| it.url().to_owned()));
-    let id_at = async |url: &str| Operator::new(url).cluster_id(TIMEOUT).await.ok().flatten();
-    let lists = urls.iter().map(async |url| {
-        let list = Operator::new(url).get("/v2/members", TIMEOUT).await.ok()?;
-        Some((id_at(url).await?, list["members"].as_array()?.clone()))
+/// The members that were not given, as far as their advertised URLs lead to the same cluster.
+async fn other_members(cluster: &ClusterHandle) -> Vec<Operator> {
+    let get = async |node: &Node| node.get("/v2/members", TIMEOUT).await;
+    let list = cluster.ask_any(Duration::ZERO, may_pass, get).await.unwrap_or_default();
+    let given = BTreeSet::from_iter(cluster.urls());
+    let Some(members) = list["members"].as_array().filter(|all| all.len() > given.len()) else {
+        return Vec::new();
+    };
+    let Some(id) = cluster.id().await else { return Vec::new() };
+    let advertised = members.iter().filter_map(|member| member["clientURLs"][0].as_str());
+    let checked = advertised.filter(|url| !given.contains(url)).map(async |url| {
+        let node = Operator::new(url);
+        (node.cluster_id(cluster.timeouts().dial).await.ok()?? == id).then_some(node)
     });
-    let list = join_all(lists).await.into_iter().flatten().next();
-    if let Some((id, members)) = list.filter(|(_, members)| members.len() > urls.len()) {
-        let advertised = members.iter().filter_map(|member| member["clientURLs"][0].as_str());
-        let checked = advertised.map(async |url| (id_at(url).await? == id).then(|| url.to_owned()));
-        urls.extend(join_all(checked).await.into_iter().flatten());
-    }
-    urls
+    join_all(checked).await.into_iter().flatten().collect()
 }

@@ -4,13 +4,14 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use node_status::{Repair, read};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::ControlError;
+use super::handle::{ClusterHandle, Node};
 use super::output::say;
 use super::status::repair::trouble;
 use super::status::{Report, endpoint, summary};
-use client::{Endpoint, Operator, OperatorError};
+use client::{Operator, OperatorError};
 
 const PATH: &str = "/v2/admin/scrub";
 /// How a node's rejection says that it has nothing to scrub. Released nodes give it the status of
@@ -23,10 +24,10 @@ const POLL: Duration = Duration::from_millis(200);
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Waits for the result of each node. Fails unless all are intact.
-pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
-    let nodes = Vec::from_iter(endpoints.iter().map(|it| Operator::new(it.url())));
-    let body = json!({});
-    let scrubs = nodes.iter().map(async |node| match node.post(PATH, &body, TIMEOUT).await {
+pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
+    let (nodes, body) = (cluster.nodes(), json!({}));
+    let started = cluster.ask_all(async |node| node.post(PATH, &body, TIMEOUT).await).await;
+    let scrubs = nodes.iter().zip(started).map(async |(node, started)| match started {
         Ok(_) => wait(node, None, Duration::ZERO).await.map(Some),
         Err(OperatorError::Refused { message, .. }) if message.contains(NO_STORE) => {
             check_acceptors(node).await.map(|()| None)
@@ -34,8 +35,7 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
         Err(error) => Err(error.to_string()),
     });
     let began = Instant::now();
-    let (names, mut results) =
-        futures::join!(join_all(endpoints.iter().map(name)), join_all(scrubs));
+    let (names, mut results) = futures::join!(names(cluster), join_all(scrubs));
     // A comparison reads the values, which would stop the damaged members.
     if results.iter().all(Result::is_ok) {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
@@ -66,23 +66,22 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
 
 /// A node without a store, such as one whose acceptors are in Redis, can only tell whether they serve.
 async fn check_acceptors(node: &Operator) -> Result<(), String> {
-    let status = endpoint::describe(node).await.map_err(|error| error.to_string())?;
+    let status = endpoint::describe(node, TIMEOUT).await.map_err(|error| error.to_string())?;
     match summary::problems(&[Report { status, ..Report::default() }]).first() {
         Some((member, _, problem)) => Err(format!("{member} {problem}")),
         None => Ok(()),
     }
 }
 
-/// The name that the user gave, or else the node's own, or else its address.
-async fn name(endpoint: &Endpoint) -> String {
-    let mut name = endpoint.name().to_owned();
-    if endpoint.url().ends_with(&format!("//{name}"))
-        && let Ok(version) = Operator::new(endpoint.url()).get("/version", TIMEOUT).await
-        && let Some(own) = version["node"].as_str()
-    {
-        name = own.to_owned();
-    }
-    name
+/// For each node, the name that the user gave, or else the node's own, or else its address.
+async fn names(cluster: &ClusterHandle) -> Vec<String> {
+    let versions = cluster.ask_all(async |node| node.get("/version", TIMEOUT).await).await;
+    let name = |(node, version): (&Node, Result<Value, _>)| {
+        let is_unnamed = node.url().ends_with(&format!("//{}", node.name()));
+        let version = version.unwrap_or_default();
+        version["node"].as_str().filter(|_| is_unnamed).unwrap_or(node.name()).to_owned()
+    };
+    cluster.nodes().iter().zip(versions).map(name).collect()
 }
 
 async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result<String, String> {

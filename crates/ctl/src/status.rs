@@ -17,13 +17,13 @@ use serde_json::{Value, json};
 
 pub(crate) use self::report::Report;
 use super::ControlError;
+use super::denial::explain;
 use super::dump::{Format, aligned, row};
+use super::handle::{Timeouts, etcd_id};
 use super::output::{say, say_anew};
 use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
 
-/// How long a node may take to answer.
-const TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(200);
 /// How often `--wait` looks again when all nodes are ready but have not all noticed that yet.
 const SETTLING_POLLS: u32 = 10;
@@ -43,7 +43,13 @@ pub async fn show_status(
 ) -> Result<(), ControlError> {
     show_status_of(
         &Cluster::load(file)?,
-        StatusOptions { within, watch, format, has_summary: true },
+        StatusOptions {
+            within,
+            watch,
+            format,
+            has_summary: true,
+            timeout: Timeouts::default().dial,
+        },
     )
     .await
 }
@@ -59,14 +65,16 @@ pub struct StatusOptions {
     pub format: Format,
     /// Whether lines about the whole cluster follow the table.
     pub has_summary: bool,
+    /// How long a node may take to respond.
+    pub timeout: Duration,
 }
 
 /// Like [`show_status`], for a loaded cluster file.
 pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result<(), ControlError> {
     let nodes: Vec<&Deployment> = cluster.in_order().collect();
     let survey = async || {
-        let mut statuses = join_all(nodes.iter().map(|node| status(node))).await;
-        note_acceptors(&nodes, &mut statuses).await;
+        let mut statuses = join_all(nodes.iter().map(|node| status(node, options.timeout))).await;
+        note_acceptors(&nodes, &mut statuses, options.timeout).await;
         summary::note_copies(&nodes, &mut statuses);
         statuses
     };
@@ -78,12 +86,13 @@ pub async fn show_status_at(
     endpoints: &[Endpoint],
     options: StatusOptions,
 ) -> Result<(), ControlError> {
-    show(async || join_all(endpoints.iter().map(status_at)).await, options).await
+    let at = |node| status_at(node, options.timeout);
+    show(async || join_all(endpoints.iter().map(at)).await, options).await
 }
 
 async fn show(
     survey: impl AsyncFn() -> Vec<Report>,
-    StatusOptions { within, watch, format, has_summary }: StatusOptions,
+    StatusOptions { within, watch, format, has_summary, .. }: StatusOptions,
 ) -> Result<(), ControlError> {
     let (began, mut settling_polls) = (Instant::now(), 0);
     loop {
@@ -172,11 +181,11 @@ struct Standing {
 
 /// A node whose acceptor does not serve is not ready, though its proposer may be. All
 /// proposers are asked: the network may be cut between one of them and an acceptor.
-async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report]) {
+async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout: Duration) {
     let asked = nodes.iter().zip(&*statuses);
     let asked = asked.filter(|(_, told)| told.is_caspaxos() && told.ready == Some(true));
     let told = join_all(asked.filter_map(|(node, _)| node.admin_url()).map(async |admin| {
-        Operator::new(&admin.to_string()).get("/acceptors", TIMEOUT).await.unwrap_or_default()
+        Operator::new(&admin.to_string()).get("/acceptors", timeout).await.unwrap_or_default()
     }));
     let told = told.await;
     let mut standings: BTreeMap<String, Option<Standing>> = BTreeMap::new();
@@ -209,7 +218,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report]) {
 }
 
 /// What one node tells of itself.
-async fn status(node: &Deployment) -> Report {
+async fn status(node: &Deployment, timeout: Duration) -> Report {
     let client = node.client_url().map(|url| url.to_string());
     let admin = node.admin_url().map(|url| url.to_string());
     let shown = json!({
@@ -224,19 +233,23 @@ async fn status(node: &Deployment) -> Report {
     };
     let told = async {
         match admin {
-            Some(admin) => Some(Operator::new(&admin).get("/debug", TIMEOUT).await),
-            None => endpoint::describe(&Operator::new(&url)).await.ok().map(|it| Ok(json!(it))),
+            Some(admin) => Some(Operator::new(&admin).get("/debug", timeout).await),
+            None => {
+                endpoint::describe(&Operator::new(&url), timeout).await.ok().map(|it| Ok(json!(it)))
+            }
         }
     };
-    complete(shown, &Operator::new(&url), told).await
+    complete(shown, &Operator::new(&url), timeout, told).await
 }
 
 /// A node that was given no name is shown under its own.
-async fn status_at(node: &Endpoint) -> Report {
+async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
     let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
     let client = Operator::new(node.url());
-    let told = async { Some(endpoint::describe(&client).await.map(|status| json!(status))) };
-    let mut shown = complete(json!({ "node": name, "client": node.url() }), &client, told).await;
+    let told =
+        async { Some(endpoint::describe(&client, timeout).await.map(|status| json!(status))) };
+    let mut shown =
+        complete(json!({ "node": name, "client": node.url() }), &client, timeout, told).await;
     if shown.node.is_empty() {
         shown.node = node.name().into();
     }
@@ -247,19 +260,22 @@ async fn status_at(node: &Endpoint) -> Report {
 async fn complete(
     mut shown: Value,
     client: &Operator,
+    timeout: Duration,
     told: impl Future<Output = Option<Result<Value, OperatorError>>>,
 ) -> Report {
     let (version, health, told) =
-        futures::join!(client.get("/version", TIMEOUT), client.get("/health", TIMEOUT), told);
+        futures::join!(client.get("/version", timeout), client.get("/health", timeout), told);
     let (told, refused) = match told {
         Some(Ok(told)) => (told, None),
-        Some(Err(error @ OperatorError::Refused { .. })) => (Value::Null, Some(error.to_string())),
+        Some(Err(error @ OperatorError::Refused { .. })) => {
+            (Value::Null, Some(explain(error).to_string()))
+        }
         Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
     };
     let status: NodeStatus = read(&told);
     let has_responded = !matches!(health, Err(OperatorError::Silent { .. }));
     let alarms = match told.is_null() && has_responded {
-        true => alarm_of_probe(client).await,
+        true => alarm_of_probe(client, timeout).await,
         false => told["v3"]["alarms"].clone(),
     };
     // A node that rejects writes for an alarm or for lack of room is still ready if it serves reads.
@@ -268,16 +284,25 @@ async fn complete(
     });
     let health = match health {
         Err(error @ OperatorError::Refused { .. }) if is_read_only => {
-            let ready = client.download("/readyz", TIMEOUT, |_| Ok(())).await;
+            let ready = client.download("/readyz", timeout, |_| Ok(())).await;
             ready.map(|_| Value::Null).map_err(|_| error)
         }
         health => health,
     };
     // Without its cluster ID a node cannot be called ready.
     let health = health.and_then(|health| version.clone().map(|_| health));
+    let health = match &version {
+        Err(OperatorError::Refused { url, status: 404, .. }) => {
+            Err(OperatorError::Silent { url: url.clone(), why: "not a client listener".into() })
+        }
+        Ok(_) | Err(_) => health,
+    };
     let version = version.unwrap_or_default();
     (shown["protocol"], shown["pid"]) = (version["protocol"].clone(), version["pid"].clone());
-    shown["clusterId"] = version["clusterId"].clone();
+    shown["clusterId"] = match version.get("clusterId") {
+        None if !version.is_null() => etcd_id(client, timeout).await.into(),
+        id => id.cloned().into(),
+    };
     shown["release"] = version["gryadka"].clone();
     let store_problem = health.as_ref().ok().and_then(|it| read::<Option<String>>(&it["store"]));
     let has_store_problem = store_problem.is_some();
@@ -329,7 +354,7 @@ async fn complete(
         has_store_problem,
         has_chaos: !shown["chaos"].is_null(),
         protocol: read(&version["protocol"]),
-        cluster_id: read(&version["clusterId"]),
+        cluster_id: read(&shown["clusterId"]),
         release: read(&version["gryadka"]),
         unused_acceptor: None,
         alarms: read(&shown["alarms"]),
@@ -340,8 +365,8 @@ async fn complete(
 }
 
 /// etcd's probe names an alarm even to a caller who may not read the details.
-async fn alarm_of_probe(client: &Operator) -> Value {
-    match client.get("/health?serializable=true", TIMEOUT).await {
+async fn alarm_of_probe(client: &Operator, timeout: Duration) -> Value {
+    match client.get("/health?serializable=true", timeout).await {
         Err(OperatorError::Refused { message, .. }) => {
             message.strip_prefix("ALARM ").map_or(Value::Null, |name| json!({ name: true }))
         }

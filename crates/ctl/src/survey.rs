@@ -2,13 +2,13 @@
 
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::error::is_denied;
+use super::ControlError;
+use super::denial::is_denied;
+use super::handle::{ClusterHandle, Node, mismatch_in};
 use super::plan::Lists;
-use super::{ControlError, ProposerAt};
 use caspaxos::{AcceptorId, Epoch, Quorum};
 use client::OperatorError;
 
@@ -62,27 +62,27 @@ pub fn parse(answer: &Value) -> Option<Lists> {
 impl Survey {
     /// Asks all proposers. Each reads through its acceptors first, so that one
     /// that missed a step learns it.
-    pub async fn of(proposers: &[ProposerAt]) -> Survey {
-        let answers = proposers.iter().map(async |proposer| {
+    pub async fn of(proposers: &ClusterHandle) -> Survey {
+        let answers = proposers.ask_all(async |proposer| {
             // Without a quorum it answers no; what it knows counts all the same.
-            let read = proposer.admin.get("/readyz", TIMEOUT).await;
+            let read = proposer.get("/readyz", TIMEOUT).await;
             if let Err(silent @ OperatorError::Silent { .. }) = read {
                 return Err(silent);
             }
-            proposer.admin.cluster_id(TIMEOUT).await?;
-            let answer = proposer.admin.get("/configuration", TIMEOUT).await?;
+            proposer.cluster_id(TIMEOUT).await?;
+            let answer = proposer.get("/configuration", TIMEOUT).await?;
             let lists = parse(&answer).ok_or_else(|| OperatorError::Silent {
-                url: proposer.admin.url().to_owned(),
+                url: proposer.url().to_owned(),
                 why: "unexpected response to GET /configuration; is this a CASPaxos node?".into(),
             })?;
             Ok((lists, answer))
         });
-        Survey { answers: join_all(answers).await }
+        Survey { answers: answers.await }
     }
 
     /// Asks until all proposers that answer have the same configuration in
     /// force.
-    pub async fn agreed(proposers: &[ProposerAt]) -> Result<Survey, ControlError> {
+    pub async fn agreed(proposers: &ClusterHandle) -> Result<Survey, ControlError> {
         let started = Instant::now();
         loop {
             let survey = Survey::of(proposers).await;
@@ -102,12 +102,8 @@ impl Survey {
 
     /// Fails if a proposer belongs to another cluster than the rest.
     pub fn require_one_cluster(&self) -> Result<(), ControlError> {
-        self.answers.iter().try_for_each(|answer| match answer {
-            Err(OperatorError::Refused { code, message, .. }) if code == "OtherCluster" => {
-                Err(ControlError::Refused(message.clone()))
-            }
-            Ok(_) | Err(_) => Ok(()),
-        })
+        let mismatch = self.answers.iter().find_map(|it| mismatch_in(it.as_ref().err()?));
+        mismatch.map_or(Ok(()), |why| Err(ControlError::Refused(why.into())))
     }
 
     /// The proposers that answered, by their places in the layout.
@@ -124,14 +120,15 @@ impl Survey {
     /// The proposers that did not answer, and why.
     pub fn down<'a>(
         &'a self,
-        proposers: &'a [ProposerAt],
-    ) -> impl Iterator<Item = (&'a ProposerAt, &'a OperatorError)> {
-        let answers = proposers.iter().zip(&self.answers);
+        proposers: &'a ClusterHandle,
+    ) -> impl Iterator<Item = (&'a Node, &'a OperatorError)> {
+        let answers = proposers.nodes().iter().zip(&self.answers);
         answers.filter_map(|(proposer, answer)| Some((proposer, answer.as_ref().err()?)))
     }
 
-    fn nobody(&self, proposers: &[ProposerAt]) -> ControlError {
-        let each = self.down(proposers).map(|(proposer, why)| format!("{}: {why}", proposer.name));
+    fn nobody(&self, proposers: &ClusterHandle) -> ControlError {
+        let each =
+            self.down(proposers).map(|(proposer, why)| format!("{}: {why}", proposer.name()));
         let each: Vec<String> = each.collect();
         if self.down(proposers).any(|(_, why)| is_denied(why)) {
             return ControlError::Refused(each.join("; "));
@@ -142,9 +139,9 @@ impl Survey {
         ))
     }
 
-    fn disagreement(&self, proposers: &[ProposerAt]) -> ControlError {
+    fn disagreement(&self, proposers: &ClusterHandle) -> ControlError {
         let each = self.up().map(|(index, lists)| {
-            format!("{} is at version {}", proposers[index].name, lists.epoch.0)
+            format!("{} is at version {}", proposers.nodes()[index].name(), lists.epoch.0)
         });
         let each: Vec<String> = each.collect();
         ControlError::NotNow(format!(

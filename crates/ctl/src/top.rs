@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
-
+use super::ControlError;
 use super::dump::{aligned, row};
+use super::handle::{ClusterHandle, Node};
+use super::metrics::Metrics;
 use super::output::say_anew;
-use super::{ControlError, metrics, require_one_cluster};
-use client::{Endpoint, Operator};
 use config::Cluster;
 
 /// How long a node may take to tell what it knows of all.
@@ -39,30 +38,32 @@ pub async fn show_top(
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), ControlError> {
-    show_top_of(&Cluster::load(file)?, every, count).await
+    let cluster = Cluster::load(file)?;
+    let urls = cluster.in_order().filter_map(|node| Some(node.admin_url()?.to_string()));
+    show_top_of(&ClusterHandle::at(urls).checked().await?, every, count).await
 }
 
-/// Like [`show_top`], for a loaded cluster file.
+/// Like [`show_top`], for admin addresses.
 pub async fn show_top_of(
-    cluster: &Cluster,
+    admins: &ClusterHandle,
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), ControlError> {
-    let urls = cluster.in_order().filter_map(|node| node.admin_url());
-    let nodes: Vec<Operator> = urls.map(|url| Operator::new(&url.to_string())).collect();
-    require_one_cluster(nodes.iter().map(Operator::url)).await?;
-    show(async || ask(&nodes).await, every, count).await
+    if admins.nodes().is_empty() {
+        return Err(ControlError::NotNow(
+            "no node of the cluster file has an admin listener".into(),
+        ));
+    }
+    show(async || ask(admins).await, every, count).await
 }
 
 /// Like [`show_top`], for client addresses.
 pub async fn show_top_at(
-    endpoints: &[Endpoint],
+    cluster: &ClusterHandle,
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), ControlError> {
-    require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
-    let nodes: Vec<_> = endpoints.iter().map(|it| (it.name(), Operator::new(it.url()))).collect();
-    show(async || ask_each(&nodes).await, every, count).await
+    show(async || ask_each(cluster).await, every, count).await
 }
 
 async fn show(
@@ -100,65 +101,46 @@ async fn show(
 type Told = BTreeMap<String, Result<Figures, String>>;
 
 /// Fails if no node responds.
-async fn ask_each(nodes: &[(&str, Operator)]) -> Result<Told, ControlError> {
-    let each = nodes.iter().map(async |(name, node)| {
-        let text = metrics::read(node, TIMEOUT).await.map_err(|error| error.to_string());
-        (name.to_string(), text.map(|text| Figures::read(&text)))
-    });
-    let told: Told = join_all(each).await.into_iter().collect();
+async fn ask_each(cluster: &ClusterHandle) -> Result<Told, ControlError> {
+    let each = cluster.ask_all(async |node| Ok(Figures::of(&Metrics::read(node, TIMEOUT).await?)));
+    let each = each.await.into_iter().map(|it| it.map_err(|error| error.to_string()));
+    let told: Told = cluster.nodes().iter().map(|node| node.name().to_owned()).zip(each).collect();
     let errors: Option<Vec<_>> = told.values().map(|it| it.as_ref().err().cloned()).collect();
     errors.map_or(Ok(told), |errors| Err(ControlError::NotNow(errors.join("; "))))
 }
 
 /// What the first node that answers knows of all.
-async fn ask(nodes: &[Operator]) -> Result<Told, ControlError> {
-    let mut last = "no node of the cluster file has an admin listener".to_owned();
-    for node in nodes {
-        match node.get("/nodes", TIMEOUT).await {
-            Ok(answer) => {
-                let each = answer.as_array().into_iter().flatten().map(|told| {
-                    let text = |field: &str| told[field].as_str();
-                    let figures = text("metrics").map(Figures::read);
-                    let why = || text("error").unwrap_or("no metrics reported").to_owned();
-                    (text("node").unwrap_or_default().to_owned(), figures.ok_or_else(why))
-                });
-                return Ok(each.collect());
-            }
-            Err(error) => last = error.to_string(),
-        }
-    }
-    Err(ControlError::NotNow(last))
+async fn ask(admins: &ClusterHandle) -> Result<Told, ControlError> {
+    let get = async |node: &Node| node.get("/nodes", TIMEOUT).await;
+    let answer = admins.ask_any(Duration::ZERO, |_| true, get).await?;
+    let each = answer.as_array().into_iter().flatten().map(|told| {
+        let text = |field: &str| told[field].as_str();
+        let figures = text("metrics").map(|text| Figures::of(&Metrics::parse(text)));
+        let why = || text("error").unwrap_or("no metrics reported").to_owned();
+        (text("node").unwrap_or_default().to_owned(), figures.ok_or_else(why))
+    });
+    Ok(each.collect())
 }
 
 impl Figures {
-    /// Reads the text format of Prometheus.
-    fn read(text: &str) -> Figures {
-        let mut figures = Figures::default();
-        for line in text.lines().filter(|line| !line.starts_with('#')) {
-            let Some((name, value)) = line.rsplit_once(' ') else { continue };
-            let Ok(value) = value.parse::<f64>() else { continue };
-            let (name, labels) = name.split_once('{').unwrap_or((name, ""));
-            let label = |name: &str| {
-                let mut labels = labels.trim_end_matches('}').split(',');
-                let quoted = labels.find_map(|label| label.strip_prefix(name)?.strip_prefix('='));
-                quoted.unwrap_or_default().trim_matches('"')
-            };
-            match name {
-                "gryadka_request_duration_seconds_count" if label("api") != "admin" => {
-                    match label("outcome") {
-                        "done" | "precondition" => figures.done += value,
-                        _ => figures.undone += value,
-                    }
-                }
-                "gryadka_request_duration_seconds_bucket" if label("api") != "admin" => {
-                    let bound: f64 = label("le").parse().unwrap_or(f64::INFINITY);
-                    *figures.within.entry(bound.to_bits()).or_default() += value;
-                }
-                "gryadka_processor_seconds_total" => figures.processor = value,
-                "process_resident_memory_bytes" => figures.memory_bytes = value,
-                "gryadka_client_connections" => figures.connections = value,
-                _ => {}
+    fn of(metrics: &Metrics) -> Figures {
+        let get = |name| metrics.get(name).unwrap_or_default();
+        let mut figures = Figures {
+            processor: get("gryadka_processor_seconds_total"),
+            memory_bytes: get("process_resident_memory_bytes"),
+            connections: get("gryadka_client_connections"),
+            ..Figures::default()
+        };
+        let of_clients = |name| metrics.all(name).filter(|it| it.label("api") != "admin");
+        for sample in of_clients("gryadka_request_duration_seconds_count") {
+            match sample.label("outcome") {
+                "done" | "precondition" => figures.done += sample.value,
+                _ => figures.undone += sample.value,
             }
+        }
+        for sample in of_clients("gryadka_request_duration_seconds_bucket") {
+            let bound: f64 = sample.label("le").parse().unwrap_or(f64::INFINITY);
+            *figures.within.entry(bound.to_bits()).or_default() += sample.value;
         }
         figures
     }
@@ -211,14 +193,14 @@ mod tests {
         let told = |count: u64, slow: u64| {
             let labels = r#"api="raw",method="PUT",outcome="done""#;
             let name = "gryadka_request_duration_seconds";
-            Figures::read(&format!(
+            Figures::of(&Metrics::parse(&format!(
                 "# TYPE {name} histogram\n{name}_bucket{{{labels},le=\"0.001\"}} {}\n\
                  {name}_bucket{{{labels},le=\"0.004\"}} {count}\n\
                  {name}_bucket{{{labels},le=\"+Inf\"}} {count}\n{name}_count{{{labels}}} {count}\n\
                  {name}_count{{api=\"admin\",outcome=\"done\"}} 99\ngryadka_processor_seconds_total {}\n",
                 count - slow,
                 count as f64 / 1000.0,
-            ))
+            )))
         };
         let line = line("p1", &told(100, 0), &told(300, 20), Duration::from_secs(2));
         assert_eq!(line, ["p1", "100", "0", "0.6", "3.7", "0", "10 %", "0 MB"]);

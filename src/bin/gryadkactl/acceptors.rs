@@ -8,6 +8,8 @@ use gryadka::ctl::{AcceptorControl, At, ControlError, Format, Layout, Pace, boxe
 use structopt::StructOpt;
 
 use super::ClusterFile;
+use super::credentials::path_variable;
+use super::destructive::announce;
 
 /// Show or change the membership of a running CASPaxos cluster
 ///
@@ -200,7 +202,16 @@ async fn perform(command: Acceptors) -> Result<(), ControlError> {
         Acceptors::Ls { options, acceptor, deleted } => {
             boxed::list_registers(&open(&options)?, &acceptor, deleted).await
         }
-        Acceptors::Wipe { options, acceptor } => boxed::wipe(&open(&options)?, &acceptor).await,
+        Acceptors::Wipe { options, acceptor } => {
+            let control = open(&options)?;
+            // clap does not tell an option from its variable.
+            let is_variable = path_variable("GRYADKA_CLUSTER") == Some(options.cluster.path)
+                && !std::env::args_os()
+                    .any(|word| word.as_encoded_bytes().starts_with(b"--cluster"));
+            let source = if is_variable { "GRYADKA_CLUSTER" } else { "--cluster" };
+            announce(&control.cluster, source).await?;
+            boxed::wipe(&control, &acceptor).await
+        }
     }
 }
 

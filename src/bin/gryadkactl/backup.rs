@@ -3,13 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use gryadka::ctl::{
-    ControlError, FileKind, Merge, RestoreOptions, When, boxed, how_to_go_on, is_stream, say,
-    verify_archive, verify_backup, warn,
+    ClusterHandle, ControlError, FileKind, Merge, RestoreOptions, When, boxed, how_to_go_on,
+    is_stream, say, verify_archive, verify_backup, warn,
 };
 use structopt::StructOpt;
 
+use super::address::Address;
 use super::follow;
-use super::nodes::{Address, Chosen, Nodes, Prefer};
+use super::nodes::{Nodes, Prefer};
+use super::settings::{Chosen, Settings, admin_urls};
 
 /// Back up all keys of a running cluster to a file
 ///
@@ -158,25 +160,26 @@ pub struct AbortRestore {
 /// Saves all keys, or checks a file, and ends the process.
 pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> ! {
     let is_one_server = etcd.is_some();
-    let nodes = nodes.or_only(etcd);
+    let nodes = nodes.or_only("--etcd", etcd);
     if follow {
-        follow::run(&nodes.endpoints(Prefer::ClusterFile), &file, following);
+        follow::run(&nodes.settings(Prefer::ClusterFile), &file, following);
     }
     if verify && file.is_dir() {
         let verified = super::in_background(move || verify_archive(&file));
         super::run(verified, ControlError::exit_status, "interrupted");
     }
-    let chosen = (!verify).then(|| nodes.choose(Prefer::ClusterFile));
+    let settings = (!verify).then(|| nodes.settings(Prefer::ClusterFile));
     let done = async {
-        let Some(chosen) = &chosen else {
+        let Some(settings) = &settings else {
             say(&format!("{} keys", verify_backup(&file)?));
             return Ok(());
         };
-        let save = async |path: &Path| match chosen {
-            Chosen::Endpoints(server) if is_one_server => {
-                boxed::back_up_listed(&server[0], path).await
+        let save = async |path: &Path| match is_one_server {
+            true => {
+                boxed::back_up_listed(&settings.endpoints(settings.timeouts.request).await[0], path)
+                    .await
             }
-            _ => boxed::back_up(&sources(chosen), path).await,
+            false => boxed::back_up(&sources(settings).await?, path).await,
         };
         report(&file, &format!("{} keys", FileKind::Backup.save(&file, save).await?));
         Ok(())
@@ -185,13 +188,11 @@ pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> !
 }
 
 /// The listeners that may provide a backup, admin listeners first.
-fn sources(chosen: &Chosen) -> Vec<String> {
-    match chosen {
-        Chosen::Endpoints(endpoints) => endpoints.iter().map(|it| it.url().to_owned()).collect(),
+async fn sources(settings: &Settings) -> Result<ClusterHandle, ControlError> {
+    match &settings.nodes {
+        Chosen::Addresses(_) => settings.open().await,
         Chosen::Cluster(cluster) => {
-            let admins = cluster.in_order().filter_map(|node| node.admin_url());
-            let urls = admins.chain(cluster.in_order().filter_map(|node| node.client_url()));
-            urls.map(|url| url.to_string()).collect()
+            settings.open_at([admin_urls(cluster), settings.nodes.urls()].concat()).await
         }
     }
 }
@@ -203,9 +204,9 @@ pub fn report(file: &Path, line: &str) {
 
 /// Saves an etcd snapshot, and exits.
 pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
-    let endpoints = nodes.endpoints(Prefer::Endpoints);
+    let settings = nodes.settings(Prefer::Endpoints);
     let done = async {
-        let save = async |path: &Path| boxed::export_etcd(&endpoints, path).await;
+        let save = async |path: &Path| boxed::export_etcd(&settings.open().await?, path).await;
         let revision = FileKind::EtcdSnapshot.save(&file, save).await?;
         report(&file, &format!("saved revision {revision}"));
         Ok(())
@@ -224,14 +225,16 @@ pub fn run_restore(restore: Restore) -> ! {
         ignores_limits: restore.ignore_limits,
         is_dry_run: dry_run,
     };
-    let nodes = nodes.or_only(etcd);
+    let nodes = nodes.or_only("--etcd", etcd);
     nodes.require_named();
-    let endpoints = nodes.endpoints(Prefer::ClusterFile);
+    let settings = nodes.settings(Prefer::ClusterFile);
     let done = async {
         if options.replaces_expiring && merge != Some(Merge::Replace) {
             return Err(ControlError::Arguments("--replace-expiring needs --merge replace".into()));
         }
-        let written = boxed::restore_at(&file, lines, at, &endpoints, options).await?;
+        let cluster =
+            if dry_run { settings.handle().await } else { settings.open_destructive().await? };
+        let written = boxed::restore_at(&file, lines, at, &cluster, options).await?;
         if !dry_run {
             say(&format!("{written} keys written"));
         }
@@ -244,11 +247,11 @@ pub fn run_restore(restore: Restore) -> ! {
 
 /// Ends an unfinished restore, and exits.
 pub fn run_abort(AbortRestore { nodes, etcd }: AbortRestore) -> ! {
-    let nodes = nodes.or_only(etcd);
+    let nodes = nodes.or_only("--etcd", etcd);
     nodes.require_named();
-    let endpoints = nodes.endpoints(Prefer::ClusterFile);
+    let settings = nodes.settings(Prefer::ClusterFile);
     super::run(
-        boxed::abort_restore(&endpoints),
+        async { boxed::abort_restore(&settings.open_destructive().await?).await },
         ControlError::exit_status,
         "interrupted; run it again",
     )

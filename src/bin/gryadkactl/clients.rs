@@ -17,7 +17,8 @@ use super::nodes::{Nodes, Prefer};
 EXIT CODES:
     0  all nodes have responded
     1  a node is unavailable or denies access
-    2  invalid arguments or files"
+    2  invalid arguments or files
+    3  the nodes belong to different clusters"
 )]
 pub struct Arguments {
     #[structopt(flatten)]
@@ -39,12 +40,14 @@ pub struct Arguments {
 /// Runs the command and exits.
 pub fn run(arguments: Arguments) -> ! {
     let Arguments { nodes, limit, write, disconnect_user, disconnect_address } = arguments;
-    let endpoints = nodes.endpoints(Prefer::Endpoints);
-    let work = match (disconnect_user.as_deref(), disconnect_address) {
-        (None, None) => {
-            boxed::show_clients(&endpoints, limit.unwrap_or(20), write.unwrap_or(Format::Table))
+    let settings = nodes.settings(Prefer::Endpoints);
+    let (limit, format) = (limit.unwrap_or(20), write.unwrap_or(Format::Table));
+    let work = async {
+        let cluster = settings.open().await?;
+        match (disconnect_user.as_deref(), disconnect_address) {
+            (None, None) => boxed::show_clients(&cluster, limit, format).await,
+            (user, address) => boxed::disconnect_clients(&cluster, user, address).await,
         }
-        (user, address) => boxed::disconnect_clients(&endpoints, user, address),
     };
     super::run(work, ControlError::exit_status, "interrupted")
 }

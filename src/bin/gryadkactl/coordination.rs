@@ -4,13 +4,15 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use futures::FutureExt;
-use gryadka::client::Watcher;
-use gryadka::ctl::{KeyError, KeyFormat, V3Contender, boxed, hold_lock};
+use gryadka::client::{Connection, Watcher};
+use gryadka::ctl::{KeyError, KeyFormat, Keys, V3Contender, boxed, hold_lock};
 use gryadka::kv::v2::MAX_TTL_SECONDS;
 use gryadka::process::fail;
 use structopt::StructOpt;
 
+use super::hints::with_hints;
 use super::keys::Target;
+use super::settings::Settings;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
@@ -148,18 +150,24 @@ pub fn parse_ttl(text: &str) -> Result<Duration, String> {
 
 /// Prints changes, then exits.
 pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> ! {
+    let settings = target.settings();
     let shown = async {
         let watcher = match recursive {
-            true => target.connect().await?.watch_directory(&key).await?,
-            false => watch_key(&target, &key).await?,
+            true => connect(&settings).await?.watch_directory(&key).await?,
+            false => watch_key(&settings, &key).await?,
         };
         boxed::show_changes(watcher, initial, count, write.unwrap_or(KeyFormat::Simple)).await
     };
     super::run(shown, KeyError::exit_status, "interrupted")
 }
 
-async fn watch_key(target: &Target, key: &str) -> Result<Watcher, KeyError> {
-    let mut connection = target.connect().await?;
+/// A connection that fails over between the nodes.
+async fn connect(settings: &Settings) -> Result<Connection, KeyError> {
+    Keys::of(&settings.handle().await, KeyFormat::Simple).into_connection().await
+}
+
+async fn watch_key(settings: &Settings, key: &str) -> Result<Watcher, KeyError> {
+    let mut connection = connect(settings).await?;
     if connection.entry(key).await?.is_some_and(|entry| entry.is_directory) {
         return Err(KeyError::Arguments(format!("{key:?} is a directory; use watch --recursive")));
     }
@@ -185,11 +193,12 @@ pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace)
         contend(contender, value.expect("required without --observe"), keyspace);
     }
     let Contender { target, key, .. } = contender;
+    let settings = target.settings();
     let shown = async {
         if keyspace == Keyspace::V2 {
-            return boxed::show_leaders(watch_key(&target, &key).await?).await;
+            return boxed::show_leaders(watch_key(&settings, &key).await?).await;
         }
-        let keys = boxed::v3_keys(&target.endpoints(), target.timeout(), KeyFormat::Simple).await?;
+        let keys = boxed::v3_keys(&settings.handle().await, KeyFormat::Simple).await?;
         boxed::v3_observe(keys, key).await
     };
     super::run(shown, KeyError::exit_status, "interrupted")
@@ -200,20 +209,23 @@ fn contend(
     value: String,
     keyspace: Keyspace,
 ) -> ! {
-    let ttl = ttl.unwrap_or(DEFAULT_TTL);
+    let (settings, ttl) = (target.settings(), ttl.unwrap_or(DEFAULT_TTL));
     let held = match keyspace {
         Keyspace::V2 => {
-            let lock = async { Ok(target.connect().await?.lock(&key, &value, ttl)) };
+            let lock = async { Ok(connect(&settings).await?.lock(&key, &value, ttl)) };
             hold_lock(lock.boxed_local(), &key, wait, &command())
         }
         Keyspace::V3 => {
             let contender = V3Contender { name: key, value, ttl, wait };
-            contender.hold(&target.endpoints(), target.timeout(), &command())
+            contender.hold(settings.handle(), &command())
         }
     };
     match held {
         Ok(0) => super::end(),
         Ok(code) => std::process::exit(code),
-        Err(error) => fail(error.exit_status(), error),
+        Err(error) => {
+            let (status, system) = (error.exit_status(), actix::System::new());
+            fail(status, system.block_on(with_hints(status, error.to_string())))
+        }
     }
 }

@@ -7,9 +7,10 @@
 use std::env;
 use std::io::{IsTerminal, stdin};
 use std::path::PathBuf;
+use std::str::FromStr;
 
 use gryadka::client::{Security, TOKEN_VARIABLE};
-use gryadka::tls::{Files, Tls};
+use gryadka::tls::{Files, Policy, Tls, system_bundle};
 use structopt::StructOpt;
 
 #[derive(StructOpt)]
@@ -29,22 +30,27 @@ pub struct Credentials {
     /// The user's password
     #[structopt(long, value_name = "PASSWORD", allow_hyphen_values = true)]
     password: Option<String>,
+    // The manual lists these options of etcdctl.
+    #[structopt(long, hidden = true, conflicts_with_all = &["user", "password"])]
+    auth_jwt_token: Option<String>,
+    #[structopt(long, hidden = true, require_equals = true)]
+    insecure_skip_tls_verify: Option<Option<Switch>>,
+    #[structopt(long, hidden = true, require_equals = true)]
+    insecure_transport: Option<Option<Switch>>,
 }
 
-/// Which of etcdctl's variables may stand in for missing credentials.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Fallback {
-    None,
-    /// Only a name with a password, which a cluster without users ignores.
-    Login,
-    /// Only the certificates, which reveal no secret to the server.
-    Certificates,
-    All,
+/// What a connection over TLS uses.
+#[derive(Clone, Default)]
+pub struct Certificates {
+    /// The system's CAs stand in for a missing one.
+    pub authority: Option<PathBuf>,
+    pub own: Option<(PathBuf, PathBuf)>,
+    pub skips_verification: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("a client certificate needs all of --cacert, --cert and --key, or their variables")]
+    #[error("a client certificate needs both --cert and --key, or their variables")]
     IncompleteCertificate,
     #[error("the user's name is missing; give --user NAME:PASSWORD")]
     NoName,
@@ -63,9 +69,65 @@ pub fn path_variable(name: &str) -> Option<PathBuf> {
     env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
+/// A boolean as Go reads it.
+#[derive(Clone, Copy)]
+pub struct Switch(bool);
+
+impl FromStr for Switch {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Switch, String> {
+        match text.to_lowercase().as_str() {
+            "1" | "t" | "true" => Ok(Switch(true)),
+            "0" | "f" | "false" => Ok(Switch(false)),
+            _ => Err(format!("{text:?} is neither true nor false")),
+        }
+    }
+}
+
+impl Switch {
+    /// An option without a value is true.
+    pub fn of_option(option: Option<Option<Switch>>) -> Option<bool> {
+        option.map(|value| value.is_none_or(|Switch(value)| value))
+    }
+
+    fn of_variable(name: &str) -> Option<bool> {
+        variable(name)?.parse().ok().map(|Switch(value)| value)
+    }
+}
+
+impl Certificates {
+    /// Those that etcdctl would use; `None` if it would not use TLS for an address without a scheme.
+    pub fn of_etcdctl() -> Option<Certificates> {
+        let authority = path_variable("ETCDCTL_CACERT");
+        let own = path_variable("ETCDCTL_CERT").zip(path_variable("ETCDCTL_KEY"));
+        let is_forced = Switch::of_variable("ETCDCTL_INSECURE_TRANSPORT") == Some(false);
+        let is_set = authority.is_some() || own.is_some() || is_forced;
+        is_set.then(|| Certificates { authority, own, ..Certificates::without_files() })
+    }
+
+    /// What etcdctl uses for an https address if it has no files.
+    pub fn without_files() -> Certificates {
+        let skips_verification =
+            Switch::of_variable("ETCDCTL_INSECURE_SKIP_TLS_VERIFY") == Some(true);
+        Certificates { skips_verification, ..Certificates::default() }
+    }
+
+    /// `None` if there is no CA at all.
+    pub fn load(&self) -> Result<Option<Tls>, Error> {
+        let mut policy = Policy::default();
+        policy.trusts_any_server = self.skips_verification;
+        let authorities = self.authority.clone().or_else(system_bundle);
+        let files = authorities.map(|authorities| Files { authorities, own: self.own.clone() });
+        Ok(files.map(|files| Tls::load_with(files, policy)).transpose()?)
+    }
+}
+
 impl Credentials {
+    /// Whether an option asks for TLS.
     pub fn has_tls_option(&self) -> bool {
-        self.cacert.is_some() || self.cert.is_some() || self.key.is_some()
+        [&self.cacert, &self.cert, &self.key].iter().any(|file| file.is_some())
+            || Switch::of_option(self.insecure_transport) == Some(false)
     }
 
     /// The CA that an option or our variable names.
@@ -73,36 +135,39 @@ impl Credentials {
         self.cacert.clone().or_else(|| path_variable("GRYADKA_CACERT"))
     }
 
-    pub fn load(&self, fallback: Fallback) -> Result<Security, Error> {
-        let tls = self.files(fallback)?.map(Tls::load).transpose()?;
-        Ok(Security { tls, token: self.token(fallback)? })
-    }
-
-    fn files(&self, fallback: Fallback) -> Result<Option<Files>, Error> {
-        let falls_back = matches!(fallback, Fallback::Certificates | Fallback::All);
-        let etcdctls = |name| path_variable(name).filter(|_| falls_back);
-        let authorities = self.own_authority().or_else(|| etcdctls("ETCDCTL_CACERT"));
-        // Our certificate is never paired with etcdctl's key.
-        let pair = match ["GRYADKA_CERT", "GRYADKA_KEY"].map(path_variable) {
-            [None, None] => ["ETCDCTL_CERT", "ETCDCTL_KEY"].map(etcdctls),
+    /// Ours, with the gaps filled from `fallback`.
+    pub fn certificates(&self, fallback: Certificates) -> Result<Certificates, Error> {
+        // Our variable's certificate is never paired with etcdctl's key.
+        let [cert, key] = match ["GRYADKA_CERT", "GRYADKA_KEY"].map(path_variable) {
+            [None, None] if self.cert.is_some() != self.key.is_some() => {
+                ["ETCDCTL_CERT", "ETCDCTL_KEY"].map(path_variable)
+            }
+            [None, None] => {
+                fallback.own.map_or([None, None], |(cert, key)| [Some(cert), Some(key)])
+            }
             ours => ours,
         };
-        let [cert, key] = pair;
         let own = self.cert.clone().or(cert).zip(self.key.clone().or(key));
-        if (self.cert.is_some() || self.key.is_some()) && (own.is_none() || authorities.is_none()) {
+        if (self.cert.is_some() || self.key.is_some()) && own.is_none() {
             return Err(Error::IncompleteCertificate);
         }
-        Ok(authorities.map(|authorities| Files { authorities, own }))
+        let option = Switch::of_option(self.insecure_skip_tls_verify);
+        Ok(Certificates {
+            authority: self.own_authority().or(fallback.authority),
+            own,
+            skips_verification: option.unwrap_or(fallback.skips_verification),
+        })
     }
 
-    fn token(&self, fallback: Fallback) -> Result<Option<String>, Error> {
+    /// etcdctl's login fills the gaps if it `falls_back`. If that is only a name, the password is
+    /// asked for if it `may_ask`.
+    pub fn token(&self, falls_back: bool, may_ask: bool) -> Result<Option<String>, Error> {
         let has_option = self.user.is_some() || self.password.is_some();
-        let ours = variable(TOKEN_VARIABLE);
+        let ours = self.auth_jwt_token.clone().or_else(|| variable(TOKEN_VARIABLE));
         // A login would override the user of our certificate.
         if !has_option && (ours.is_some() || path_variable("GRYADKA_CERT").is_some()) {
             return Ok(ours);
         }
-        let falls_back = matches!(fallback, Fallback::Login | Fallback::All);
         let etcdctls = |name| variable(name).filter(|_| falls_back);
         let Some(user) = self.user.clone().or_else(|| etcdctls("ETCDCTL_USER")) else {
             return if has_option { Err(Error::NoName) } else { Ok(None) };
@@ -113,14 +178,14 @@ impl Credentials {
         let password = match password.or_else(|| etcdctls("ETCDCTL_PASSWORD")) {
             _ if has_option && name.is_empty() => return Err(Error::NoName),
             Some(password) => password,
-            None if has_option || fallback == Fallback::All => ask_for_password()?,
+            None if has_option || may_ask => ask_for_password()?,
             None => return Ok(None),
         };
         Ok(Some(Security::login_token(name, &password)))
     }
 }
 
-fn ask_for_password() -> Result<String, Error> {
+pub fn ask_for_password() -> Result<String, Error> {
     let terminal = console::Term::stderr();
     if !stdin().is_terminal() || !terminal.is_term() {
         return Err(Error::NoPassword);

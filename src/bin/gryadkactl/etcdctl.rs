@@ -2,19 +2,17 @@
 
 use std::ffi::OsString;
 
-use gryadka::client::Security;
-
-use super::credentials::path_variable;
-
-/// The options that may precede the command. Each takes a value. Those that only etcdctl has are
-/// listed too, so that its commands still get their [`redirection`].
-const GLOBAL_OPTIONS: [&str; 13] = [
+/// The options that may precede the command. Each takes a value.
+const GLOBAL_OPTIONS: [&str; 16] = [
+    "--auth-jwt-token",
     "--cacert",
     "--cert",
     "--cluster",
     "--command-timeout",
     "--dial-timeout",
     "--endpoints",
+    "--keepalive-time",
+    "--keepalive-timeout",
     "--key",
     "--password",
     "--timeout",
@@ -23,6 +21,8 @@ const GLOBAL_OPTIONS: [&str; 13] = [
     "--write-out",
     "-w",
 ];
+/// Such options that take a value only after `=`.
+pub const SWITCHES: [&str; 3] = ["--debug", "--insecure-skip-tls-verify", "--insecure-transport"];
 /// The commands whose subcommands take such options.
 const GROUPS: [&str; 4] = ["acceptors", "chaos", "upgrade", "v3"];
 
@@ -43,7 +43,10 @@ fn move_command_to(start: usize, words: &mut [OsString]) {
             return;
         }
         match word.split_once('=') {
-            Some((name, _)) if GLOBAL_OPTIONS.contains(&name) => index += 1,
+            Some((name, _)) if GLOBAL_OPTIONS.contains(&name) || SWITCHES.contains(&name) => {
+                index += 1
+            }
+            None if SWITCHES.contains(&&*word) => index += 1,
             None if GLOBAL_OPTIONS.contains(&&*word) => index += 2,
             _ => return,
         }
@@ -78,16 +81,4 @@ pub fn redirection(words: &[OsString]) -> Option<String> {
         _ => return None,
     };
     Some(format!("error: there is no command `{command}`. {advice}."))
-}
-
-/// Explains the failure of a plain connection for which etcdctl would have used TLS.
-pub fn with_tls_hint(error: String) -> String {
-    let is_unused =
-        path_variable("ETCDCTL_CACERT").is_some() && Security::tls_of_process().is_none();
-    match is_unused && (error.contains("http://") || error.starts_with("not ready")) {
-        true => format!(
-            "{error}\nnote: ETCDCTL_CACERT was not used; if the nodes need TLS, add --cacert"
-        ),
-        false => error,
-    }
 }

@@ -5,10 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use actix_web::{App, HttpServer, web};
-use gryadka::client::Endpoint;
 use gryadka::ctl::{ArchiveHealth, ControlError, Retention, boxed, is_stream};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
+
+use super::settings::Settings;
 
 const KEEP: Duration = Duration::from_hours(24);
 /// By default, an archive has this many full backups in the period that it keeps.
@@ -28,7 +29,7 @@ pub struct Options {
 }
 
 /// Keeps an archive until the process is stopped.
-pub fn run(endpoints: &[Endpoint], path: &Path, options: Options) -> ! {
+pub fn run(settings: &Settings, path: &Path, options: Options) -> ! {
     let keep = options.keep.unwrap_or(KEEP);
     let full_every = options.full_every.unwrap_or(keep / FULLS).max(Duration::from_secs(1));
     let follow = async {
@@ -42,7 +43,7 @@ pub fn run(endpoints: &[Endpoint], path: &Path, options: Options) -> ! {
                 ControlError::Arguments(format!("--metrics {address}: {error}"))
             })?;
         }
-        boxed::follow(endpoints, path, Retention { keep, full_every }, &health).await
+        boxed::follow(&settings.open().await?, path, Retention { keep, full_every }, &health).await
     };
     super::run(
         follow,

@@ -51,9 +51,14 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub fn run(arguments: Arguments) -> ! {
     let Arguments { nodes, acceptors, quorum, dry_run, timeout } = arguments;
     nodes.require_named();
-    let endpoints = nodes.endpoints(Prefer::ClusterFile);
+    let timeout = timeout.or(nodes.command_timeout()).unwrap_or(TIMEOUT);
+    let settings = nodes.settings(Prefer::ClusterFile);
     let import = Import { acceptors, quorum, is_dry: dry_run };
     let interrupted = "interrupted; imported keys are kept; run the same command again to resume";
-    let perform = boxed::import(import, &endpoints, timeout.unwrap_or(TIMEOUT));
+    let perform = async {
+        let cluster =
+            if dry_run { settings.open().await } else { settings.open_destructive().await };
+        boxed::import(import, &cluster?, timeout).await
+    };
     super::run(perform, ControlError::exit_status, interrupted)
 }

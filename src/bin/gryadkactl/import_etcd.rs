@@ -1,14 +1,17 @@
 //! `gryadkactl import-etcd`.
 
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
+use std::slice;
 
-use gryadka::client::{Endpoint, Security};
-use gryadka::ctl::{ControlError, EtcdSource, FileKind, Merge, boxed, say};
+use gryadka::client::Security;
+use gryadka::ctl::{ControlError, EtcdSource, FileKind, Merge, Timeouts, boxed, say};
 use gryadka::kv::DEFAULT_INDEX_BUMP;
-use gryadka::tls::{Files, Tls};
 use structopt::StructOpt;
 
-use super::nodes::{Address, Nodes, Prefer};
+use super::address::{Address, needs_tls};
+use super::credentials::{Certificates, ask_for_password, variable};
+use super::nodes::{Nodes, Prefer, may_be_etcdctls};
 
 /// Import the v3 keys and leases of a running etcd into a Raft cluster
 ///
@@ -49,12 +52,12 @@ pub struct Arguments {
 
 #[derive(StructOpt)]
 struct Source {
-    /// The CA certificate of etcd
+    /// The CA certificate of etcd (default: ETCDCTL_CACERT)
     #[structopt(long, value_name = "FILE", parse(from_os_str))]
     source_cacert: Option<PathBuf>,
-    /// A client certificate for etcd
+    /// A client certificate for etcd (default: ETCDCTL_CERT and ETCDCTL_KEY)
     #[structopt(long, value_name = "FILE", parse(from_os_str))]
-    #[structopt(requires_all = &["source-cacert", "source-key"])]
+    #[structopt(requires = "source-key")]
     source_cert: Option<PathBuf>,
     /// The private key of that certificate
     #[structopt(long, value_name = "FILE", parse(from_os_str), requires = "source-cert")]
@@ -64,26 +67,63 @@ struct Source {
     source_user: Option<String>,
     /// The client URL of an etcd member
     #[structopt(name = "SOURCE")]
-    endpoint: Endpoint,
+    address: Address,
 }
 
 impl Source {
     async fn connect(self) -> Result<EtcdSource, ControlError> {
-        let invalid = |why: &str| ControlError::Arguments(why.into());
-        if self.source_cacert.is_some() != self.endpoint.url().starts_with("https:") {
+        let invalid = |why: &dyn Display| ControlError::Arguments(why.to_string());
+        let (own, address) = (self.source_cert.zip(self.source_key), &self.address);
+        let has_option = self.source_cacert.is_some() || own.is_some();
+        if has_option && address.resolve(true).url().starts_with("http:") {
             return Err(invalid(
-                "use https://SOURCE with --source-cacert, and http://SOURCE without",
+                &"use https://SOURCE with --source-cacert, and http://SOURCE without",
             ));
         }
-        let own = self.source_cert.zip(self.source_key);
-        let tls = self.source_cacert.map(|authorities| Tls::load(Files { authorities, own }));
-        let tls = tls.transpose().map_err(|error| invalid(&error.to_string()))?;
-        let login = self.source_user.as_ref().map(|user| {
-            user.split_once(':').ok_or_else(|| invalid("--source-user must be NAME:PASSWORD"))
-        });
-        boxed::connect_to_etcd(&self.endpoint, &Security { tls, token: None }, login.transpose()?)
-            .await
+        let theirs = Certificates::of_etcdctl();
+        let is_etcdctls = may_be_etcdctls(&[address.url()]);
+        let may_need_tls = theirs.is_some();
+        let theirs = theirs.unwrap_or_else(Certificates::without_files);
+        let certificates = Certificates {
+            skips_verification: theirs.skips_verification
+                && is_etcdctls
+                && self.source_cacert.is_none(),
+            // With its own CA, a source may reject etcdctl's certificate.
+            own: own.or(theirs.own.filter(|_| self.source_cacert.is_none())),
+            authority: self.source_cacert.or(theirs.authority),
+        };
+        let tls = match certificates.load() {
+            loaded if has_option || address.url().starts_with("https:") => {
+                loaded.map_err(|it| invalid(&it))?
+            }
+            Ok(Some(tls)) if may_need_tls => {
+                let timeout = Timeouts::default().request;
+                (needs_tls(slice::from_ref(address), &tls, timeout).await == Some(true))
+                    .then_some(tls)
+            }
+            Ok(_) | Err(_) => None,
+        };
+        let login = self
+            .source_user
+            .filter(|user| !user.is_empty())
+            .map(|user| login(user, is_etcdctls))
+            .transpose()?;
+        let login = login.as_ref().map(|(name, password)| (name.as_str(), password.as_str()));
+        let endpoint = address.resolve(tls.is_some());
+        boxed::connect_to_etcd(&endpoint, &Security { tls, token: None }, login).await
     }
+}
+
+/// The name and the password of `NAME[:PASSWORD]`, for a source that may be etcdctl's or not.
+fn login(user: String, is_etcdctls: bool) -> Result<(String, String), ControlError> {
+    if let Some((name, password)) = user.split_once(':') {
+        return Ok((name.into(), password.into()));
+    }
+    let missing =
+        "--source-user must be NAME:PASSWORD, unless ETCDCTL_PASSWORD is set for the source";
+    let password =
+        variable("ETCDCTL_PASSWORD").filter(|_| is_etcdctls).or_else(|| ask_for_password().ok());
+    Ok((user, password.ok_or_else(|| ControlError::Arguments(missing.into()))?))
 }
 
 /// Imports, and exits.
@@ -96,9 +136,9 @@ pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Argumen
             super::backup::report(&path, &format!("{keys} keys"));
             return Ok(());
         }
-        let nodes = nodes.or_only(into).ignoring_etcdctl();
+        let nodes = nodes.or_only("--into", into).ignoring_etcdctl();
         nodes.require_named();
-        let target = nodes.endpoints(Prefer::ClusterFile);
+        let target = nodes.settings(Prefer::ClusterFile).open_destructive().await?;
         let bump = bump_index.unwrap_or(DEFAULT_INDEX_BUMP);
         let written = boxed::import_etcd(&source.connect().await?, &target, merge, bump).await?;
         say(&format!("{written} keys written"));

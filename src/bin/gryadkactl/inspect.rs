@@ -1,12 +1,13 @@
 //! `gryadkactl status` and `top`.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use gryadka::ctl::{ControlError, Format, StatusOptions, boxed};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
-use super::nodes::{Chosen, Nodes, Prefer};
+use super::nodes::{Nodes, Prefer};
+use super::settings::{Chosen, admin_urls};
 
 /// Show node status and health
 #[derive(StructOpt)]
@@ -61,17 +62,28 @@ pub struct Top {
 pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
     let is_omitted =
         std::env::var_os("GRYADKA_NO_SUMMARY").is_some_and(|it| !it.is_empty() && it != "0");
+    let settings = nodes.settings(Prefer::ClusterFile);
     let options = StatusOptions {
         within: wait.unwrap_or_default(),
         watch,
         format: write.unwrap_or(Format::Table),
         has_summary: !no_summary && !is_omitted,
+        timeout: settings.timeouts.dial,
     };
-    let chosen = nodes.choose(Prefer::ClusterFile);
     let shown = async {
-        match chosen {
-            Chosen::Endpoints(endpoints) => boxed::show_status_at(&endpoints, options).await,
-            Chosen::Cluster(cluster) => boxed::show_status_of(&cluster, options).await,
+        match &settings.nodes {
+            Chosen::Addresses(_) => {
+                let began = Instant::now();
+                let endpoints = settings.endpoints(options.within).await;
+                // A wait that is over still makes the command stricter than a health check.
+                let left = options.within.saturating_sub(began.elapsed());
+                let within = left.max(options.within.min(Duration::from_millis(1)));
+                boxed::show_status_at(&endpoints, StatusOptions { within, ..options }).await
+            }
+            Chosen::Cluster(cluster) => {
+                settings.report(settings.nodes.urls().iter().map(String::as_str).collect());
+                boxed::show_status_of(cluster, options).await
+            }
         }
     };
     super::run(shown, ControlError::exit_status, "interrupted")
@@ -80,11 +92,14 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
 /// Shows the samples, and exits.
 pub fn top(Top { nodes, every, count }: Top) -> ! {
     let every = every.unwrap_or(Duration::from_secs(1));
-    let chosen = nodes.choose(Prefer::ClusterFile);
+    let settings = nodes.settings(Prefer::ClusterFile);
     let shown = async {
-        match chosen {
-            Chosen::Endpoints(endpoints) => boxed::show_top_at(&endpoints, every, count).await,
-            Chosen::Cluster(cluster) => boxed::show_top_of(&cluster, every, count).await,
+        match &settings.nodes {
+            Chosen::Addresses(_) => boxed::show_top_at(&settings.open().await?, every, count).await,
+            Chosen::Cluster(cluster) => {
+                boxed::show_top_of(&settings.open_at(admin_urls(cluster)).await?, every, count)
+                    .await
+            }
         }
     };
     super::run(shown, ControlError::exit_status, "interrupted")

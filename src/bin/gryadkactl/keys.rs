@@ -8,17 +8,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use gryadka::client::{Connection, Endpoint, Operator, OperatorError};
+use futures::future::LocalBoxFuture;
+use gryadka::client::Endpoint;
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
-use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, boxed, require_one_cluster, say};
+use gryadka::ctl::{
+    ClusterHandle, ControlError, KeyCommand, KeyError, KeyFormat, Keys, Timeouts, boxed, say,
+};
 use gryadka::kv::MAX_VALUE_BYTES;
 use gryadka::process::{fail, input_path, parse_duration};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
 use structopt::StructOpt;
 
 use super::credentials::variable;
+use super::hints;
 use super::nodes::{Nodes, Prefer};
+use super::settings::{Settings, admin_urls};
 
 #[derive(StructOpt)]
 pub struct Target {
@@ -63,27 +67,18 @@ impl KeyOptions {
 }
 
 impl Target {
-    /// A connection that fails over between the nodes.
-    pub async fn connect(&self) -> Result<Connection, KeyError> {
-        Keys::new(&self.endpoints(), self.timeout(), KeyFormat::Simple).into_connection().await
+    pub fn settings(&self) -> Settings {
+        self.nodes.settings_with(Prefer::Endpoints, Timeouts::within(self.timeout()))
     }
 
-    pub fn endpoints(&self) -> Vec<Endpoint> {
-        self.nodes.endpoints(Prefer::Endpoints)
-    }
-
-    /// See [`Nodes::require_named`].
-    pub fn require_named(&self) {
-        self.nodes.require_named();
-    }
-
-    pub fn timeout(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         let read = |name| {
             let invalid = |why| fail(EXIT_BAD_CONFIG, format!("{name}: {why}"));
             Some(parse_duration(&variable(name)?).unwrap_or_else(invalid))
         };
         let etcdctls = self.nodes.follows_etcdctl().then_some("ETCDCTL_COMMAND_TIMEOUT");
-        let ours = self.timeout.or_else(|| read("GRYADKA_TIMEOUT"));
+        let ours =
+            self.timeout.or(self.nodes.command_timeout()).or_else(|| read("GRYADKA_TIMEOUT"));
         ours.or_else(|| read(etcdctls?)).unwrap_or(TIMEOUT)
     }
 }
@@ -132,33 +127,60 @@ pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
 
 /// Like [`perform`], for a put whose value may expire.
 pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
-    if matches!(command, KeyCommand::DeleteAll { .. }) {
-        options.target.require_named();
-    }
+    let is_destructive = matches!(command, KeyCommand::DeleteAll { .. });
     let format = options.write.unwrap_or(KeyFormat::Simple);
-    let (endpoints, timeout) = (options.target.endpoints(), options.target.timeout());
-    let done = async {
-        boxed::perform(&mut Keys::new(&endpoints, timeout, format).with_ttl(ttl), command).await
+    let perform = async |cluster: &ClusterHandle| {
+        boxed::perform(&mut Keys::of(cluster, format).with_ttl(ttl), command).await
     };
-    let hint = async |key: &str| boxed::hint_at_v3(&endpoints, key).await;
-    run_with_hint(done, hint, "interrupted; the outcome is unknown")
+    let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v3(cluster, key).await;
+    run_with_hint(
+        &options.target,
+        is_destructive,
+        perform,
+        hint,
+        "interrupted; the outcome is unknown",
+    )
 }
 
 /// Runs a key command and exits. If its key is missing, `hint` may say where else it is.
 pub fn run_with_hint(
-    command: impl Future<Output = Result<(), KeyError>>,
-    hint: impl AsyncFnOnce(&str) -> Option<String>,
+    target: &Target,
+    is_destructive: bool,
+    command: impl AsyncFnOnce(&ClusterHandle) -> Result<(), KeyError>,
+    hint: impl AsyncFnOnce(&ClusterHandle, &str) -> Option<String>,
     interrupted: &str,
 ) -> ! {
+    if is_destructive {
+        target.nodes.require_named();
+    }
+    let settings = target.settings();
     let explained = async {
-        let Err(error) = command.await else { return Ok(()) };
+        let cluster = open(&settings, is_destructive).await;
+        let cluster = cluster.map_err(|error| (error.exit_status(), error.to_string()))?;
+        let Err(error) = command(&cluster).await else { return Ok(()) };
         let hint = match &error {
-            KeyError::Absent(key) => hint(key).await.map(|hint| format!(", but {hint}")),
+            KeyError::Absent(key) => hint(&cluster, key).await.map(|hint| format!(", but {hint}")),
             _ => None,
         };
         Err((error.exit_status(), format!("{error}{}", hint.unwrap_or_default())))
     };
     super::run_boxed(Box::pin(explained), interrupted)
+}
+
+/// Boxed, so that it is not compiled again for each command.
+fn open(
+    settings: &Settings,
+    is_destructive: bool,
+) -> LocalBoxFuture<'_, Result<ClusterHandle, KeyError>> {
+    Box::pin(async move {
+        if !is_destructive {
+            return Ok(settings.handle().await);
+        }
+        settings.open_destructive().await.map_err(|error| match error {
+            ControlError::Refused(mismatch) => KeyError::Failed(mismatch),
+            error => error.into(),
+        })
+    })
 }
 
 /// Prints what a node knows, and ends the process.
@@ -177,11 +199,7 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
         name => format!("/debug/{}", utf8_percent_encode(name, NON_ALPHANUMERIC)),
     };
     let urls: Vec<String> = match address {
-        [] => {
-            let cluster = cluster(options.cluster.as_ref());
-            let urls = cluster.in_order().filter_map(|node| node.admin_url());
-            urls.map(|url| url.to_string()).collect()
-        }
+        [] => admin_urls(&cluster(options.cluster.as_ref())),
         [ip, port] => match port.parse::<NonZeroU16>() {
             Ok(port) => match authority(ip, port).parse::<Endpoint>() {
                 Ok(endpoint) => vec![endpoint.url().to_owned()],
@@ -192,57 +210,19 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
         _ => fail(EXIT_BAD_CONFIG, "give the admin listener as IP PORT"),
     };
     let shown = async {
-        require_one_cluster(&urls).await.map_err(|error| KeyError::Silent(error.to_string()))?;
-        let answer = match variable {
-            // On Raft each node knows its own copy alone.
-            "key" => ask_all(&urls, &path).await?,
-            _ => ask(&urls, &path).await?,
-        };
+        if urls.is_empty() {
+            return Err(KeyError::Silent(
+                "no node of the cluster file has an admin listener".into(),
+            ));
+        }
+        let cluster = ClusterHandle::at(urls);
+        hints::expect_listeners(&cluster, "admin");
+        // On Raft each node knows its own copy alone.
+        let answer = boxed::debug(&cluster, &path, variable == "key").await?;
         say(&serde_json::to_string_pretty(&answer).expect("a value"));
         Ok(())
     };
     super::run(shown, KeyError::exit_status, "interrupted")
-}
-
-/// The fields of all answers together.
-async fn ask_all(urls: &[String], path: &str) -> Result<Value, KeyError> {
-    let (mut all, mut last) = (serde_json::Map::new(), None);
-    for url in urls {
-        match ask(std::slice::from_ref(url), path).await {
-            Ok(Value::Object(fields)) => all.extend(fields),
-            Ok(_) => {}
-            Err(error) => last = Some(error),
-        }
-    }
-    match last {
-        Some(error) if all.is_empty() => Err(error),
-        Some(_) | None => Ok(all.into()),
-    }
-}
-
-/// Asks one admin listener after the other, until one answers.
-async fn ask(urls: &[String], path: &str) -> Result<Value, KeyError> {
-    /// How long a node may take.
-    const TIMEOUT: Duration = Duration::from_secs(3);
-    let mut last = "no node of the cluster file has an admin listener".to_owned();
-    for url in urls {
-        let operator = Operator::new(url);
-        match operator.get(path, TIMEOUT).await {
-            Ok(answer) => return Ok(answer),
-            Err(OperatorError::Refused { message, .. }) => {
-                // To a client listener it is the name of a key.
-                return Err(KeyError::Arguments(match operator.get("/debug", TIMEOUT).await {
-                    Ok(_) => message,
-                    Err(_) => format!(
-                        "{url} is not an admin listener; give the address of listen.admin, which \
-                         `gryadkactl status -w json` shows"
-                    ),
-                }));
-            }
-            Err(silent @ OperatorError::Silent { .. }) => last = silent.to_string(),
-        }
-    }
-    Err(KeyError::Silent(last))
 }
 
 /// `HOST:PORT`, with an IPv6 address in brackets.

@@ -11,6 +11,8 @@ use std::path::Path;
 use gryadka::client::Endpoint;
 use gryadka::config::Cluster;
 
+use super::etcdctl::SWITCHES;
+
 /// The options of the translated commands that take no value.
 const FLAGS: [&str; 6] = ["--all", "--delay", "--deleted", "--process", "--recursive", "--yes"];
 
@@ -70,7 +72,7 @@ fn is_option(word: &str) -> bool {
 
 fn takes_next_word(option: &str) -> bool {
     match option.starts_with("--") {
-        true => !option.contains('=') && !FLAGS.contains(&option),
+        true => !option.contains('=') && !FLAGS.contains(&option) && !SWITCHES.contains(&option),
         false => option.len() == 2,
     }
 }

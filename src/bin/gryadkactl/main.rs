@@ -1,6 +1,7 @@
 //! `gryadkactl`: the operator's tool.
 
 mod acceptors;
+mod address;
 mod backup;
 mod certificates;
 mod chaos;
@@ -10,8 +11,10 @@ mod clients;
 mod coordination;
 mod credentials;
 mod deploy;
+mod destructive;
 mod etcdctl;
 mod follow;
+mod hints;
 mod import;
 mod import_etcd;
 mod inspect;
@@ -21,6 +24,7 @@ mod log;
 mod nodes;
 mod recover;
 mod scrub;
+mod settings;
 mod undo;
 mod upgrade;
 mod user;
@@ -77,8 +81,13 @@ ENVIRONMENT:
 
     Without --cluster, --endpoints and their variables, a command connects as
     etcdctl does: to ETCDCTL_ENDPOINTS or else 127.0.0.1:2379. ETCDCTL_CACERT,
-    ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER and ETCDCTL_PASSWORD then supply
-    the credentials that the options and the variables above leave out."
+    ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER and ETCDCTL_PASSWORD supply the
+    credentials that the options and the variables above leave out. For nodes
+    that you name yourself, see docs/reference/gryadkactl.md.
+
+    Commands that take --endpoints also take these options of etcdctl:
+    --command-timeout, --debug, --insecure-transport=false, --auth-jwt-token,
+    --insecure-skip-tls-verify, --keepalive-time and --keepalive-timeout."
 )]
 enum Command {
     /// Generate each node's deployment file from a cluster file
@@ -248,7 +257,7 @@ enum Command {
 }
 
 impl Command {
-    /// Other commands get their credentials from [`nodes::Nodes::choose`], or need none.
+    /// Other commands get their credentials from [`nodes::Nodes::settings`], or need none.
     fn connects_without_nodes(&self) -> bool {
         use Command::{Acceptors, Chaos, Check, Debug, Recover};
         matches!(self, Acceptors(_) | Chaos(_) | Check(_) | Debug { .. } | Recover(_))
@@ -372,6 +381,8 @@ async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'sta
 fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted: &str) -> ! {
     // It is not dropped: that would wait for a name that is still being resolved.
     let system = actix::System::new();
+    let command = command
+        .or_else(async |(status, error)| Err((status, hints::with_hints(status, error).await)));
     let result = system.block_on(async {
         actix::spawn(gryadka::ctl::reload_certificates());
         tokio::select! {
@@ -383,7 +394,6 @@ fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted
     });
     match result {
         Ok(Ok(())) => end(),
-        Ok(Err((1, error))) => fail(1, etcdctl::with_tls_hint(error)),
         Ok(Err((status, error))) => fail(status, error),
         Err(is_sigint) => {
             gryadka::ctl::warn(interrupted);

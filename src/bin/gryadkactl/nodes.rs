@@ -3,20 +3,21 @@
 //!
 //! The variables are read here and not by clap, which cannot tell them from options afterwards.
 
-use std::env;
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
+use std::time::Duration;
 
-use gryadka::client::{BadEndpoint, Endpoint, Security, TOKEN_VARIABLE, secure};
+use gryadka::client::{Security, TOKEN_VARIABLE, secure};
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
-use gryadka::ctl::warn;
-use gryadka::process::{fail, input_path};
+use gryadka::ctl::{Timeouts, warn};
+use gryadka::process::{fail, input_path, parse_duration};
 use structopt::StructOpt;
 
-use super::credentials::{Credentials, Fallback, path_variable, variable};
+use super::address::Address;
+use super::credentials::{self, Certificates, Credentials, Switch, path_variable, variable};
+use super::settings::{BareScheme, Chosen, ETCDCTL_ENDPOINTS, Settings};
 
 const OUR_ENDPOINTS: &str = "GRYADKA_ENDPOINTS";
-const ETCDCTL_ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
+const OUR_CLUSTER: &str = "GRYADKA_CLUSTER";
 const ETCDCTL_DISCOVERY: &str = "ETCDCTL_DISCOVERY_SRV";
 /// As in etcdctl.
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
@@ -42,33 +43,23 @@ pub struct Nodes {
     endpoints: Vec<Address>,
     #[structopt(flatten)]
     credentials: Credentials,
+    /// How long to wait for a node before going on with the others
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
+    dial_timeout: Option<Duration>,
+    // The manual lists these options of etcdctl.
+    #[structopt(long, hidden = true, parse(try_from_str = parse_duration))]
+    command_timeout: Option<Duration>,
+    #[structopt(long, hidden = true, require_equals = true)]
+    debug: Option<Option<Switch>>,
+    #[structopt(long, hidden = true, parse(try_from_str = humantime::parse_duration))]
+    keepalive_time: Option<Duration>,
+    #[structopt(long, hidden = true, parse(try_from_str = humantime::parse_duration))]
+    keepalive_timeout: Option<Duration>,
     #[structopt(skip)]
     ignores_etcdctl: bool,
-}
-
-/// An endpoint whose scheme may depend on the credentials.
-#[derive(Clone)]
-pub struct Address {
-    endpoint: Endpoint,
-    has_scheme: bool,
-}
-
-impl FromStr for Address {
-    type Err = BadEndpoint;
-
-    fn from_str(text: &str) -> Result<Address, BadEndpoint> {
-        Ok(Address { endpoint: text.parse()?, has_scheme: text.contains("://") })
-    }
-}
-
-impl Address {
-    fn resolve(&self, has_tls: bool) -> Endpoint {
-        if self.has_scheme || !has_tls {
-            return self.endpoint.clone();
-        }
-        let url = format!("https://{}", authority(self.endpoint.url()));
-        Endpoint::new(self.endpoint.name(), &url).expect("only the scheme has changed")
-    }
+    /// The option that has replaced `--endpoints`.
+    #[structopt(skip)]
+    option: Option<&'static str>,
 }
 
 /// The variable that a command uses if both are set. Commands that once knew only the cluster
@@ -79,17 +70,13 @@ pub enum Prefer {
     ClusterFile,
 }
 
-/// The nodes, in the form in which they were given.
-pub enum Chosen {
-    Endpoints(Vec<Endpoint>),
-    Cluster(Box<Cluster>),
-}
-
 impl Nodes {
     /// Lets the one node of `--etcd` or `--into` replace the others.
-    pub fn or_only(self, node: Option<Address>) -> Nodes {
+    pub fn or_only(self, option: &'static str, node: Option<Address>) -> Nodes {
         match node {
-            Some(node) => Nodes { cluster: None, endpoints: vec![node], ..self },
+            Some(node) => {
+                Nodes { cluster: None, endpoints: vec![node], option: Some(option), ..self }
+            }
             None => self,
         }
     }
@@ -103,7 +90,7 @@ impl Nodes {
     pub fn follows_etcdctl(&self) -> bool {
         self.endpoints.is_empty()
             && self.cluster.is_none()
-            && ["GRYADKA_CLUSTER", OUR_ENDPOINTS].iter().all(|name| path_variable(name).is_none())
+            && [OUR_CLUSTER, OUR_ENDPOINTS].iter().all(|name| path_variable(name).is_none())
     }
 
     /// Exits unless the nodes are named. Whatever runs at the default endpoint must not lose data
@@ -118,133 +105,135 @@ impl Nodes {
         fail(EXIT_BAD_CONFIG, format!("no nodes; {HOW_TO_NAME} ({why})"))
     }
 
+    pub fn command_timeout(&self) -> Option<Duration> {
+        self.command_timeout
+    }
+
     /// Also gives the process the credentials for these nodes. Exits if anything is invalid.
-    pub fn choose(&self, prefer: Prefer) -> Chosen {
+    pub fn settings(&self, prefer: Prefer) -> Settings {
+        let default = Timeouts::default();
+        let request = self.command_timeout.unwrap_or(default.request);
+        self.settings_with(prefer, Timeouts { request, ..default })
+    }
+
+    /// Like [`Nodes::settings`], for a command that has its own timeouts.
+    pub fn settings_with(&self, prefer: Prefer, timeouts: Timeouts) -> Settings {
+        let (nodes, source) = self.choose(prefer);
+        let urls = nodes.urls();
+        let loaded = self.security(&urls);
+        let (security, bare_scheme) = loaded.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
+        if self.keepalive_time.or(self.keepalive_timeout).is_some() {
+            warn("note: --keepalive-time and --keepalive-timeout have no effect");
+        }
+        secure(security.clone());
+        Settings {
+            nodes,
+            source,
+            has_password: security.token.is_some() && security.token != variable(TOKEN_VARIABLE),
+            security,
+            bare_scheme,
+            timeouts: Timeouts { dial: self.dial_timeout.unwrap_or(timeouts.dial), ..timeouts },
+            is_verbose: Switch::of_option(self.debug) == Some(true),
+        }
+    }
+
+    /// The nodes, and the option or variable that names them.
+    fn choose(&self, prefer: Prefer) -> (Chosen, &'static str) {
         if !self.endpoints.is_empty() {
             if self.cluster.is_some() {
                 warn("warning: --endpoints overrides --cluster");
             }
-            return self.at(&self.endpoints);
+            return (
+                Chosen::Addresses(self.endpoints.clone()),
+                self.option.unwrap_or("--endpoints"),
+            );
         }
         if let Some(file) = &self.cluster {
-            return self.of_file(file);
+            return (of_file(file), "--cluster");
         }
-        let file = path_variable("GRYADKA_CLUSTER");
+        let file = path_variable(OUR_CLUSTER);
         let name = if self.follows_etcdctl() { ETCDCTL_ENDPOINTS } else { OUR_ENDPOINTS };
-        let addresses = addresses_in(name);
+        let addresses = Address::list_in(name);
         if let (Some(file), Ok(addresses)) = (&file, &addresses) {
             warn_of_conflict(file, addresses, prefer);
         }
         match (file, addresses) {
-            (Some(file), _) if prefer == Prefer::ClusterFile => self.of_file(&file),
+            (Some(file), _) if prefer == Prefer::ClusterFile => (of_file(&file), OUR_CLUSTER),
             (_, Err(why)) => fail(EXIT_BAD_CONFIG, format!("{name}: {why}")),
-            (_, Ok(addresses)) if !addresses.is_empty() => self.at(&addresses),
-            (Some(file), _) => self.of_file(&file),
+            (_, Ok(addresses)) if !addresses.is_empty() => (Chosen::Addresses(addresses), name),
+            (Some(file), _) => (of_file(&file), OUR_CLUSTER),
             // etcdctl would reach another cluster than the one at the default endpoint.
             (None, _) if variable(ETCDCTL_DISCOVERY).is_some() => fail(
                 EXIT_BAD_CONFIG,
                 format!("no nodes; {HOW_TO_NAME} ({ETCDCTL_DISCOVERY} is not supported)"),
             ),
-            (None, _) => self.at(&[DEFAULT_ENDPOINT.parse().expect("it is valid")]),
+            (None, _) => {
+                let default = DEFAULT_ENDPOINT.parse().expect("it is valid");
+                (Chosen::Addresses(vec![default]), "the default")
+            }
         }
     }
 
-    /// The client addresses, at least one.
-    pub fn endpoints(&self, prefer: Prefer) -> Vec<Endpoint> {
-        let cluster = match self.choose(prefer) {
-            Chosen::Endpoints(endpoints) => return endpoints,
-            Chosen::Cluster(cluster) => cluster,
+    /// For nodes that are named in another way than etcdctl's, its certificates are used only if
+    /// the nodes need TLS and GRYADKA_CACERT is not set. Its login is used only if
+    /// ETCDCTL_ENDPOINTS names no other nodes, or if its CA verifies all https addresses.
+    fn security(&self, urls: &[String]) -> Result<(Security, BareScheme), credentials::Error> {
+        let (credentials, follows) = (&self.credentials, self.follows_etcdctl());
+        let is_etcdctls = !self.ignores_etcdctl && (follows || may_be_etcdctls(urls));
+        let has_our_ca = path_variable("GRYADKA_CACERT").is_some();
+        let may_borrow = follows || credentials.has_tls_option() || !has_our_ca;
+        let borrowed = Certificates::of_etcdctl().filter(|_| may_borrow && !self.ignores_etcdctl);
+        let mut fallback = borrowed.clone().unwrap_or_else(Certificates::without_files);
+        fallback.skips_verification &= is_etcdctls && credentials.own_authority().is_none();
+        let has_their_ca = fallback.authority.is_some();
+        let certificates = credentials.certificates(fallback)?;
+
+        let https = urls.iter().filter(|url| url.starts_with("https:")).count();
+        let wants_tls = credentials.has_tls_option() || has_our_ca || follows && has_their_ca;
+        let tls = if wants_tls || https > 0 { certificates.load()? } else { None };
+        let bare_scheme = match borrowed {
+            _ if wants_tls => BareScheme::Https,
+            // The files may be meant for another cluster, and need not even exist.
+            Some(_) => {
+                certificates.load().ok().flatten().map_or(BareScheme::Http, BareScheme::Either)
+            }
+            None => BareScheme::Http,
         };
-        let endpoints = cluster.endpoints().into_iter();
-        let endpoints: Result<Vec<_>, _> =
-            endpoints.map(|(name, url)| Endpoint::new(&name, &url)).collect();
-        match endpoints {
-            Ok(endpoints) if !endpoints.is_empty() => endpoints,
-            Ok(_) => fail(EXIT_BAD_CONFIG, "the cluster file has no node that serves clients"),
-            Err(error) => fail(EXIT_BAD_CONFIG, error),
-        }
-    }
 
-    fn at(&self, addresses: &[Address]) -> Chosen {
-        let urls = Vec::from_iter(addresses.iter().map(|it| it.endpoint.url()));
-        let has_tls = self.secure(&urls).tls.is_some();
-        Chosen::Endpoints(addresses.iter().map(|it| it.resolve(has_tls)).collect())
+        let is_all_https =
+            https > 0 && https == urls.len() && credentials.own_authority().is_none();
+        let is_verified = is_all_https && has_their_ca && !certificates.skips_verification;
+        let may_ask = follows || is_all_https || credentials.has_tls_option();
+        let token = credentials.token(is_etcdctls || is_verified, may_ask)?;
+        let is_anonymous = is_etcdctls && follows && certificates.own.is_none();
+        let token = token.or_else(|| variable("ETCDCTL_AUTH_JWT_TOKEN").filter(|_| is_anonymous));
+        let may_use_tls = tls.is_some() || matches!(bare_scheme, BareScheme::Either(_));
+        if certificates.skips_verification && may_use_tls {
+            warn("warning: the certificates of the nodes are not verified");
+        }
+        Ok((Security { tls, token }, bare_scheme))
     }
+}
 
-    fn of_file(&self, file: &Path) -> Chosen {
-        let cluster = Cluster::load(file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
-        self.secure(&Vec::from_iter(cluster.endpoints().iter().map(|(_, url)| url.as_str())));
-        Chosen::Cluster(Box::new(cluster))
-    }
-
-    fn secure(&self, urls: &[&str]) -> Security {
-        let fallback = self.fallback(urls);
-        let loaded = self.credentials.load(fallback);
-        let security = loaded.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
-        // etcdctl would send it, so its users would not understand the rejection.
-        let has_password = security.token.is_some() && security.token != variable(TOKEN_VARIABLE);
-        if has_password
-            && security.tls.is_none()
-            && let Some(url) = urls.iter().find(|url| !Security::may_send_token_to(url))
-        {
-            warn(format!(
-                "warning: the password is not sent to {url}, which has no TLS; to send it anyway, \
-                 set GRYADKA_PLAINTEXT_TOKEN=1"
-            ));
-        }
-        secure(security.clone());
-        security
-    }
-
-    fn fallback(&self, urls: &[&str]) -> Fallback {
-        if self.ignores_etcdctl {
-            return Fallback::None;
-        }
-        if self.follows_etcdctl() {
-            return Fallback::All;
-        }
-        let lacks_authority = self.credentials.own_authority().is_none();
-        let is_https = !urls.is_empty() && urls.iter().all(|url| url.starts_with("https:"));
-        let needs_certificates = self.credentials.has_tls_option() || lacks_authority && is_https;
-        match (needs_certificates, may_be_etcdctls(urls)) {
-            (true, true) => Fallback::All,
-            // Only a server that etcdctl's CA vouches for gets the password.
-            (true, false) if lacks_authority && is_https => Fallback::All,
-            (true, false) => Fallback::Certificates,
-            (false, true) => Fallback::Login,
-            (false, false) => Fallback::None,
-        }
-    }
+fn of_file(file: &Path) -> Chosen {
+    Chosen::Cluster(Cluster::load(file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error)).into())
 }
 
 /// False if etcdctl's variables name only other nodes.
-fn may_be_etcdctls(urls: &[&str]) -> bool {
-    match addresses_in(ETCDCTL_ENDPOINTS) {
+pub fn may_be_etcdctls(urls: &[String]) -> bool {
+    match Address::list_in(ETCDCTL_ENDPOINTS) {
         Ok(theirs) if theirs.is_empty() => variable(ETCDCTL_DISCOVERY).is_none(),
-        Ok(theirs) => urls.iter().any(|url| includes(&theirs, url)),
+        Ok(theirs) => urls.iter().any(|url| theirs.iter().any(|it| it.is_at(url))),
         Err(_) => false,
     }
-}
-
-fn addresses_in(variable: &str) -> Result<Vec<Address>, BadEndpoint> {
-    let list = env::var_os(variable).unwrap_or_default();
-    list.to_string_lossy().split_terminator(',').map(|text| text.trim().parse()).collect()
-}
-
-fn authority(url: &str) -> &str {
-    url.split_once("://").map_or(url, |(_, authority)| authority)
-}
-
-fn includes(addresses: &[Address], url: &str) -> bool {
-    addresses.iter().any(|it| authority(it.endpoint.url()) == authority(url))
 }
 
 fn warn_of_conflict(file: &Path, addresses: &[Address], prefer: Prefer) {
     let Some(first) = addresses.first() else { return };
     let Ok(cluster) = Cluster::load(file) else { return };
-    if !cluster.endpoints().iter().any(|(_, url)| includes(addresses, url)) {
+    if !cluster.endpoints().iter().any(|(_, url)| addresses.iter().any(|it| it.is_at(url))) {
         let used = match prefer {
-            Prefer::Endpoints => first.endpoint.url().to_owned(),
+            Prefer::Endpoints => first.url(),
             Prefer::ClusterFile => file.display().to_string(),
         };
         warn(format!(

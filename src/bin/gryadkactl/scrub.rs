@@ -14,7 +14,8 @@ use super::nodes::{Nodes, Prefer};
 EXIT CODES:
     0  all nodes are intact
     1  a node is damaged, differs or is unavailable
-    2  invalid arguments or files"
+    2  invalid arguments or files
+    3  the nodes belong to different clusters"
 )]
 pub struct Arguments {
     #[structopt(flatten)]
@@ -23,6 +24,7 @@ pub struct Arguments {
 
 /// Runs the command and exits.
 pub fn run(Arguments { nodes }: Arguments) -> ! {
-    let endpoints = nodes.endpoints(Prefer::Endpoints);
-    super::run(boxed::scrub(&endpoints), ControlError::exit_status, "interrupted; the nodes go on")
+    let settings = nodes.settings(Prefer::Endpoints);
+    let done = async { boxed::scrub(&settings.open().await?).await };
+    super::run(done, ControlError::exit_status, "interrupted; the nodes go on")
 }

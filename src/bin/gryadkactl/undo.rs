@@ -105,9 +105,6 @@ pub fn history(arguments: History) -> ! {
 pub fn revert(arguments: Revert) -> ! {
     let Revert { target, key, prefix, pattern, to, from, deleted_only, ignore_limits, yes } =
         arguments;
-    if yes {
-        target.require_named();
-    }
     let selection = Selection { prefixes: prefix, patterns: pattern };
     let revert = ctl::Revert {
         key,
@@ -118,6 +115,6 @@ pub fn revert(arguments: Revert) -> ! {
         is_deleted_only: deleted_only,
         is_confirmed: yes,
     };
-    let interrupted = if yes { REVERTING } else { READING };
-    Options { target, write: None }.run(interrupted, |keys| boxed::v3_revert(keys, revert))
+    let (options, run) = (Options { target, write: None }, |keys| boxed::v3_revert(keys, revert));
+    if yes { options.run_destructive(REVERTING, run) } else { options.run(READING, run) }
 }

@@ -31,11 +31,11 @@ pub fn run(command: Command) -> ! {
     if matches!(command, Command::Finish(_)) {
         nodes.require_named();
     }
-    let endpoints = nodes.endpoints(Prefer::Endpoints);
+    let settings = nodes.settings(Prefer::Endpoints);
     let done = async {
         match command {
-            Command::Status(_) => boxed::show_upgrade(&endpoints).await,
-            Command::Finish(_) => boxed::finish_upgrade(&endpoints).await,
+            Command::Status(_) => boxed::show_upgrade(&settings.open().await?).await,
+            Command::Finish(_) => boxed::finish_upgrade(&settings.open_destructive().await?).await,
         }
     };
     super::run(done, ControlError::exit_status, "interrupted; see gryadkactl upgrade status")

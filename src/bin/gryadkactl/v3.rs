@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{KeyError, KeyFormat, V3Keys, When, boxed};
+use gryadka::ctl::{ClusterHandle, KeyError, KeyFormat, V3Keys, When, boxed};
 use gryadka::process::fail;
 use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
@@ -190,15 +190,13 @@ pub fn run(command: Command) -> ! {
             options.run(WRITING, |keys| boxed::v3_put(keys, key, value, ttl))
         }
         Command::Del { options, key, prefix: true, yes } => {
-            options.target.require_named();
-            options.run(WRITING, |keys| boxed::v3_delete_prefix(keys, key, yes))
+            options.run_destructive(WRITING, |keys| boxed::v3_delete_prefix(keys, key, yes))
         }
         Command::Del { options, key, .. } => {
             options.run(WRITING, |keys| boxed::v3_delete(keys, key))
         }
         Command::Compact { options, revision } => {
-            options.target.require_named();
-            options.run(WRITING, |keys| match revision {
+            options.run_destructive(WRITING, |keys| match revision {
                 Extent::Before(when) => boxed::v3_compact(keys, when),
                 Extent::All => boxed::v3_compact_all(keys),
             })
@@ -218,10 +216,28 @@ impl Options {
         interrupted: &str,
         command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
     ) -> ! {
-        let (endpoints, format) =
-            (self.target.endpoints(), self.write.unwrap_or(KeyFormat::Simple));
-        let keys = boxed::v3_keys(&endpoints, self.target.timeout(), format);
-        let hint = async |key: &str| boxed::hint_at_v2(&endpoints, key).await;
-        run_with_hint(async { command(keys.await?).await }, hint, interrupted)
+        self.run_as(false, interrupted, command)
+    }
+
+    /// Like [`Options::run`], for a command that replaces or discards data.
+    pub fn run_destructive(
+        self,
+        interrupted: &str,
+        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
+    ) -> ! {
+        self.run_as(true, interrupted, command)
+    }
+
+    fn run_as(
+        self,
+        is_destructive: bool,
+        interrupted: &str,
+        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
+    ) -> ! {
+        let format = self.write.unwrap_or(KeyFormat::Simple);
+        let run =
+            async |cluster: &ClusterHandle| command(boxed::v3_keys(cluster, format).await?).await;
+        let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v2(cluster, key).await;
+        run_with_hint(&self.target, is_destructive, run, hint, interrupted)
     }
 }

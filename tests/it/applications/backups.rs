@@ -33,7 +33,7 @@ fn restore(cluster: &Cluster, options: &str, file: &Path) -> String {
     let line = format!("restore --etcd {} {options}", cluster.host(0));
     let output = command(cluster, line.trim()).arg(file).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    String::from_utf8(output.stderr).unwrap()
+    crate::support::without_cluster_name(&String::from_utf8(output.stderr).unwrap())
 }
 
 fn saved(cluster: &Cluster) -> String {

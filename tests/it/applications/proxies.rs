@@ -154,7 +154,7 @@ fn a_denied_permission_is_not_retried() {
     }
     for (line, code) in [("watch k", 2), ("elect k v", 2), ("acceptors wipe a1", 3)] {
         let output = output(&cluster, line);
-        let error = String::from_utf8_lossy(&output.stderr);
+        let error = crate::support::without_cluster_name(&String::from_utf8_lossy(&output.stderr));
         assert_eq!(output.status.code(), Some(code), "{line}: {error}");
         assert!(error.contains("403") && error.lines().count() == 1, "{line}: {error}");
     }

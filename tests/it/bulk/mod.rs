@@ -28,7 +28,7 @@ fn exits(cluster: &Cluster, line: &str, input: &str, code: i32) -> String {
     let output = pipe(command, cluster, line, input.as_bytes());
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {text}");
-    text
+    crate::support::without_cluster_name(&text)
 }
 
 fn run(cluster: &Cluster, line: &str) -> String {

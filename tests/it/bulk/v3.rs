@@ -79,10 +79,11 @@ fn keys_leases_and_revisions_survive_import_backup_and_snapshot() {
 fn an_import_that_misses_a_write_fails() {
     let (etcd, target) = (Cluster::etcd(1), Cluster::start(Protocol::Raft, 1));
     etcdctl(&etcd, "put early 1", b"");
-    // The target is first contacted once the source has been read.
+    // The target is asked whether it is empty once the source has been read.
     let (url, mut has_written) = (format!("{}/v3/kv/put", etcd.url(0)), false);
-    let proxy = Fake::before(target.host(0), move |_| {
-        if !std::mem::replace(&mut has_written, true) {
+    let proxy = Fake::before(target.host(0), move |response| {
+        let tells_if_empty = String::from_utf8_lossy(response).contains("\"empty\"");
+        if tells_if_empty && !std::mem::replace(&mut has_written, true) {
             request("POST", &url, Some((JSON, br#"{"key":"bGF0ZQ=="}"#))).unwrap();
         }
         true

@@ -3,7 +3,7 @@
 use crate::support::hosts::run_on_own_host;
 
 /// `fails TEXT COMMAND...` requires that the command fails with TEXT in its output.
-fn run(script: &str) {
+pub(super) fn run(script: &str) {
     const PRELUDE: &str = r#"set -x
         fails() { if "${@:2}" >out 2>&1; then exit 1; fi; cat out; grep -q -- "$1" out; }"#;
     run_on_own_host(&format!("{PRELUDE}\n{script}"));

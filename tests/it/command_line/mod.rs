@@ -1,7 +1,10 @@
 //! What the programs say to wrong input: the status of the process, and a message
 //! that names what is wrong.
 
+mod connection_forms;
 mod etcdctl;
+mod every_command;
+mod naming;
 mod streams;
 mod targets;
 
@@ -80,7 +83,7 @@ const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl undo", 2, &["`gryadkactl revert`"]),
     ("gryadkactl v3 txn", 2, &["`etcdctl txn`"]),
     ("gryadkactl revert", 2, &["gryadkactl revert [FLAGS]"]),
-    ("gryadkactl status --endpoints DEAD --cert file", 2, &["--cacert, --cert and --key"]),
+    ("gryadkactl status --endpoints DEAD --cert file", 2, &["both --cert and --key"]),
     ("gryadkactl status --endpoints DEAD --cacert none", 2, &["none: not found"]),
     ("gryadkactl status --endpoints DEAD --user ann", 2, &["the password is missing"]),
     ("gryadkactl status --endpoints DEAD --user :x", 2, &["name is missing"]),

@@ -20,7 +20,9 @@ fn an_option_beats_the_environment() {
         run(&format!("gryadkactl put {option} shop/2 x; gryadkactl put {option} shop/3 x"));
         assert_eq!(run(&format!("gryadkactl backup {option} saved")).0, "2 keys\n");
         let deleted = run(&format!("gryadkactl del {option} shop --recursive --yes"));
-        assert_eq!(deleted, ("2 keys deleted\n".into(), String::new()));
+        let (id, source) = (named.id(), option.split(' ').next().unwrap());
+        let naming = format!("using cluster {id} at http://{host}, from {source}\n");
+        assert_eq!(deleted, ("2 keys deleted\n".into(), naming));
         run(&format!("gryadkactl restore {option} saved"));
         assert!(
             run(&format!("gryadkactl status --wait 100s {option}")).0.contains("yes    proposer")

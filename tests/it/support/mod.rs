@@ -396,3 +396,9 @@ pub fn move_to_redis(file: &mut serde_json::Value, address: &str, first_port: u1
         *acceptor = serde_json::json!({ "storage": { "host": address, "port": port } });
     }
 }
+
+/// The output of `gryadkactl` without the line that names the cluster, whose ID differs each time.
+pub fn without_cluster_name(text: &str) -> String {
+    let is_name = |line: &str| line.starts_with("using ") && line.contains(", from ");
+    text.split_inclusive('\n').filter(|line| !is_name(line)).collect()
+}

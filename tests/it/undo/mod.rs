@@ -36,7 +36,7 @@ fn exits(cluster: &Cluster, line: &str, code: i32) -> String {
     let output = command(cluster, line).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {text}");
-    text
+    crate::support::without_cluster_name(&text)
 }
 
 fn run(cluster: &Cluster, line: &str) -> String {

@@ -2,12 +2,14 @@
 
 use std::io::ErrorKind;
 use std::path::Path;
+use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::output::Unfinished;
 use super::writes::TIMEOUT;
-use crate::{ControlError, require_one_cluster};
+use crate::ControlError;
+use crate::handle::{ClusterHandle, Node};
 use client::{Operator, OperatorError};
 
 /// On client and admin listeners.
@@ -18,40 +20,50 @@ const ADMIN_ROUTE: &str = "/backup";
 /// Saves all keys to a file, from the first of these admin or client listeners that provides
 /// them. Returns the number of keys.
 pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError> {
-    let mut last =
-        ControlError::Arguments("the cluster file has no admin or client listener".into());
-    let pin = require_one_cluster(admins).await?;
-    for url in admins {
-        let mut backup = Unfinished::new(path)?;
-        let node = Operator::new(url).with_pin(&pin);
-        if let Err(error) = node.cluster_id(TIMEOUT).await {
-            last = error.into();
-            continue;
-        }
-        let sent = match download(&node, ROUTE, &mut backup).await? {
-            // On a client listener, the other route would be a key.
-            Err(OperatorError::Refused { status: 404, .. }) if is_admin(&node).await => {
-                download(&node, ADMIN_ROUTE, &mut backup).await?
-            }
-            sent => sent,
-        };
-        // A response that broke off may seem to have ended.
-        let saved = match sent {
-            Ok(()) => backup.finish_in_background().await,
-            Err(error @ OperatorError::Refused { status: 404, .. }) => {
-                Err(ControlError::NotNow(format!(
-                    "{error}; this listener serves no backups. For etcd, use `etcdctl snapshot save` or \
-                 `gryadkactl backup --follow`"
-                )))
-            }
-            Err(error) => Err(error.into()),
-        };
-        match saved {
-            Ok(keys) => return Ok(keys),
-            Err(error) => last = error,
-        }
+    back_up_in(&ClusterHandle::at(admins).checked().await?, path).await
+}
+
+pub async fn back_up_in(cluster: &ClusterHandle, path: &Path) -> Result<u64, ControlError> {
+    if cluster.nodes().is_empty() {
+        let why = "the cluster file has no admin or client listener";
+        return Err(ControlError::Arguments(why.into()));
     }
-    Err(last)
+    let save = async |node: &Node| node_error_first(save(node, path).await);
+    match cluster.ask_any(Duration::ZERO, |_| true, save).await {
+        Ok(saved) => saved,
+        Err(error @ OperatorError::Refused { status: 404, .. }) => {
+            Err(ControlError::NotNow(format!(
+                "{error}; this listener serves no backups. For etcd, use `etcdctl snapshot save` or \
+             `gryadkactl backup --follow`"
+            )))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The outer error is a local one, where another node would not help.
+async fn save(node: &Operator, path: &Path) -> Result<Result<u64, OperatorError>, ControlError> {
+    let mut backup = Unfinished::new(path)?;
+    let sent = match download(node, ROUTE, &mut backup).await? {
+        // On a client listener, the other route would be a key.
+        Err(OperatorError::Refused { status: 404, .. }) if is_admin(node).await => {
+            download(node, ADMIN_ROUTE, &mut backup).await?
+        }
+        sent => sent,
+    };
+    if let Err(error) = sent {
+        return Ok(Err(error));
+    }
+    // A response that broke off may seem to have ended.
+    let saved = backup.finish_in_background().await;
+    Ok(saved.map_err(|it| OperatorError::Silent { url: node.url().into(), why: it.to_string() }))
+}
+
+/// Turns a result inside out, so that only a node's error leads to the next node.
+pub fn node_error_first<T, E>(
+    result: Result<Result<T, OperatorError>, E>,
+) -> Result<Result<T, E>, OperatorError> {
+    result.map_or_else(|local| Ok(Err(local)), |sent| sent.map(Ok))
 }
 
 /// Only the admin listener serves the dashboard.

@@ -18,6 +18,7 @@ use super::output::{COMPRESSION, Unfinished, unwritten};
 use super::restoring::{RestoreOptions, restore_input};
 use super::writes::Merge;
 use crate::ControlError;
+use crate::handle::{ClusterHandle, Timeouts};
 use crate::output::warn;
 use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, header, state_after};
 use crate::v3_data::pager::Pager;
@@ -141,6 +142,15 @@ impl EtcdSource {
         merge: Option<Merge>,
         bump: u64,
     ) -> Result<u64, ControlError> {
+        self.import_into(&ClusterHandle::new(endpoints, Timeouts::default()), merge, bump).await
+    }
+
+    pub(crate) async fn import_into(
+        &self,
+        target: &ClusterHandle,
+        merge: Option<Merge>,
+        bump: u64,
+    ) -> Result<u64, ControlError> {
         let mut keys = self.read().await?;
         if !self.catch_up(&mut keys).await? {
             return Err(ControlError::NotNow(format!(
@@ -161,7 +171,7 @@ impl EtcdSource {
             copied.revision,
             restore_input(
                 input,
-                endpoints,
+                target,
                 RestoreOptions::new(merge, Some(bump)),
                 Ceiling::default(),
             )

@@ -3,43 +3,51 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::Path;
+use std::time::Duration;
 
 use etcd_files::verify_hash;
 use files::Replacement;
 
-use super::download::ROUTE;
+use super::download::{ROUTE, node_error_first};
 use super::output::unwritten;
 use super::writes::TIMEOUT;
+use crate::ControlError;
+use crate::handle::{ClusterHandle, Node};
 use crate::output::warn;
-use crate::{ControlError, require_one_cluster};
 use ::backup::EtcdHeading;
-use client::{Endpoint, Operator};
+use client::{Operator, OperatorError};
 
 const MAX_HEADING_BYTES: usize = 4096;
 
 /// Writes an etcd snapshot, warns of what it lacks, and returns its revision. A member without a
 /// quorum is used only if no other responds.
-pub async fn export_etcd(endpoints: &[Endpoint], path: &Path) -> Result<i64, ControlError> {
+pub async fn export_etcd(cluster: &ClusterHandle, path: &Path) -> Result<i64, ControlError> {
     if path.exists() && !path.is_file() {
         return Err(ControlError::Arguments(format!("{}: not a regular file", path.display())));
     }
-    let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
-    let mut last = ControlError::Arguments("no endpoint was given".into());
-    for accepts_stale in [false, true] {
-        for endpoint in endpoints {
-            let node = Operator::new(endpoint.url()).with_pin(&pin);
-            let mut file = Replacement::begin(path, 0o600).map_err(unwritten(path))?;
-            match download(&node, accepts_stale, &mut file).await.map_err(unwritten(path))? {
-                Ok(heading) => {
-                    file.commit().map_err(unwritten(path))?;
-                    report(&heading, endpoint);
-                    return Ok(heading.revision);
-                }
-                Err(error) => last = error,
-            }
-        }
+    let export = async |accepts_stale| {
+        let save = async |node: &Node| node_error_first(save(node, accepts_stale, path).await);
+        cluster.ask_any(Duration::ZERO, |_| true, save).await
+    };
+    let saved = match export(false).await {
+        Ok(saved) => saved,
+        Err(_) => export(true).await?,
+    };
+    saved.map_err(unwritten(path))
+}
+
+async fn save(
+    node: &Operator,
+    accepts_stale: bool,
+    path: &Path,
+) -> io::Result<Result<i64, OperatorError>> {
+    let mut file = Replacement::begin(path, 0o600)?;
+    let heading = download(node, accepts_stale, &mut file).await?;
+    if let Ok(heading) = &heading {
+        file.commit()?;
+        report(heading, node.url());
     }
-    Err(last)
+    Ok(heading.map(|it| it.revision))
 }
 
 /// The outer error is a local one, where another node would not help.
@@ -47,7 +55,7 @@ async fn download(
     node: &Operator,
     accepts_stale: bool,
     file: &mut Replacement,
-) -> io::Result<Result<EtcdHeading, ControlError>> {
+) -> io::Result<Result<EtcdHeading, OperatorError>> {
     let (mut line, mut heading, mut written) = (Vec::new(), None, Ok(()));
     let mut is_foreign = false;
     let take = |mut bytes: &[u8]| {
@@ -67,25 +75,27 @@ async fn download(
     written.and_then(|()| file.flush())?;
     let url = node.url();
     if is_foreign {
-        let why = format!("{url} runs a release that cannot write etcd's format; upgrade it");
-        return Ok(Err(ControlError::Refused(why)));
+        let message = format!("{url} runs a release that cannot write etcd's format; upgrade it");
+        let code = "BadRequest".into();
+        return Ok(Err(OperatorError::Refused { url: url.into(), status: 400, code, message }));
     }
     let saved = File::open(file.staged_path())?;
     let size_bytes = saved.metadata()?.len();
     Ok(match (sent, heading) {
-        (Err(error), _) => Err(error.into()),
+        (Err(error), _) => Err(error),
         (_, Some(it)) if it.size_bytes == size_bytes && matches!(verify_hash(&saved), Ok(true)) => {
             Ok(it)
         }
-        _ => Err(ControlError::NotNow(format!(
-            "{url}: the snapshot is incomplete; nothing was saved"
-        ))),
+        _ => Err(OperatorError::Silent {
+            url: url.into(),
+            why: "the snapshot is incomplete; nothing was saved".into(),
+        }),
     })
 }
 
-fn report(heading: &EtcdHeading, endpoint: &Endpoint) {
+fn report(heading: &EtcdHeading, url: &str) {
     if !heading.is_current {
-        warn(format!("warning: {} has no quorum, so the snapshot may lack writes", endpoint.url()));
+        warn(format!("warning: {url} has no quorum, so the snapshot may lack writes"));
     }
     if heading.has_v2_keys {
         warn(

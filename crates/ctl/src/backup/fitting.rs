@@ -6,8 +6,9 @@ use super::comparison::{compare, unread};
 use super::hold::Merges;
 use super::input::Input;
 use super::plan::Plan;
-use super::writes::{Merge, Target};
+use super::writes::{Merge, connect_v3};
 use crate::ControlError;
+use crate::handle::ClusterHandle;
 use crate::room::{Growth, Members, history};
 
 /// How much of a history that stays also fits beside the restored keys.
@@ -18,7 +19,7 @@ pub enum Extent {
 }
 
 pub struct Fitting<'a> {
-    target: &'a Target<'a>,
+    target: &'a ClusterHandle,
     plan: &'a Plan,
     members: Members,
     growth: Growth,
@@ -26,8 +27,8 @@ pub struct Fitting<'a> {
 
 impl<'a> Fitting<'a> {
     /// In `growth`, every key counts as new.
-    pub async fn new(target: &'a Target<'a>, plan: &'a Plan, growth: Growth) -> Fitting<'a> {
-        let members = Members::read(target.endpoints).await;
+    pub async fn new(target: &'a ClusterHandle, plan: &'a Plan, growth: Growth) -> Fitting<'a> {
+        let members = Members::read(target).await;
         Fitting { target, plan, members, growth }
     }
 
@@ -47,7 +48,7 @@ impl<'a> Fitting<'a> {
                 growth.add(found, saved);
             }
         };
-        let mut nodes = self.target.v3().await?;
+        let mut nodes = connect_v3(self.target).await?;
         compare(input, &mut nodes, &self.plan.selection(), 0, visit).await?;
         self.growth = growth;
         Ok(())
@@ -78,7 +79,7 @@ impl<'a> Fitting<'a> {
         if self.plan.saved_revision < revisions.revision {
             first = first.max(self.plan.saved_revision);
         }
-        let mut nodes = self.target.v3().await?;
+        let mut nodes = connect_v3(self.target).await?;
         let found = history::since_deletion(&mut nodes, first, revisions.revision).await;
         let (revision, since, last_put) = found.map_err(|status| unread(&nodes, &status))?;
         let Some(shortage) = self.members.push_out(self.growth, since) else {

@@ -31,14 +31,15 @@ use super::archive::catalog::{Chain, obsolete};
 use super::archive::directory::Directory;
 use super::archive::name::FileName;
 use crate::ControlError;
-use crate::error::is_denied;
+use crate::denial::{is_denied, is_denied_call};
+use crate::handle::ClusterHandle;
 use crate::output::warn;
-use crate::upgrade::{Server, identify, retry};
+use crate::upgrade::{Server, identify};
 use crate::v3_data::changes::header;
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::when::Time;
+use client::OperatorError;
 use client::v3::prefix_range;
-use client::{ClusterPin, Endpoint, OperatorError};
 
 /// For one request, including its retries at other nodes.
 const TIMEOUT: Duration = Duration::from_secs(9);
@@ -62,7 +63,6 @@ pub struct Retention {
 
 struct Follower<'a> {
     directory: Directory,
-    endpoints: &'a [Endpoint],
     retention: Retention,
     health: &'a ArchiveHealth,
     /// When the last full backup began or failed, unless it has succeeded. It outlasts a session, which that
@@ -70,21 +70,21 @@ struct Follower<'a> {
     attempted: Cell<Option<Instant>>,
     /// Since when the disk has rejected every change.
     stuck: Cell<Option<Instant>>,
-    clock: Clock<'a>,
+    clock: Clock,
 }
 
 /// Runs until the cluster rejects its credentials, it cannot make a first backup, or the disk stays full.
 pub async fn follow(
-    endpoints: &[Endpoint],
+    cluster: &ClusterHandle,
     path: &Path,
     retention: Retention,
     health: &ArchiveHealth,
 ) -> Result<(), ControlError> {
     let mut nodes =
-        Nodes::new(endpoints, TIMEOUT).await.map_err(|it| ControlError::Refused(it.to_string()))?;
+        Nodes::new(cluster, TIMEOUT).await.map_err(|it| ControlError::Refused(it.to_string()))?;
     let (directory, _lock) = Directory::open_for_writing(path)?;
     directory.remove_temporary_files()?;
-    let clock = Clock::new(endpoints, retention.keep);
+    let clock = Clock::new(cluster, retention.keep);
     clock.refresh().await;
     if let Some(newest) = Chain::split(&directory.list()?).last() {
         let now = clock.now();
@@ -96,7 +96,6 @@ pub async fn follow(
     }
     let follower = Follower {
         directory,
-        endpoints,
         retention,
         health,
         attempted: None.into(),
@@ -120,7 +119,7 @@ pub async fn follow(
                 pause = (2 * pause).clamp(RETRY_AFTER / 2, HOUSEKEEPING);
                 continue;
             }
-            Err(Stop::Node(status)) if stop::is_denied(&status) && !nodes.may_retry(&status) => {
+            Err(Stop::Node(status)) if is_denied_call(&status) && !nodes.may_retry(&status) => {
                 return Err(ControlError::Refused(nodes.describe(&status)));
             }
             Err(Stop::Denied(why)) => return Err(ControlError::Refused(why)),
@@ -160,11 +159,11 @@ impl Follower<'_> {
     ) -> Result<(), Stop> {
         let kind = match server.take() {
             Some(kind) => kind,
-            None => self.identify().await?,
+            None => self.identify(nodes.cluster()).await?,
         };
         self.clock.ensure_set().await;
         let is_etcd = match kind {
-            Server::Caspaxos | Server::BaseLevel => return self.without_v3().await,
+            Server::Caspaxos | Server::BaseLevel => return self.without_v3(nodes.cluster()).await,
             Server::Raft => false,
             Server::Etcd => true,
         };
@@ -212,12 +211,12 @@ impl Follower<'_> {
     }
 
     /// Also finds out whether the user may take backups.
-    async fn identify(&self) -> Result<Server, Stop> {
-        let pin = ClusterPin::default();
-        match retry(self.endpoints, &pin, super::run::ROUTE, None).await {
+    async fn identify(&self, cluster: &ClusterHandle) -> Result<Server, Stop> {
+        let cluster = &cluster.with_new_pin();
+        match cluster.request(super::run::ROUTE, None).await {
             Err(error) if is_denied(&error) => Err(Stop::Denied(error.to_string())),
             Err(error @ OperatorError::Silent { .. }) => Err(Stop::Other(error.to_string())),
-            Ok(_) | Err(_) => Ok(identify(self.endpoints, &pin).await?),
+            Ok(_) | Err(_) => Ok(identify(cluster).await?),
         }
     }
 

@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use super::run::{ROUTE, Run};
 use super::users::Authentication;
-use super::writes::{START_TIMEOUT, Target};
+use super::writes::START_TIMEOUT;
+use crate::ControlError;
+use crate::handle::ClusterHandle;
 use crate::output::say;
 use crate::status::endpoint::describe;
-use crate::upgrade::{ask, retry};
-use crate::{ControlError, require_one_cluster};
-use client::{Endpoint, Operator, OperatorError};
+use client::{Endpoint, OperatorError};
 use identity::RestoreMark;
 
 /// What becomes of the cluster's v3 history.
@@ -95,22 +95,25 @@ impl Merges {
 
 impl Status {
     /// The run that would follow.
-    pub fn run(&self, target: &Target) -> Run {
+    pub fn run(&self, target: &ClusterHandle) -> Run {
         Run::new(target, self.mark, self.unfinished)
     }
 
     /// Asks the other nodes about merges. During an upgrade, only some tell.
-    pub async fn find_merges(&mut self, target: &Target<'_>) {
-        for endpoint in target.endpoints {
-            let node = Operator::new(endpoint.url()).with_pin(&target.pin);
+    pub async fn find_merges(&mut self, target: &ClusterHandle) {
+        if self.can_preserve {
+            return;
+        }
+        let responses = target.ask_all(async |node| node.get(ROUTE, START_TIMEOUT).await).await;
+        for (node, response) in target.nodes().iter().zip(responses) {
             if !self.can_preserve
-                && let Ok(Ok(other)) = node.get(ROUTE, START_TIMEOUT).await.map(Status::parse)
+                && let Ok(Ok(other)) = response.map(Status::parse)
             {
                 self.merges = other.merges.or(self.merges);
                 self.can_preserve = other.can_preserve;
                 if let Some(Merges { compacted: compacted @ None, .. }) = &mut self.merges {
-                    *compacted =
-                        describe(&node).await.ok().and_then(|it| it.v3?.compacted_revision);
+                    let status = describe(node, START_TIMEOUT).await;
+                    *compacted = status.ok().and_then(|it| it.v3?.compacted_revision);
                 }
             }
         }
@@ -126,13 +129,12 @@ impl Status {
     }
 
     /// Finishes the search for a key, which takes many requests after a large delete.
-    pub async fn finds_no_key(&self, target: &Target<'_>) -> Result<bool, ControlError> {
+    pub async fn finds_no_key(&self, target: &ClusterHandle) -> Result<bool, ControlError> {
         let (mut empty, mut next) = (self.empty, self.next.clone());
         while let Some(key) = &next {
             let after: String = form_urlencoded::byte_serialize(key.as_bytes()).collect();
             let path = format!("{ROUTE}?after={after}");
-            Status { empty, next, .. } =
-                Status::parse(ask(target.endpoints, &target.pin, &path, None).await?)?;
+            Status { empty, next, .. } = Status::parse(target.ask(&path, None).await?)?;
         }
         Ok(empty)
     }
@@ -145,8 +147,10 @@ impl Status {
 
 /// The inner error is for a target that offers this user neither a hold nor batches. It has the
 /// reason, unless the target does not know the route.
-pub async fn status(target: &Target<'_>) -> Result<Result<Status, Option<String>>, ControlError> {
-    match retry(target.endpoints, &target.pin, ROUTE, None).await {
+pub async fn status(
+    target: &ClusterHandle,
+) -> Result<Result<Status, Option<String>>, ControlError> {
+    match target.request(ROUTE, None).await {
         Err(OperatorError::Refused { status: 404, .. }) => Ok(Err(None)),
         Err(OperatorError::Refused { status: 403 | 409, code, message, .. }) if code.is_empty() => {
             Ok(Err(Some(message)))
@@ -157,9 +161,9 @@ pub async fn status(target: &Target<'_>) -> Result<Result<Status, Option<String>
 
 /// Holds clients off, then checks that none wrote before that. An interrupted run leaves
 /// [`Ids::checking`], so the next one repeats the check.
-pub async fn begin(target: &Target<'_>, mut run: Run, ids: Ids) -> Result<Run, ControlError> {
+pub async fn begin(target: &ClusterHandle, mut run: Run, ids: Ids) -> Result<Run, ControlError> {
     run.start(Some(ids.checking)).await?;
-    let status = Status::parse(ask(target.endpoints, &target.pin, ROUTE, None).await?)?;
+    let status = Status::parse(target.ask(ROUTE, None).await?)?;
     if status.finds_no_key(target).await? {
         return run.rename(ids.writing).await.map(|()| run);
     }
@@ -170,9 +174,12 @@ pub async fn begin(target: &Target<'_>, mut run: Run, ids: Ids) -> Result<Run, C
 /// Gives up an unfinished restore, merge or import: no batch of it takes effect any more, and the
 /// cluster serves clients with the keys written so far.
 pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
-    let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
-    let status = Status::parse(ask(endpoints, &pin, ROUTE, None).await?)?;
-    status.run(&Target { endpoints, pin }).abort().await?;
+    abort_restore_in(&ClusterHandle::open(endpoints).await?).await
+}
+
+pub async fn abort_restore_in(target: &ClusterHandle) -> Result<(), ControlError> {
+    let status = Status::parse(target.ask(ROUTE, None).await?)?;
+    status.run(target).abort().await?;
     say(match status.awaited || status.unfinished.is_some() {
         true => "the restore is aborted; the cluster serves the keys that were written",
         false => "no restore is unfinished; a merge or import that was running has been ended",

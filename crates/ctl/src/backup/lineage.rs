@@ -12,23 +12,18 @@ use super::comparison::compare;
 use super::hold::Merges;
 use super::input::Input;
 use super::plan::Plan;
-use super::writes::{START_TIMEOUT, Target};
+use super::writes::connect_v3;
 use crate::ControlError;
+use crate::handle::ClusterHandle;
 use crate::v3_data::selection::Selection;
-use client::Operator;
 
 /// What the backup that is made from an etcd snapshot has instead of a cluster ID.
 const SNAPSHOT_ID: &str = "etcd";
 
 /// Whether the backup names the target's cluster ID. `None` if no node tells that.
-pub async fn has_same_id(plan: &Plan, target: &Target<'_>) -> Option<bool> {
+pub async fn has_same_id(plan: &Plan, target: &ClusterHandle) -> Option<bool> {
     let Some(source) = &plan.origin.cluster_id else { return Some(false) };
-    for endpoint in target.endpoints {
-        if let Ok(Some(id)) = Operator::new(endpoint.url()).cluster_id(START_TIMEOUT).await {
-            return Some(id == *source);
-        }
-    }
-    None
+    Some(target.id().await? == *source)
 }
 
 /// The error if the ID is needed and [`has_same_id`] could not read it.
@@ -48,7 +43,7 @@ pub fn highest_seen(plan: &Plan, bump: Option<u64>) -> i64 {
 pub async fn is_own(
     input: &mut Input,
     plan: &Plan,
-    target: &Target<'_>,
+    target: &ClusterHandle,
     history: Merges,
     bump: Option<u64>,
 ) -> Result<bool, ControlError> {
@@ -62,7 +57,7 @@ pub async fn is_own(
     }
     let revision = plan.saved_revision.max(history.oldest());
     let mut is_contradicted = false;
-    let mut nodes = target.v3().await?;
+    let mut nodes = connect_v3(target).await?;
     let visit = &mut |saved: Option<&KeyValue>, found: Option<&KeyValue>| {
         is_contradicted |= contradicts((plan.saved_revision, saved), (revision, found));
     };

@@ -6,6 +6,7 @@ use super::download::{ROUTE, download};
 use super::output::Unfinished;
 use super::writes::TIMEOUT;
 use crate::ControlError;
+use crate::denial::{explain, explain_v2};
 use crate::listing::ImpliedDirectories;
 use crate::output::warn;
 use crate::upgrade::reached_index;
@@ -30,7 +31,7 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
                     "warning: without the admin role, a backup has no v3 keys and is not a snapshot",
                 );
             }
-            sent => return sent.map_err(Into::into).and_then(|()| backup.finish()),
+            sent => return sent.map_err(|it| explain(it).into()).and_then(|()| backup.finish()),
         }
     } else {
         warn("warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved");
@@ -66,7 +67,7 @@ struct Listing {
 
 impl Listing {
     async fn next(&mut self) -> Result<Option<Vec<Item>>, ControlError> {
-        let failed = |error: ClientError| ControlError::NotNow(error.to_string());
+        let failed = |error: ClientError| ControlError::NotNow(explain_v2(error).to_string());
         let page = self.connection.next_page(&mut self.pages).await.map_err(failed)?;
         let Some(entries) = page else { return Ok(None) };
         let mut items = Vec::new();

@@ -3,9 +3,10 @@
 use super::hold::{History, Ids, Status};
 use super::input::Input;
 use super::plan::Plan;
-use super::writes::{Merge, Target};
+use super::writes::Merge;
 use super::{lineage, one_by_one};
 use crate::ControlError;
+use crate::handle::ClusterHandle;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Method {
@@ -27,7 +28,7 @@ impl Method {
     }
 
     pub async fn choose(
-        target: &Target<'_>,
+        target: &ClusterHandle,
         status: Option<&Status>,
         input: &mut Input,
         plan: &Plan,
@@ -83,7 +84,7 @@ impl Method {
     /// A mistake may have deleted every key, so that the history has their only copy. But the
     /// history may also be that of a rebuilt cluster, whose clients know another one.
     async fn for_empty(
-        target: &Target<'_>,
+        target: &ClusterHandle,
         status: &Status,
         input: &mut Input,
         plan: &Plan,

@@ -3,10 +3,10 @@
 use super::batched::Loader;
 use super::hold;
 use super::run::Run;
-use super::writes::{Merge, Target};
+use super::writes::Merge;
 use crate::ControlError;
+use crate::handle::ClusterHandle;
 use ::backup::{Entry, Item};
-use client::{ClusterPin, Endpoint};
 use kv::Key;
 
 /// A merge that keeps existing keys.
@@ -14,17 +14,13 @@ pub struct MissingKeys(Run);
 
 impl MissingKeys {
     /// Ends earlier runs. `None` if the target takes no batches from this user.
-    pub async fn start(
-        endpoints: &[Endpoint],
-        pin: &ClusterPin,
-    ) -> Result<Option<MissingKeys>, ControlError> {
-        let target = Target { endpoints, pin: pin.clone() };
-        let Ok(status) = hold::status(&target).await? else { return Ok(None) };
+    pub async fn start(target: &ClusterHandle) -> Result<Option<MissingKeys>, ControlError> {
+        let Ok(status) = hold::status(target).await? else { return Ok(None) };
         if status.awaited || status.unfinished.is_some() {
             let why = "a restore holds clients off; complete it, or run `gryadkactl abort-restore`";
             return Err(ControlError::Refused(why.into()));
         }
-        let mut run = status.run(&target);
+        let mut run = status.run(target);
         run.start(None).await?;
         Ok(Some(MissingKeys(run)))
     }

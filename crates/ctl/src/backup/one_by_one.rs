@@ -1,7 +1,7 @@
 //! Restores through the v2 keys API: to etcd, at feature level 1, or without the admin role.
 
 use std::cell::RefCell;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::try_join_all;
 
@@ -9,11 +9,12 @@ use super::directories;
 use super::input::Input;
 use super::plan::Plan;
 use super::writes::{
-    Merge, Progress, RETRY_AFTER, START_TIMEOUT, TIMEOUT, Target, is_misfit, retrying, stopped,
+    Merge, Progress, START_TIMEOUT, TIMEOUT, connect, is_misfit, retrying, stopped,
 };
 use crate::ControlError;
+use crate::handle::{ClusterHandle, Node};
 use ::backup;
-use client::{ClientError, Connection, Entry, Expected, Operator, OperatorError, Written};
+use client::{ClientError, Connection, Entry, Expected, OperatorError, Written};
 
 /// How many keys are written concurrently.
 const WRITERS: usize = 32;
@@ -21,17 +22,17 @@ const WRITERS: usize = 32;
 const MAX_ATTEMPTS: usize = 32;
 
 pub async fn write(
-    target: &Target<'_>,
+    target: &ClusterHandle,
     input: &mut Input,
     plan: &Plan,
     merge: Option<Merge>,
     keeps_expiring: bool,
 ) -> Result<Progress, ControlError> {
-    directories::create(&mut target.connect(0), plan, merge).await?;
+    directories::create(&mut connect(target, 0), plan, merge).await?;
     let (entries, progress) = (RefCell::new(input.entries()?), Progress::new(plan.keys));
     let next = || entries.borrow_mut().next();
     let writers = (0..WRITERS).map(async |number: usize| {
-        let mut connection = target.connect(number);
+        let mut connection = connect(target, number);
         while let Some(entry) = next() {
             let Some(backup::Entry::Node(item)) = Some(entry?).filter(|it| plan.selects(it)) else {
                 continue;
@@ -77,7 +78,7 @@ pub async fn write(
         Ok(())
     });
     try_join_all(writers).await?;
-    directories::reapply_ttls(&mut target.connect(0), plan, merge).await?;
+    directories::reapply_ttls(&mut connect(target, 0), plan, merge).await?;
     Ok(progress)
 }
 
@@ -116,31 +117,24 @@ async fn replace_permanent(
     Ok(Replaced::Skipped("clients keep changing it"))
 }
 
-pub async fn is_empty(Target { endpoints, pin }: &Target<'_>) -> Result<bool, ControlError> {
-    let mut all = "/v2/keys/?recursive=true&hidden=true&quorum=true&limit=1";
-    let (began, mut tries) = (Instant::now(), 0);
-    let has_keys = loop {
-        let node = &endpoints[tries % endpoints.len()];
-        tries += 1;
-        let is_last = tries >= endpoints.len() && began.elapsed() >= START_TIMEOUT;
-        match Operator::new(node.url()).with_pin(pin).get(all, TIMEOUT).await {
-            Ok(answer) => {
-                let Ok(entries) = Entry::from_listing(&answer["node"]) else { break true };
-                // Deleted keys leave their directories behind, which do not count.
-                let has_keys = entries.iter().any(|it| !it.is_directory || it.ttl.is_some());
-                match all.strip_suffix("&limit=1") {
-                    Some(unlimited) if !has_keys && !entries.is_empty() => all = unlimited,
-                    Some(_) | None => break has_keys,
-                }
-            }
-            // More than a listing holds.
-            Err(OperatorError::Refused { status: 413 | 507, .. }) => break true,
-            Err(error @ OperatorError::Refused { status: 400..429, .. }) => {
-                return Err(error.into());
-            }
-            Err(error) if is_last => return Err(error.into()),
-            Err(_) => tokio::time::sleep(RETRY_AFTER).await,
-        }
+pub async fn is_empty(target: &ClusterHandle) -> Result<bool, ControlError> {
+    let all = "/v2/keys/?recursive=true&hidden=true&quorum=true";
+    let may_pass = |error: &OperatorError| {
+        !matches!(error, OperatorError::Refused { status: 400..429 | 507, .. })
     };
-    Ok(!has_keys)
+    for path in [&format!("{all}&limit=1"), all] {
+        let list = async |node: &Node| node.get(path, TIMEOUT).await;
+        let answer = match target.ask_any(START_TIMEOUT, may_pass, list).await {
+            // More than a listing holds.
+            Err(OperatorError::Refused { status: 413 | 507, .. }) => return Ok(false),
+            answer => answer?,
+        };
+        let Ok(entries) = Entry::from_listing(&answer["node"]) else { return Ok(false) };
+        // Deleted keys leave their directories behind, which do not count.
+        let has_keys = entries.iter().any(|it| !it.is_directory || it.ttl.is_some());
+        if has_keys || entries.is_empty() {
+            return Ok(!has_keys);
+        }
+    }
+    Ok(true)
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::input::Input;
 use super::users::Users;
 use crate::ControlError;
+use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::room::Growth;
 use crate::upgrade::{Server, identify};
 use crate::v3_data::selection::Selection;
 use ::backup::{Entry, Item, Origin};
-use client::{ClusterPin, Endpoint};
 use kv::v2::MAX_TTL_SECONDS;
 
 const MAX_TTL: Duration = Duration::from_secs(MAX_TTL_SECONDS as u64);
@@ -198,18 +198,14 @@ impl Plan {
 
     /// Warns of everything that the target will not keep. Fails if expiring keys would become
     /// permanent, because a restored lock would then never be released.
-    pub async fn fit(
-        &mut self,
-        endpoints: &[Endpoint],
-        pin: &ClusterPin,
-    ) -> Result<(), ControlError> {
+    pub async fn fit(&mut self, target: &ClusterHandle) -> Result<(), ControlError> {
         report(self.lossy, "keys were saved with U+FFFD and may differ from the originals");
         report(self.overlong, &format!("TTLs are shortened to {MAX_TTL_SECONDS} seconds"));
         let has_v3 = self.revision > 0 || !self.leases.is_empty();
         if self.expiring + self.binary == 0 && self.directories.is_empty() && !has_v3 {
             return Ok(());
         }
-        match identify(endpoints, pin).await? {
+        match identify(target).await? {
             Server::Raft => return Ok(()),
             Server::Etcd => report(self.binary, "values are not UTF-8; etcd will show U+FFFD"),
             Server::BaseLevel if self.expiring > 0 => {

@@ -3,8 +3,9 @@
 use etcd_proto::RangeRequest;
 use futures::future::try_join_all;
 
-use super::writes::{Target, is_misfit};
+use super::writes::{connect, connect_v3, is_misfit};
 use crate::ControlError;
+use crate::handle::ClusterHandle;
 use crate::v3_data::nodes::Nodes;
 use ::backup::Entry;
 use client::Connection;
@@ -30,9 +31,9 @@ struct Reader {
 }
 
 impl Lookup {
-    pub async fn new(target: &Target<'_>) -> Result<Lookup, ControlError> {
-        let nodes = target.v3().await?;
-        let reader = |number| Reader { v2: target.connect(number), v3: nodes.clone() };
+    pub async fn new(target: &ClusterHandle) -> Result<Lookup, ControlError> {
+        let nodes = connect_v3(target).await?;
+        let reader = |number| Reader { v2: connect(target, number), v3: nodes.clone() };
         Ok(Lookup((0..READERS).map(reader).collect()))
     }
 

@@ -13,12 +13,13 @@ use super::present::Lookup;
 use super::preview::Preview;
 use super::run::Preserve;
 use super::users::Authentication;
-use super::writes::{Merge, Progress, Target};
+use super::writes::{Merge, Progress, connect};
 use super::{directories, lineage, one_by_one};
+use crate::ControlError;
+use crate::handle::{ClusterHandle, Timeouts};
 use crate::output::warn;
 use crate::upgrade::raise_index_floor;
 use crate::v3_data::when::When;
-use crate::{ControlError, require_one_cluster};
 use client::Endpoint;
 use kv::DEFAULT_INDEX_BUMP;
 
@@ -52,7 +53,8 @@ pub async fn restore(
     endpoints: &[Endpoint],
     merge: Option<Merge>,
 ) -> Result<u64, ControlError> {
-    restore_at(path, are_lines, None, endpoints, RestoreOptions::new(merge, None)).await
+    let target = ClusterHandle::new(endpoints, Timeouts::default());
+    restore_at(path, are_lines, None, &target, RestoreOptions::new(merge, None)).await
 }
 
 /// As [`restore`]. Indices continue `bump` above the highest of the backup; 0 leaves them alone.
@@ -63,7 +65,8 @@ pub async fn restore_with_bump(
     merge: Option<Merge>,
     bump: u64,
 ) -> Result<u64, ControlError> {
-    restore_at(path, are_lines, None, endpoints, RestoreOptions::new(merge, Some(bump))).await
+    let target = ClusterHandle::new(endpoints, Timeouts::default());
+    restore_at(path, are_lines, None, &target, RestoreOptions::new(merge, Some(bump))).await
 }
 
 /// As [`restore_with_bump`]. An archive is restored as of `at`, by default as of its end.
@@ -71,7 +74,7 @@ pub async fn restore_at(
     path: &Path,
     are_lines: bool,
     at: Option<When>,
-    endpoints: &[Endpoint],
+    target: &ClusterHandle,
     options: RestoreOptions,
 ) -> Result<u64, ControlError> {
     let path = path.to_owned();
@@ -88,12 +91,12 @@ pub async fn restore_at(
         ))),
     });
     let (input, ceiling) = opened.await.expect("opening does not panic")?;
-    restore_input(input, endpoints, options, ceiling).await
+    restore_input(input, target, options, ceiling).await
 }
 
 pub async fn restore_input(
     mut input: Input,
-    endpoints: &[Endpoint],
+    target: &ClusterHandle,
     options: RestoreOptions,
     ceiling: Ceiling,
 ) -> Result<u64, ControlError> {
@@ -102,18 +105,17 @@ pub async fn restore_input(
     if plan.revision > 0 {
         plan.revision = plan.revision.max(ceiling.revision);
     }
-    let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
-    let target = Target { endpoints, pin };
-    let status = hold::status(&target).await?;
+    target.check().await.map_err(ControlError::Refused)?;
+    let status = hold::status(target).await?;
     if let Err(Some(why)) = &status {
         warn(format!("warning: clients are not held off during this restore: {why}"));
     }
     let mut status = status.ok();
     if let Some(status) = &mut status {
-        status.find_merges(&target).await;
+        status.find_merges(target).await;
     }
     let (method, history) =
-        Method::choose(&target, status.as_ref(), &mut input, &plan, options.merge, options.bump)
+        Method::choose(target, status.as_ref(), &mut input, &plan, options.merge, options.bump)
             .await?;
     let mut restore = Restore { target, status, method, history, plan, options };
     restore.fit_plan().await?;
@@ -124,7 +126,7 @@ pub async fn restore_input(
 
 /// A restore whose method is chosen.
 struct Restore<'a> {
-    target: Target<'a>,
+    target: &'a ClusterHandle,
     /// `None` if the target takes no batches.
     status: Option<Status>,
     method: Method,
@@ -187,10 +189,10 @@ impl Restore<'_> {
         }
         let authentication = status.as_ref().and_then(|status| status.authentication);
         plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
-        plan.fit(target.endpoints, &target.pin).await?;
+        plan.fit(target).await?;
         // A cluster that holds clients off serves no reads, and had no keys when it began to.
         if !status.as_ref().is_some_and(Status::holds_clients) {
-            directories::check(&mut target.connect(0), plan).await?;
+            directories::check(&mut connect(target, 0), plan).await?;
         }
         Ok(())
     }
@@ -209,7 +211,7 @@ impl Restore<'_> {
         } else if self.options.ignores_limits {
             return Ok(Extent::Unchecked);
         }
-        let mut fitting = Fitting::new(&self.target, &self.plan, growth).await;
+        let mut fitting = Fitting::new(self.target, &self.plan, growth).await;
         if !is_empty {
             fitting.count_existing(input, self.options.merge).await?;
         }
@@ -223,13 +225,12 @@ impl Restore<'_> {
 
     async fn run(mut self, input: &mut Input) -> Result<u64, ControlError> {
         let RestoreOptions { merge, bump, .. } = self.options;
-        let Target { endpoints, pin } = &self.target;
         let origin = &self.plan.origin;
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
         // Lines do not name their cluster. Merging them is how part of a backup is put back.
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
-            || match lineage::has_same_id(&self.plan, &self.target).await {
+            || match lineage::has_same_id(&self.plan, self.target).await {
                 None if merges_v3 && self.status.is_some() => return Err(lineage::unread_id()),
                 is_same => is_same == Some(true),
             };
@@ -251,7 +252,7 @@ impl Restore<'_> {
         // The same cluster needs it too: its data directories may have been put back.
         if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
             let floor = origin.highest_index.saturating_add(bump);
-            raise_index_floor(endpoints, pin, floor, is_same).await?;
+            raise_index_floor(self.target, floor, is_same).await?;
         }
         if self.plan.revision > 0 {
             self.plan.revision = self.plan.revision.saturating_add_unsigned(bump);
@@ -304,7 +305,7 @@ impl Restore<'_> {
     }
 
     async fn lookup_if(&self, is_needed: bool) -> Result<Option<Lookup>, ControlError> {
-        Ok(if is_needed { Some(Lookup::new(&self.target).await?) } else { None })
+        Ok(if is_needed { Some(Lookup::new(self.target).await?) } else { None })
     }
 }
 

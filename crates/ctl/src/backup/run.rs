@@ -1,31 +1,26 @@
 //! One run of a restore, merge or import: its identity, and the requests made under it.
 
-use std::collections::VecDeque;
 use std::num::NonZeroU32;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use super::writes::{RETRY_AFTER, START_TIMEOUT, TIMEOUT, Target};
+use super::writes::TIMEOUT;
 use crate::ControlError;
+use crate::denial::is_denied;
+use crate::handle::{self, ClusterHandle, Node, REQUEST_TIMEOUT};
 use crate::output::warn;
-use client::{Operator, OperatorError};
+use client::OperatorError;
 use identity::{RestoreMark, RestoreStep};
 
 pub const ROUTE: &str = "/v2/admin/restore";
 
-/// Longer than a node works on a request, and leaves time to try another node.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 const STILL_HELD: &str = "another restore has begun and still holds clients off; let it finish, \
                           or run `gryadkactl abort-restore`";
 
 /// No batch of a run takes effect once it has finished or another has started.
 pub struct Run {
-    /// The first one is in use.
-    nodes: VecDeque<Operator>,
-    /// Whether it is known to belong to the target.
-    is_identified: bool,
+    target: ClusterHandle,
     /// Its identity; `None` if the server's release knows only the ID of a hold.
     mark: Option<RestoreMark>,
     /// The ID under which it holds clients off.
@@ -48,11 +43,13 @@ pub enum Preserve {
 
 impl Run {
     /// A run that has not started, on a cluster that has reported this mark and this hold.
-    pub fn new(target: &Target, mark: Option<RestoreMark>, backup: Option<NonZeroU32>) -> Run {
-        let nodes = target.endpoints.iter().map(|it| Operator::new(it.url()).with_pin(&target.pin));
+    pub fn new(
+        target: &ClusterHandle,
+        mark: Option<RestoreMark>,
+        backup: Option<NonZeroU32>,
+    ) -> Run {
         Run {
-            nodes: nodes.collect(),
-            is_identified: false,
+            target: target.clone(),
             mark,
             backup,
             ends_own_access: false,
@@ -115,43 +112,51 @@ impl Run {
 
     /// Sends a batch to the nodes in turn, until one takes it or there is no progress for too long.
     pub async fn load(&mut self, keep: bool, lines: Bytes) -> Result<Value, ControlError> {
-        let began = Instant::now();
-        loop {
-            let identity = match (self.mark, self.backup) {
-                (Some(run), _) => format!("&run={}", u64::from(run)),
-                (None, Some(backup)) => format!("&backup={backup}"),
-                (None, None) => String::new(),
-            };
-            let merge = if self.merges_v3 { "&merge=true" } else { "" };
-            let preserve = match self.preserve {
-                Some(Preserve::Expiring) => "&preserve=expiring",
-                Some(Preserve::History) => "&preserve=history",
-                None => "",
-            };
-            let route = format!("{ROUTE}/keys?keep={keep}{identity}{merge}{preserve}");
-            let result = match self.node().await {
-                Ok(node) => node.post_bytes(&route, lines.clone(), REQUEST_TIMEOUT).await,
-                Err(error) => Err(error),
-            };
-            let is_unknown = self.is_identified
-                && matches!(
-                    result,
-                    Err(OperatorError::Silent { .. } | OperatorError::Refused { status: 504, .. })
-                );
-            if !self.moves_on(&result, began).await {
-                return Ok(result?);
+        let (target, mut is_unknown) = (self.target.clone(), false);
+        let send = async |node: &Node| {
+            if std::mem::take(&mut is_unknown) {
+                if let Err(error) = self.abandon_attempt().await {
+                    return Ok(Err(error));
+                }
+                if target.nodes()[target.current()].url() != node.url() {
+                    let why = "it has stopped responding".into();
+                    return Err(OperatorError::Silent { url: node.url().into(), why });
+                }
             }
-            match self.mark {
-                _ if !is_unknown => {}
-                // The abandoned attempt ends here. On CASPaxos a minority may have accepted some
-                // of its writes, which the next attempt then supersedes for good.
-                Some(mark) => self.advance(RestoreStep::supersede(mark)).await?,
-                None => warn(
-                    "warning: a batch had no response, and this server's release may apply it \
-                     later; restart any hung node before clients write",
-                ),
-            }
-        }
+            let sent =
+                node.post_bytes(&self.batch_route(keep), lines.clone(), REQUEST_TIMEOUT).await;
+            is_unknown = sent.as_ref().is_err_and(handle::is_unknown);
+            sent.map(Ok)
+        };
+        target.ask_any(TIMEOUT, may_pass, send).await?
+    }
+
+    fn batch_route(&self, keep: bool) -> String {
+        let identity = match (self.mark, self.backup) {
+            (Some(run), _) => format!("&run={}", u64::from(run)),
+            (None, Some(backup)) => format!("&backup={backup}"),
+            (None, None) => String::new(),
+        };
+        let merge = if self.merges_v3 { "&merge=true" } else { "" };
+        let preserve = match self.preserve {
+            Some(Preserve::Expiring) => "&preserve=expiring",
+            Some(Preserve::History) => "&preserve=history",
+            None => "",
+        };
+        format!("{ROUTE}/keys?keep={keep}{identity}{merge}{preserve}")
+    }
+
+    /// Ends an attempt whose outcome is unknown. On CASPaxos a minority may have accepted some of
+    /// its writes, which the next attempt then supersedes for good.
+    async fn abandon_attempt(&mut self) -> Result<(), ControlError> {
+        let Some(mark) = self.mark else {
+            warn(
+                "warning: a batch had no response, and this server's release may apply it later; \
+                 restart any hung node before clients write",
+            );
+            return Ok(());
+        };
+        self.advance(RestoreStep::supersede(mark)).await
     }
 
     async fn advance(&mut self, step: RestoreStep) -> Result<(), ControlError> {
@@ -171,53 +176,26 @@ impl Run {
     }
 
     async fn post_step(&mut self, step: Value) -> Result<Value, ControlError> {
-        let began = Instant::now();
-        loop {
-            let result = match self.node().await {
-                Ok(node) => node.post(ROUTE, &step, REQUEST_TIMEOUT).await,
-                Err(error) => Err(error),
-            };
-            if self.ends_own_access
-                && matches!(result, Err(OperatorError::Refused { status: 401 | 403, .. }))
-            {
-                return Ok(json!({ "mark": RestoreMark::default() }));
+        let post = async |node: &Node| node.post(ROUTE, &step, REQUEST_TIMEOUT).await;
+        match self.target.ask_any(TIMEOUT, may_pass, post).await {
+            Ok(response) => Ok(response),
+            Err(error) if self.ends_own_access && is_denied(&error) => {
+                Ok(json!({ "mark": RestoreMark::default() }))
             }
-            if !self.moves_on(&result, began).await {
-                return result.map_err(|error| match error {
-                    OperatorError::Refused { status: 409, message, .. } => {
-                        ControlError::Refused(message)
-                    }
-                    error => ControlError::NotNow(format!("{error}; run the command again")),
-                });
+            Err(OperatorError::Refused { status: 409, message, .. }) => {
+                Err(ControlError::Refused(message))
             }
+            Err(error) => Err(ControlError::NotNow(format!("{error}; run the command again"))),
         }
     }
+}
 
-    async fn node(&mut self) -> Result<&Operator, OperatorError> {
-        if !self.is_identified {
-            self.nodes[0].cluster_id(START_TIMEOUT).await?;
-            self.is_identified = true;
+fn may_pass(error: &OperatorError) -> bool {
+    match error {
+        // During a rolling upgrade, some nodes do not know runs or merges.
+        OperatorError::Refused { status: 400, message, .. } => {
+            ["`run`", "`merge`", "`preserve`"].iter().any(|name| message.contains(name))
         }
-        Ok(&self.nodes[0])
-    }
-
-    /// Turns to the next node if that may do better, and there is time left.
-    async fn moves_on(&mut self, result: &Result<Value, OperatorError>, began: Instant) -> bool {
-        let may_pass = match result {
-            Err(OperatorError::Silent { .. }) => true,
-            // During a rolling upgrade, some nodes do not know runs or merges.
-            Err(OperatorError::Refused { status: 400, message, .. }) => {
-                ["`run`", "`merge`", "`preserve`"].iter().any(|name| message.contains(name))
-            }
-            Err(OperatorError::Refused { status, .. }) => matches!(status, 408 | 429 | 503 | 504),
-            Ok(_) => false,
-        };
-        if !may_pass || began.elapsed() >= TIMEOUT {
-            return false;
-        }
-        self.nodes.rotate_left(1);
-        self.is_identified = false;
-        tokio::time::sleep(RETRY_AFTER).await;
-        true
+        error => handle::may_pass(error),
     }
 }

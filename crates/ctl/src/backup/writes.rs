@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use crate::ControlError;
+use crate::denial::explain_v2;
+use crate::handle::ClusterHandle;
 use crate::output::say;
 use crate::v3_data::nodes::Nodes;
-use client::{ClientError, ClusterPin, Connection, Endpoint, ErrorKind, Retries};
+use client::{ClientError, Connection, ErrorKind, Retries};
 
 /// How long a key waits that was refused.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);
@@ -59,7 +61,7 @@ pub async fn retrying<T>(
             Err(error) if !error.is_unknown() && error.may_pass() && began.elapsed() < TIMEOUT => {
                 tokio::time::sleep(RETRY_AFTER).await;
             }
-            done => return done,
+            done => return done.map_err(explain_v2),
         }
     }
 }
@@ -82,27 +84,15 @@ pub fn stopped(key: &str, error: &ClientError, merge: Option<Merge>) -> ControlE
     ControlError::NotNow(format!("{key:?}: {error}; {}", how_to_go_on(merge)))
 }
 
-/// The cluster that is restored.
-pub struct Target<'a> {
-    pub endpoints: &'a [Endpoint],
-    pub pin: ClusterPin,
+/// For reading the v3 keys of the cluster that is restored.
+pub async fn connect_v3(target: &ClusterHandle) -> Result<Nodes, ControlError> {
+    Nodes::new(target, TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
 }
 
-impl Target<'_> {
-    /// For reading its v3 keys.
-    pub async fn v3(&self) -> Result<Nodes, ControlError> {
-        Nodes::new(self.endpoints, TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
-    }
-
-    /// Connections begin at the nodes in turn, and fail over to the others.
-    pub fn connect(&self, number: usize) -> Connection {
-        let mut urls = self.endpoints.iter().map(Endpoint::url).cycle().skip(number);
-        let connection =
-            Connection::new(urls.next().expect("it has a node"), Duration::from_secs(5))
-                .with_retries(Some(Retries { tries: u32::MAX, within: TIMEOUT }))
-                .with_pin(&self.pin);
-        urls.take(self.endpoints.len() - 1).fold(connection, Connection::with_other)
-    }
+/// Connections begin at the nodes in turn, and fail over to the others.
+pub fn connect(target: &ClusterHandle, number: usize) -> Connection {
+    let connection = target.connect(number, Duration::from_secs(5)).with_pin(target.pin());
+    connection.with_retries(Some(Retries { tries: u32::MAX, within: TIMEOUT }))
 }
 
 /// Counts and shows what became of the keys.

@@ -1,12 +1,14 @@
 //! Lists and deletes directories page by page. The timeout applies to each step.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::fs::File;
 use std::io::{IsTerminal, Write, stderr, stdin};
 
 use futures::future::join_all;
 use tokio::time::Instant;
 
-use super::{KeyError, Keys, connect};
+use super::{KeyError, Keys};
+use crate::denial::explain_v2;
 use crate::listing::{self, ImpliedDirectories, KeyFormat};
 use crate::output::{is_output_closed, say, warn};
 use client::{Entry, Pages, Written};
@@ -151,18 +153,17 @@ impl Keys {
         self.restart_timeout();
         self.connection.next_page(pages).await.map_err(|error| match error.may_pass() {
             true => KeyError::Failed(error.to_string()),
-            false => KeyError::Arguments(error.to_string()),
+            false => KeyError::Arguments(explain_v2(error).to_string()),
         })
     }
 
     fn restart_timeout(&mut self) {
-        self.deadline = Instant::now() + self.timeout;
+        self.deadline = Instant::now() + self.cluster.timeouts().request;
         self.connection.set_deadline(self.deadline);
     }
 
     fn fork(&self) -> Keys {
-        let (connection, deadline) = connect(&self.urls, self.timeout, &self.pin);
-        Keys { connection, deadline, urls: self.urls.clone(), pin: self.pin.clone(), ..*self }
+        Keys::of(&self.cluster, self.format)
     }
 }
 
@@ -176,7 +177,7 @@ fn keys_inside<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = 
 }
 
 /// Asks the person at the terminal, who must say yes.
-pub(crate) async fn confirm(question: String) -> Result<(), KeyError> {
+pub async fn confirm(question: String) -> Result<(), KeyError> {
     let refused = |why: &str| Err(KeyError::Arguments(format!("{question} {why}")));
     if !stdin().is_terminal() {
         return refused("stdin is not a terminal; pass --yes to confirm");
@@ -185,7 +186,12 @@ pub(crate) async fn confirm(question: String) -> Result<(), KeyError> {
     // Not here, where it would keep Ctrl-C from being noticed.
     let answer = tokio::task::spawn_blocking(move || {
         let mut answer = String::new();
-        write!(stderr(), "{asked} [y/N] ").and_then(|()| stdin().read_line(&mut answer))?;
+        // The question must be seen even if standard error goes to a file.
+        let mut terminal: Box<dyn Write> = match File::options().write(true).open("/dev/tty") {
+            Ok(terminal) if !stderr().is_terminal() => Box::new(terminal),
+            Ok(_) | Err(_) => Box::new(stderr()),
+        };
+        write!(terminal, "{asked} [y/N] ").and_then(|()| stdin().read_line(&mut answer))?;
         std::io::Result::Ok(answer)
     });
     match answer.await {

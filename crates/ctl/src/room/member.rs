@@ -4,9 +4,9 @@ use ::room::{Limit, Resource, kept_bytes};
 use indicatif::HumanBytes;
 
 use super::growth::Growth;
+use crate::metrics::Metrics;
 
-/// A member's metrics in Prometheus's text format.
-pub struct Member(pub String);
+pub struct Member(pub Metrics);
 
 /// One limit of a member in the mode `fit`.
 struct Account {
@@ -19,7 +19,7 @@ impl Member {
     /// Says what it lacks. `fit` makes room by discarding history, and so does a restore that
     /// `frees_history`.
     pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
-        let has_alarm = self.get("gryadka_alarm_active{alarm=\"NOSPACE\"}") == Some(1);
+        let has_alarm = self.0.get_where("gryadka_alarm_active", "alarm", "NOSPACE") == Some(1.0);
         if has_alarm && !frees_history && growth.of(Resource::Quota).total_bytes() > 0 {
             return Some("has the alarm NOSPACE".into());
         }
@@ -133,12 +133,12 @@ impl Member {
     }
 
     fn gauge(&self, part: &str, resource: Resource) -> Option<u64> {
-        self.get(&format!("gryadka_room_{part}_bytes{{limit=\"{}\"}}", resource.name()))
+        let name = format!("gryadka_room_{part}_bytes");
+        Some(self.0.get_where(&name, "limit", resource.name())? as u64)
     }
 
     fn get(&self, name: &str) -> Option<u64> {
-        let value = self.0.lines().find_map(|it| it.strip_prefix(name)?.strip_prefix(' '))?;
-        Some(value.parse::<f64>().ok()? as u64)
+        Some(self.0.get(name)? as u64)
     }
 }
 
@@ -168,16 +168,21 @@ mod tests {
     }
 
     fn fitting(limit: &str, live: u64, history: u64) -> Member {
+        Member(Metrics::parse(&gauges(limit, live, history)))
+    }
+
+    fn gauges(limit: &str, live: u64, history: u64) -> String {
         let gauges = [("target", 8500), ("wall", 10_000), ("live", live), ("history", history)];
         let line =
             |(part, bytes)| format!("gryadka_room_{part}_bytes{{limit=\"{limit}\"}} {bytes}\n");
-        Member(gauges.map(line).concat())
+        gauges.map(line).concat()
     }
 
     #[test]
     fn each_reported_limit_is_checked() {
-        let shortage =
-            |text: &str, frees| Member(text.into()).shortage(write(None, Some(1000)), frees);
+        let shortage = |text: &str, frees| {
+            Member(Metrics::parse(text)).shortage(write(None, Some(1000)), frees)
+        };
         let etcd =
             "etcd_server_quota_backend_bytes 2e+03\netcd_mvcc_db_total_size_in_use_in_bytes 1001";
         for (metrics, place) in [
@@ -202,7 +207,8 @@ mod tests {
 
     #[test]
     fn live_data_may_pass_the_wall_of_a_disk_at_the_cost_of_the_history() {
-        let member = Member(fitting("disk", 0, 1000).0 + "gryadka_disk_room_bytes 29000");
+        let member =
+            Member(Metrics::parse(&(gauges("disk", 0, 1000) + "gryadka_disk_room_bytes 29000")));
         assert_eq!(member.shortage(write(None, Some(15_000)), false), None);
         assert!(member.discards(write(None, Some(15_000))));
         assert!(member.shortage(write(None, Some(15_001)), false).is_some());

@@ -1,20 +1,20 @@
 //! The status of a node that is known only by its client address.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use health::{Cause, Finding};
 use node_status::{Alarms, Member, MemoryUse, NodeStatus, Redundancy, Room, V3Status};
 
-use super::TIMEOUT;
-use crate::metrics;
+use crate::metrics::{Metrics, Sample};
 use client::{Operator, OperatorError};
 
 /// The parts of the admin listener's `/debug` that the client listener shows in other ways.
-pub async fn describe(node: &Operator) -> Result<NodeStatus, OperatorError> {
+pub async fn describe(node: &Operator, timeout: Duration) -> Result<NodeStatus, OperatorError> {
     let (metrics, stats, members) = futures::join!(
-        metrics::read(node, TIMEOUT),
-        node.get("/v2/stats/self", TIMEOUT),
-        node.get("/v2/members", TIMEOUT)
+        Metrics::read(node, timeout),
+        node.get("/v2/stats/self", timeout),
+        node.get("/v2/members", timeout)
     );
     let stats = stats.unwrap_or_default();
     let members = members.unwrap_or_default();
@@ -29,45 +29,32 @@ pub async fn describe(node: &Operator) -> Result<NodeStatus, OperatorError> {
     Ok(status)
 }
 
-fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
-    let samples = text.lines().filter_map(|line| {
-        let (name, value) = line.rsplit_once(' ')?;
-        Some((name, value.parse::<f64>().ok()? as i64))
-    });
-    let get = |name: &str| samples.clone().find(|sample| sample.0 == name).map(|sample| sample.1);
-    let members = samples.clone().filter_map(|(name, serves)| {
-        let id = name.strip_prefix("gryadka_member_serving{member=\"")?.strip_suffix("\"}")?;
-        let is_full = get(&format!("gryadka_member_full{{member=\"{id}\"}}")) == Some(1);
+fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
+    let get = |name: &str| Some(metrics.get(name)? as i64);
+    let is_set_for =
+        |name: &str, label: &str, text: &str| metrics.get_where(name, label, text) == Some(1.0);
+    let members = metrics.all("gryadka_member_serving").map(|serving| {
+        let id = serving.label("member");
+        let is_full = is_set_for("gryadka_member_full", "member", id);
         let problem = if is_full { "does not serve: it is full" } else { "does not serve" };
-        let problem = (serves == 0).then(|| problem.into());
-        Some((id.to_owned(), Member { problem, is_full, ..Member::default() }))
+        let problem = (serving.value == 0.0).then(|| problem.into());
+        (id.to_owned(), Member { problem, is_full, ..Member::default() })
     });
-    let names = samples.clone().filter_map(|(name, _)| {
-        let labels = name.strip_prefix("gryadka_member_info{member=\"")?.strip_suffix("\"}")?;
-        labels.split_once("\",name=\"").map(|(id, name)| (id.to_owned(), name.into()))
-    });
-    let names: BTreeMap<String, String> = names.collect();
-    let leader = samples.clone().find_map(|(name, _)| {
-        names.get(name.strip_prefix("gryadka_leader_info{member=\"")?.strip_suffix("\"}")?)
-    });
-    let address_problems = samples.clone().filter_map(|(name, _)| {
-        let labels = name.strip_prefix("gryadka_address_problem{")?.strip_suffix('}')?;
-        // A label's escapes are a subset of JSON's.
-        serde_json::from_str::<String>(labels.split_once("problem=")?.1).ok()
-    });
+    let names = metrics.all("gryadka_member_info");
+    let names: BTreeMap<String, String> =
+        names.map(|it| (it.label("member").into(), it.label("name").into())).collect();
+    let leader = metrics.all("gryadka_leader_info").find_map(|it| names.get(it.label("member")));
+    let address_problems =
+        metrics.all("gryadka_address_problem").map(|it| it.label("problem").to_owned());
     let blocking = |kind: &str| {
-        let (metric, label) = (format!("gryadka_{kind}_blocks_writes{{"), format!("{kind}=\""));
-        let ids = samples.clone().filter(|sample| sample.1 == 1).filter_map(|(name, _)| {
-            Some(name.strip_prefix(&metric)?.split_once(&label)?.1.split_once('"')?.0)
-        });
-        Vec::from_iter(ids.map(str::to_owned))
+        let name = format!("gryadka_{kind}_blocks_writes");
+        let set = metrics.all(&name).filter(|it| it.value == 1.0);
+        Vec::from_iter(set.map(|it| it.label(kind).to_owned()))
     };
-    let suggested_election = text.lines().find_map(|line| {
-        line.strip_prefix("gryadka_suggested_election_timeout_seconds ")?.parse::<f64>().ok()
-    });
+    let suggested_election = metrics.get("gryadka_suggested_election_timeout_seconds");
     let count = |name: &str| u64::try_from(get(name)?).ok();
     let is_set = |name: &str| get(name) == Some(1);
-    let is_active = |alarm| is_set(&format!("gryadka_alarm_active{{alarm=\"{alarm}\"}}"));
+    let is_active = |alarm| is_set_for("gryadka_alarm_active", "alarm", alarm);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
     let term = count("gryadka_raft_term");
     let mut status = NodeStatus {
@@ -100,11 +87,11 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
             let causes =
                 kinds.into_iter().flat_map(|(kind, all)| all.iter().map(move |it| (kind, it)));
             let causes = causes.filter(|(kind, cause)| {
-                is_set(&format!("gryadka_health_{kind}{{cause=\"{}\"}}", cause.name()))
+                is_set_for(&format!("gryadka_health_{kind}"), "cause", cause.name())
             });
             causes.map(|(_, cause)| Finding::from(*cause)).collect()
         }),
-        memory_use: memory_use(text, count),
+        memory_use: memory_use(metrics, count),
         room: Room {
             memory_bytes: count("gryadka_memory_room_bytes"),
             disk_bytes: count("gryadka_disk_room_bytes"),
@@ -134,10 +121,7 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
     disk.free_bytes = count("gryadka_disk_free_bytes");
     disk.is_full = is_set("gryadka_disk_full");
     repair.is_under_way = is_set("gryadka_repair_under_way");
-    repair.waits_for = samples.clone().find_map(|(name, _)| {
-        let reason = name.strip_prefix("gryadka_repair_wait{reason=")?.strip_suffix('}')?;
-        serde_json::from_str::<String>(reason).ok()
-    });
+    repair.waits_for = metrics.all("gryadka_repair_wait").find_map(Sample::only_label);
     repair.fetched_bytes = count("gryadka_snapshot_received_bytes").unwrap_or(0);
     repair.total_bytes = count("gryadka_snapshot_total_bytes").unwrap_or(0);
     repair.fetched_keys = count("gryadka_repair_fetched_keys").unwrap_or(0);
@@ -147,12 +131,8 @@ fn from_metrics(text: &str, role: Option<&str>) -> NodeStatus {
     status
 }
 
-fn memory_use(text: &str, count: impl Fn(&str) -> Option<u64>) -> Option<MemoryUse> {
-    let label = |metric: &str| {
-        text.lines()
-            .find_map(|line| line.strip_prefix(metric)?.split('"').nth(1))
-            .map(str::to_owned)
-    };
+fn memory_use(metrics: &Metrics, count: impl Fn(&str) -> Option<u64>) -> Option<MemoryUse> {
+    let label = |name| metrics.all(name).find_map(Sample::only_label);
     Some(MemoryUse {
         used_bytes: count("gryadka_process_memory_bytes")?,
         limit_bytes: count("gryadka_process_memory_limit_bytes")?,

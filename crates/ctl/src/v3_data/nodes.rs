@@ -5,32 +5,31 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{Error, RangeRequest, RangeResponse, ResponseHeader};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::changes::header;
-use crate::{KeyError, one_cluster};
+use crate::KeyError;
+use crate::denial::explain_call;
+use crate::handle::{ClusterHandle, RETRY_AFTER};
+use client::OperatorError;
 use client::v3::{Client, Code, Status, Unary};
-use client::{ClusterPin, Endpoint, Operator};
-
-const RETRY_AFTER: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 pub struct Nodes {
-    /// The first one is in use.
-    urls: Vec<String>,
+    cluster: ClusterHandle,
+    /// The node in use.
+    index: usize,
     client: Option<Client>,
-    pin: ClusterPin,
     timeout: Duration,
     /// Whether the nodes take a password only in a login, as etcd does.
     needs_login: bool,
 }
 
 impl Nodes {
-    pub async fn new(endpoints: &[Endpoint], timeout: Duration) -> Result<Nodes, KeyError> {
-        let urls: Vec<String> = endpoints.iter().map(|each| each.url().to_owned()).collect();
-        let (pin, check_timeout) = (ClusterPin::default(), one_cluster::TIMEOUT.min(timeout / 10));
-        one_cluster::check(&pin, &urls, check_timeout).await.map_err(KeyError::Failed)?;
-        Ok(Nodes { urls, client: None, pin, timeout, needs_login: false })
+    pub async fn new(cluster: &ClusterHandle, timeout: Duration) -> Result<Nodes, KeyError> {
+        cluster.check().await.map_err(KeyError::Failed)?;
+        let (cluster, index) = (cluster.clone(), cluster.current());
+        Ok(Nodes { cluster, index, client: None, timeout, needs_login: false })
     }
 
     /// Reads from the first node that responds within its share of the timeout.
@@ -44,7 +43,10 @@ impl Nodes {
             let status = match timeout_at(deadline.min(Instant::now() + share), attempt).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(status)) => status,
-                Err(_) => Status::deadline_exceeded("no response"),
+                Err(_) => {
+                    self.cluster.nodes()[self.index].suspect("no response".into());
+                    Status::deadline_exceeded("no response")
+                }
             };
             if !self.may_retry(&status) || Instant::now() + RETRY_AFTER >= deadline {
                 return Err(status);
@@ -100,12 +102,11 @@ impl Nodes {
         if let Some(client) = &self.client {
             return Ok(client.clone());
         }
-        let url = &self.urls[0];
-        let mut client = Client::connect(url).await?.with_timeout(self.timeout);
-        let id = Operator::new(url).cluster_id(self.timeout).await;
-        if let Some(id) = id.map_err(|error| Status::unavailable(error.to_string()))? {
-            self.pin.check(url, &id).map_err(Status::failed_precondition)?;
-        }
+        self.cluster.verify(self.index).await.map_err(|error| match error {
+            OperatorError::Refused { message, .. } => Status::failed_precondition(message),
+            OperatorError::Silent { why, .. } => Status::unavailable(why),
+        })?;
+        let mut client = Client::connect(self.url()).await?.with_timeout(self.timeout);
         if let Some((name, password)) = client.login().filter(|_| self.needs_login) {
             client = client.authenticate(&name, &password).await?;
         }
@@ -119,7 +120,11 @@ impl Nodes {
 
     /// The URL of the node in use.
     pub fn url(&self) -> &str {
-        &self.urls[0]
+        self.cluster.nodes()[self.index].url()
+    }
+
+    pub fn cluster(&self) -> &ClusterHandle {
+        &self.cluster
     }
 
     pub fn timeout(&self) -> Duration {
@@ -128,12 +133,12 @@ impl Nodes {
 
     /// How long one node may take, so that there is time left for others.
     pub fn share(&self) -> Duration {
-        self.timeout / self.urls.len().min(3) as u32
+        self.cluster.share_of(self.timeout)
     }
 
     /// Lets the nodes belong to another cluster than before.
     pub fn unpin(&mut self) {
-        self.pin = ClusterPin::default();
+        self.cluster = self.cluster.with_new_pin();
     }
 
     /// Whether a new connection may do better. A password is then also tried in a login.
@@ -146,12 +151,11 @@ impl Nodes {
 
     pub async fn fail_over(&mut self) {
         self.client = None;
-        self.urls.rotate_left(1);
-        sleep(RETRY_AFTER).await;
+        self.index = self.cluster.fail_over(self.index).await;
     }
 
     pub fn describe(&self, status: &Status) -> String {
-        format!("{}: {}", self.urls[0], status.message())
+        format!("{}: {}", self.url(), explain_call(self.url(), status))
     }
 
     /// The error for a request that changed nothing.

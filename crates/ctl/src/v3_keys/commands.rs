@@ -13,13 +13,13 @@ use super::format::{show_json, show_keys, text};
 use super::history::HistoryQuery;
 use super::revert::Revert;
 use super::watch::Watch;
+use crate::handle::ClusterHandle;
 use crate::keys::directory::confirm;
 use crate::output::{is_output_closed, print, print_value, say};
 use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
 use crate::{KeyError, KeyFormat};
-use client::Endpoint;
 use client::v3::prefix_range;
 
 const KEYS_PER_PAGE: u64 = 10_000;
@@ -29,22 +29,13 @@ const VALUES_PER_PAGE: u64 = 200;
 #[doc(hidden)]
 pub struct V3Keys {
     nodes: Nodes,
-    endpoints: Vec<Endpoint>,
     format: KeyFormat,
 }
 
 impl V3Keys {
-    /// Needs at least one endpoint. `timeout` applies to each request, including its retries.
-    pub async fn new(
-        endpoints: &[Endpoint],
-        timeout: Duration,
-        format: KeyFormat,
-    ) -> Result<V3Keys, KeyError> {
-        Ok(V3Keys {
-            nodes: Nodes::new(endpoints, timeout).await?,
-            endpoints: endpoints.to_vec(),
-            format,
-        })
+    /// The handle's timeout applies to each request, including its retries.
+    pub async fn new(cluster: &ClusterHandle, format: KeyFormat) -> Result<V3Keys, KeyError> {
+        Ok(V3Keys { nodes: Nodes::new(cluster, cluster.timeouts().request).await?, format })
     }
 
     /// The revision at a point in the history, found with the permission for keys that start with
@@ -55,12 +46,12 @@ impl V3Keys {
 
     /// Lists past changes.
     pub async fn history(mut self, query: HistoryQuery) -> Result<(), KeyError> {
-        query.of_cluster(&mut self.nodes, &self.endpoints, self.format).await
+        query.of_cluster(&mut self.nodes, self.format).await
     }
 
     /// Puts keys back as they were.
     pub async fn revert(mut self, revert: Revert) -> Result<(), KeyError> {
-        revert.run(&mut self.nodes, &self.endpoints).await
+        revert.run(&mut self.nodes).await
     }
 
     /// Prints each leader of an election.

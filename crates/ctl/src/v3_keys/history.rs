@@ -18,7 +18,6 @@ use crate::v3_data::nodes::Nodes;
 use crate::v3_data::times::{self, TimeCursor};
 use crate::v3_data::when::{Time, When};
 use crate::{KeyError, KeyFormat};
-use client::Endpoint;
 use client::v3::{Code, Status, prefix_range};
 
 /// How much of a value a line shows.
@@ -92,7 +91,6 @@ impl HistoryQuery {
     pub(super) async fn of_cluster(
         mut self,
         nodes: &mut Nodes,
-        endpoints: &[Endpoint],
         format: KeyFormat,
     ) -> Result<(), KeyError> {
         let mut cursor = self.start(nodes).await?;
@@ -122,18 +120,21 @@ impl HistoryQuery {
             }
         }
         if !cursor.has_printed && !self.is_done() {
-            self.explain_empty_list(nodes, endpoints).await;
+            self.explain_empty_list(nodes).await;
         }
         Ok(())
     }
 
-    async fn explain_empty_list(&self, nodes: &mut Nodes, endpoints: &[Endpoint]) {
+    async fn explain_empty_list(&self, nodes: &mut Nodes) {
         let (key, range_end) =
             if self.is_prefix { prefix_range(&self.key) } else { (self.key.clone(), Bytes::new()) };
         let range = RangeRequest { key, range_end, limit: 1, keys_only: true, ..<_>::default() };
         if nodes.read(&range).await.is_ok_and(|found| found.kvs.is_empty()) {
             let names = std::slice::from_ref(&self.key);
-            warn(format!("note: {}", explain_no_match(endpoints, names, self.is_prefix).await));
+            warn(format!(
+                "note: {}",
+                explain_no_match(nodes.cluster(), names, self.is_prefix).await
+            ));
         } else {
             warn("note: nothing changed in these revisions");
         }

@@ -19,11 +19,12 @@ use tokio::time::{sleep, sleep_until, timeout};
 
 use super::format::text;
 use crate::KeyError;
+use crate::handle::ClusterHandle;
 use crate::lock::{Contender, contend};
 use crate::output::{is_output_closed, say, warn};
 use crate::v3_data::nodes::{Nodes, etcd_error};
 use client::v3::{Client, Code, Status, prefix_range};
-use client::{Endpoint, Lease, LockLost, Moment, Tenure};
+use client::{Lease, LockLost, Moment, Tenure};
 
 /// An observer reads again after this long, in case its node has hung.
 const OBSERVER_INTERVAL: Duration = Duration::from_secs(5);
@@ -43,16 +44,16 @@ pub struct V3Contender {
 }
 
 impl V3Contender {
-    /// Like [`hold_lock`](crate::hold_lock). `timeout` applies to each request, with its retries.
+    /// Like [`hold_lock`](crate::hold_lock).
     pub fn hold(
         &self,
-        endpoints: &[Endpoint],
-        timeout: Duration,
+        cluster: impl Future<Output = ClusterHandle>,
         command: &[OsString],
     ) -> Result<i32, KeyError> {
         let lock = async {
+            let cluster = cluster.await;
             // Half of the TTL is available for a renewal, at all nodes together.
-            let nodes = Nodes::new(endpoints, timeout.min(self.ttl / 2)).await?;
+            let nodes = Nodes::new(&cluster, cluster.timeouts().request.min(self.ttl / 2)).await?;
             let (claim, tenure) = (Claim::new(self), Tenure::default());
             Ok(V3Lock { contender: self, nodes, claim, tenure })
         };

@@ -12,7 +12,6 @@ mod writing;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use client::Endpoint;
 use etcd_proto::{Error, KeyValue};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
@@ -47,11 +46,7 @@ pub struct Revert {
 }
 
 impl Revert {
-    pub(super) async fn run(
-        mut self,
-        nodes: &mut Nodes,
-        endpoints: &[Endpoint],
-    ) -> Result<(), KeyError> {
+    pub(super) async fn run(mut self, nodes: &mut Nodes) -> Result<(), KeyError> {
         self.selection.patterns.extend(self.key.as_deref().map(literal_pattern));
         let header = nodes.header(&self.ranges()[0].0).await?;
         let (mut source, keys) = self.read_past(nodes, header).await?;
@@ -62,9 +57,9 @@ impl Revert {
         let (steps, counts) = plan.finish().map_err(unspooled)?;
         source.check_origin(header);
         if counts.matches == 0 {
-            return self.report_no_match(endpoints, past).await;
+            return self.report_no_match(nodes, past).await;
         }
-        if let Some(why) = self.find_shortage(nodes, endpoints, &counts, &source, present).await {
+        if let Some(why) = self.find_shortage(nodes, &counts, &source, present).await {
             if self.is_confirmed {
                 return Err(KeyError::Failed(why));
             }
@@ -107,11 +102,11 @@ impl Revert {
     }
 
     /// It is an error only for a named key, because a prefix may well be empty.
-    async fn report_no_match(&self, endpoints: &[Endpoint], past: i64) -> Result<(), KeyError> {
+    async fn report_no_match(&self, nodes: &Nodes, past: i64) -> Result<(), KeyError> {
         // The range of all keys starts with a zero byte.
         let name = |(start, _): (Bytes, Bytes)| if start == "\0" { Bytes::new() } else { start };
         let names = Vec::from_iter(self.ranges().into_iter().map(name));
-        let why = explain_no_match(endpoints, &names, self.key.is_none()).await;
+        let why = explain_no_match(nodes.cluster(), &names, self.key.is_none()).await;
         let why = format!("now and at revision {past}, {why}");
         if self.key.is_some() {
             return Err(KeyError::Arguments(why));
@@ -125,7 +120,6 @@ impl Revert {
     async fn find_shortage(
         &self,
         nodes: &mut Nodes,
-        endpoints: &[Endpoint],
         counts: &Counts,
         source: &Source,
         present: i64,
@@ -133,7 +127,7 @@ impl Revert {
         if self.ignores_limits || counts.total() == counts.deletions {
             return None;
         }
-        let (members, past) = (Members::read(endpoints).await, source.revision);
+        let (members, past) = (Members::read(nodes.cluster()).await, source.revision);
         if let Some(shortage) = members.shortage(counts.growth, false) {
             return Some(format!(
                 "{shortage}. Raise the limit, select fewer keys, or pass --ignore-limits. A \

@@ -60,7 +60,7 @@ pub fn run(command: &mut Command, code: i32) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     assert_eq!(output.status.code(), Some(code), "{command:?}: {text}");
-    text
+    crate::support::without_cluster_name(&text)
 }
 
 impl Fixture {

@@ -7,10 +7,10 @@
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};
 
-use client::{Endpoint, Operator};
-use futures::future::join_all;
+use client::{Operator, OperatorError};
 
 use super::cautious_clock::CautiousClock;
+use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::v3_data::when::Time;
 
@@ -20,8 +20,8 @@ const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// How far a `Date` may be behind: it is rounded down, and servers cache it.
 const DATE_LAG: Duration = Duration::from_secs(2);
 
-pub struct Clock<'a> {
-    endpoints: &'a [Endpoint],
+pub struct Clock {
+    cluster: ClusterHandle,
     /// From the members that have responded last.
     readings: RefCell<Vec<Reading>>,
     /// The time of the last archived change, and when it was archived.
@@ -39,12 +39,12 @@ struct Reading {
     error: Duration,
 }
 
-impl<'a> Clock<'a> {
+impl Clock {
     /// A step forward lets files expire only after `delay`.
-    pub fn new(endpoints: &'a [Endpoint], delay: Duration) -> Clock<'a> {
+    pub fn new(cluster: &ClusterHandle, delay: Duration) -> Clock {
         let cautious = CautiousClock::new(delay);
         Clock {
-            endpoints,
+            cluster: cluster.clone(),
             readings: RefCell::default(),
             change: None.into(),
             cautious,
@@ -58,8 +58,9 @@ impl<'a> Clock<'a> {
         if self.readings.borrow().iter().any(|it| it.instant.elapsed() < READ_INTERVAL) {
             return;
         }
-        let reads = self.endpoints.iter().map(|it| read(it.url()));
-        let readings = Vec::from_iter(join_all(reads).await.into_iter().flatten());
+        let reads =
+            self.cluster.ask_all(async |node| read(node).await.ok_or_else(|| no_time(node)));
+        let readings = Vec::from_iter(reads.await.into_iter().flatten());
         if readings.is_empty() {
             return;
         }
@@ -114,9 +115,13 @@ impl<'a> Clock<'a> {
     }
 }
 
-async fn read(url: &str) -> Option<Reading> {
+fn no_time(node: &Operator) -> OperatorError {
+    OperatorError::Silent { url: node.url().into(), why: "it has not told its time".into() }
+}
+
+async fn read(node: &Operator) -> Option<Reading> {
     let asked = Instant::now();
-    let date = Operator::new(url).date(TIMEOUT).await?;
+    let date = node.date(TIMEOUT).await?;
     let earliest = Time(date.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis() as i64);
     Some(Reading { instant: Instant::now(), earliest, error: DATE_LAG + asked.elapsed() })
 }

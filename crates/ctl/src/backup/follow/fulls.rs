@@ -19,9 +19,10 @@ use crate::ControlError;
 use crate::backup::archive::catalog::Chain;
 use crate::backup::archive::name::{FileName, Kind};
 use crate::backup::archive::{origin, parse_id};
-use crate::backup::download::back_up;
+use crate::backup::download::back_up_in;
 use crate::backup::input::unspooled;
 use crate::backup::output::unwritten;
+use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::v3_data::when::Time;
 
@@ -161,7 +162,7 @@ impl Follower<'_> {
     }
 
     /// Takes a full backup if one is due, or waits a while.
-    pub(super) async fn without_v3(&self) -> Result<(), Stop> {
+    pub(super) async fn without_v3(&self, cluster: &ClusterHandle) -> Result<(), Stop> {
         self.clock.refresh().await;
         let newest = self.prune()?;
         let chain = newest.as_ref().filter(|chain| chain.last() == 0);
@@ -180,9 +181,9 @@ impl Follower<'_> {
             sleep(FIRST_FULL_PAUSE).await;
         }
         let staged = self.directory.stage()?;
-        back_up(&Vec::from_iter(self.endpoints.iter().map(|it| it.url().to_owned())), &staged)
-            .await
-            .map_err(|error| self.stop_for(error))?;
+        // A restore may have replaced the cluster since the last backup.
+        let save = async { back_up_in(&cluster.with_new_pin().checked().await?, &staged).await };
+        save.await.map_err(|error| self.stop_for(error))?;
         let Summary { cluster_id, revision, .. } =
             Summary::read(staged.to_path_buf(), false).await?;
         if revision > 0 {

@@ -35,7 +35,7 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Recording<'a> {
     directory: &'a Directory,
-    clock: &'a Clock<'a>,
+    clock: &'a Clock,
     client: Client,
     /// A connection for the changes alone, so that no other response waits behind them.
     bulk: Client,
@@ -53,7 +53,7 @@ pub struct Recording<'a> {
 impl<'a> Recording<'a> {
     pub fn new(
         directory: &'a Directory,
-        clock: &'a Clock<'a>,
+        clock: &'a Clock,
         client: Client,
         bulk: Client,
         start: Position,

@@ -1,11 +1,8 @@
 //! Why a session ends.
 
-use etcd_proto::Error;
-
 use crate::ControlError;
 use crate::v3_data::changes::WatchEnd;
-use crate::v3_data::nodes::etcd_error;
-use client::v3::{Code, Status};
+use client::v3::Status;
 
 pub enum Stop {
     /// The timeline cannot be continued.
@@ -38,10 +35,4 @@ impl From<WatchEnd> for Stop {
             WatchEnd::Failed(status) => Stop::Node(status),
         }
     }
-}
-
-/// Whether the credentials are wrong or insufficient.
-pub fn is_denied(status: &Status) -> bool {
-    matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied)
-        || matches!(etcd_error(status), Error::UserEmpty | Error::AuthFailed)
 }

@@ -1,0 +1,54 @@
+//! Tells a missing login from a wrong one, in the same words for every API.
+//!
+//! If the user lacks only a permission, the node says which one, so that message stays as it is.
+
+use etcd_proto::Error;
+
+use client::v3::{Code, Status};
+use client::{ClientError, ErrorKind, OperatorError, Security};
+
+/// Whether the credentials are missing or insufficient, which no retry changes.
+pub fn is_denied(error: &OperatorError) -> bool {
+    matches!(error, OperatorError::Refused { status: 401 | 403, .. })
+}
+
+/// Like [`is_denied`], for gRPC.
+pub fn is_denied_call(status: &Status) -> bool {
+    lacks_login(status) || status.code() == Code::PermissionDenied
+}
+
+fn lacks_login(status: &Status) -> bool {
+    let error = Error::new(i32::from(status.code()).into(), status.message());
+    status.code() == Code::Unauthenticated || matches!(error, Error::UserEmpty | Error::AuthFailed)
+}
+
+pub fn explain(mut error: OperatorError) -> OperatorError {
+    if let OperatorError::Refused { url, status: 401, message, .. } = &mut error {
+        *message = describe(url, message);
+    }
+    error
+}
+
+/// Like [`explain`], for the v2 API.
+pub fn explain_v2(mut error: ClientError) -> ClientError {
+    if let ErrorKind::Status { status: 401, message, .. } = &mut error.kind {
+        *message = describe(&error.endpoint, message);
+    }
+    error
+}
+
+/// The message of a gRPC status, with the same explanation.
+pub fn explain_call(url: &str, status: &Status) -> String {
+    if lacks_login(status) { describe(url, status.message()) } else { status.message().into() }
+}
+
+fn describe(url: &str, reason: &str) -> String {
+    // The rest tells other clients which header to send.
+    let reason = reason.split(". ").next().unwrap_or_default();
+    match Security::sends_token_to(url) {
+        true => format!("the login is wrong ({reason}); check the name and password, or the token"),
+        false => format!(
+            "a login is needed ({reason}); set GRYADKA_TOKEN to a token or to NAME:PASSWORD"
+        ),
+    }
+}

@@ -1,0 +1,355 @@
+//! The one way in which a command reaches its cluster.
+//!
+//! A [`ClusterHandle`] checks that the nodes are one cluster, remembers which of them hang, and
+//! chooses the node for each request.
+
+mod identity;
+mod node;
+
+use std::cell::{Cell, OnceCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+pub(crate) use self::identity::etcd_id;
+pub(crate) use self::node::Node;
+use crate::denial::is_denied;
+use crate::error::ControlError;
+use client::{ClusterPin, Connection, Endpoint, Operator, OperatorError};
+
+pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// Longer than a node works on a request.
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+/// The code of [`OperatorError::Refused`] for a node of another cluster.
+const OTHER_CLUSTER: &str = "OtherCluster";
+
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Timeouts {
+    /// How long the first check waits for a node.
+    pub dial: Duration,
+    /// How long a request is retried.
+    pub request: Duration,
+}
+
+impl Default for Timeouts {
+    fn default() -> Timeouts {
+        Timeouts { dial: Duration::from_secs(3), request: REQUEST_TIMEOUT }
+    }
+}
+
+impl Timeouts {
+    /// A node that hangs leaves most of `request` to the others.
+    pub fn within(request: Duration) -> Timeouts {
+        Timeouts { dial: Timeouts::default().dial.min(request / 10), request }
+    }
+}
+
+/// The nodes of one command. Clones share what is known about them.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct ClusterHandle {
+    nodes: Rc<[Node]>,
+    timeouts: Timeouts,
+    /// The index of the node in use.
+    current: Rc<Cell<usize>>,
+    identity: Rc<Identity>,
+}
+
+#[derive(Default)]
+struct Identity {
+    /// For the clients of the HTTP API, which expect every node to repeat its ID.
+    pin: ClusterPin,
+    /// Also has the ID of an etcd that tells it only over gRPC.
+    any_pin: ClusterPin,
+    id: OnceCell<String>,
+    is_checked: Cell<bool>,
+}
+
+/// Fails if the nodes that respond report different cluster IDs. Give the pin to every
+/// client, so that nodes that respond only later are checked too.
+pub async fn require_one_cluster(
+    urls: impl IntoIterator<Item = impl AsRef<str>>,
+) -> Result<ClusterPin, ControlError> {
+    Ok(ClusterHandle::at(urls).checked().await?.identity.pin.clone())
+}
+
+impl ClusterHandle {
+    /// Sends no request yet.
+    pub fn new(endpoints: &[Endpoint], timeouts: Timeouts) -> ClusterHandle {
+        let nodes = endpoints.iter().map(|it| (it.name().to_owned(), Operator::new(it.url())));
+        ClusterHandle::of(nodes).with_new_pin().with_timeouts(timeouts)
+    }
+
+    pub fn with_timeouts(self, timeouts: Timeouts) -> ClusterHandle {
+        ClusterHandle { timeouts, ..self }
+    }
+
+    /// The nodes at these URLs.
+    pub fn at(urls: impl IntoIterator<Item = impl AsRef<str>>) -> ClusterHandle {
+        let node = |url: &str| (url.to_owned(), Operator::new(url));
+        ClusterHandle::of(urls.into_iter().map(|url| node(url.as_ref()))).with_new_pin()
+    }
+
+    /// Named nodes that have credentials or a pin of their own.
+    pub(crate) fn of(nodes: impl Iterator<Item = (String, Operator)>) -> ClusterHandle {
+        ClusterHandle {
+            nodes: nodes.map(|(name, operator)| Node::new(name, operator)).collect(),
+            timeouts: Timeouts::default(),
+            current: Rc::default(),
+            identity: Rc::default(),
+        }
+    }
+
+    /// A [checked](Self::check) handle with the default timeouts.
+    pub(crate) async fn open(endpoints: &[Endpoint]) -> Result<ClusterHandle, ControlError> {
+        ClusterHandle::new(endpoints, Timeouts::default()).checked().await
+    }
+
+    pub async fn checked(self) -> Result<ClusterHandle, ControlError> {
+        self.check().await.map_err(ControlError::Refused)?;
+        Ok(self)
+    }
+
+    /// The same nodes, which may now belong to another cluster than before.
+    pub(crate) fn with_new_pin(&self) -> ClusterHandle {
+        let identity = Rc::<Identity>::default();
+        let nodes = self.nodes.iter().map(|node| node.with_pin(&identity.pin)).collect();
+        ClusterHandle { nodes, identity, ..self.clone() }
+    }
+
+    /// Only the nodes with these indices.
+    pub(crate) fn only(&self, indices: &[usize]) -> ClusterHandle {
+        let nodes = indices.iter().map(|index| self.nodes[*index].clone()).collect();
+        ClusterHandle { nodes, current: Rc::default(), ..self.clone() }
+    }
+
+    pub(crate) fn nodes(&self) -> &[Node] {
+        &self.nodes
+    }
+
+    pub fn urls(&self) -> Vec<&str> {
+        self.nodes.iter().map(|node| node.url()).collect()
+    }
+
+    pub fn timeouts(&self) -> Timeouts {
+        self.timeouts
+    }
+
+    /// The index of the node to use.
+    pub(crate) fn current(&self) -> usize {
+        self.order_from(self.current.get())[0]
+    }
+
+    /// Fails if the nodes that respond belong to different clusters. It asks them only once.
+    pub async fn check(&self) -> Result<(), String> {
+        if self.is_checked() {
+            return Ok(());
+        }
+        let timeout = self.timeouts.dial;
+        let results = self.ask_all(async |node| self.identify(node, timeout, true).await).await;
+        if let Some(mismatch) = results.iter().find_map(|it| mismatch_in(it.as_ref().err()?)) {
+            return Err(mismatch.to_owned());
+        }
+        self.current.set(results.iter().position(Result::is_ok).unwrap_or(0));
+        self.identity.is_checked.set(true);
+        Ok(())
+    }
+
+    pub(crate) fn is_checked(&self) -> bool {
+        self.nodes.len() < 2 || self.identity.is_checked.get()
+    }
+
+    /// The cluster's ID; `None` if no node tells it.
+    pub async fn id(&self) -> Option<String> {
+        if self.identity.id.get().is_none() {
+            let timeout = self.probe_timeout();
+            self.ask_all(async |node| self.identify(node, timeout, true).await).await;
+        }
+        self.identity.id.get().cloned()
+    }
+
+    async fn identify(
+        &self,
+        node: &Node,
+        timeout: Duration,
+        asks_etcd: bool,
+    ) -> Result<(), OperatorError> {
+        let id = match node.cluster_id(timeout).await? {
+            None if asks_etcd => etcd_id(node, timeout).await,
+            id => id,
+        };
+        if let Some(id) = id {
+            let url = node.url();
+            self.identity.any_pin.check(url, &id).map_err(|message| {
+                let (url, code) = (url.to_owned(), OTHER_CLUSTER.to_owned());
+                OperatorError::Refused { url, status: 409, code, message }
+            })?;
+            self.identity.id.get_or_init(|| id);
+        }
+        node.confirm();
+        Ok(())
+    }
+
+    /// Makes sure that a node belongs to the cluster, unless it has just shown that.
+    pub(crate) async fn verify(&self, index: usize) -> Result<(), OperatorError> {
+        let node = &self.nodes[index];
+        if node.is_confirmed() {
+            return Ok(());
+        }
+        let identified = self.identify(node, self.probe_timeout(), self.nodes.len() > 1);
+        node.observe(self.timeouts.dial, identified).await
+    }
+
+    /// Longer than in the first check, so that a slow node can still be used.
+    fn probe_timeout(&self) -> Duration {
+        self.share_of(self.timeouts.request).max(self.timeouts.dial)
+    }
+
+    /// How much of `timeout` one node may take, so that there is time left for others.
+    pub(crate) fn share_of(&self, timeout: Duration) -> Duration {
+        timeout / self.nodes.len().clamp(1, 3) as u32
+    }
+
+    /// Why a node is not asked: it still hangs, and another one responds.
+    fn reason_to_skip(&self, node: &Node) -> Option<OperatorError> {
+        node.hang().filter(|_| self.nodes.iter().any(Node::has_responded))
+    }
+
+    /// The indices of all nodes from `first` on, with those that are skipped at the end.
+    fn order_from(&self, first: usize) -> Vec<usize> {
+        let count = self.nodes.len();
+        let mut order = Vec::from_iter((first..first + count).map(|index| index % count));
+        order.sort_by_key(|index| self.reason_to_skip(&self.nodes[*index]).is_some());
+        order
+    }
+
+    /// Pauses, and returns the index of the node to use instead of the one that has failed.
+    pub(crate) async fn fail_over(&self, failed: usize) -> usize {
+        self.nodes[failed].doubt();
+        sleep(RETRY_AFTER).await;
+        self.current.set(self.order_from(failed + 1)[0]);
+        self.current.get()
+    }
+
+    /// Asks all nodes at once. One that is skipped fails as it did before.
+    pub(crate) async fn ask_all<T>(
+        &self,
+        ask: impl AsyncFn(&Node) -> Result<T, OperatorError>,
+    ) -> Vec<Result<T, OperatorError>> {
+        join_all(self.nodes.iter().map(async |node| match self.reason_to_skip(node) {
+            Some(error) => Err(error),
+            None => node.observe(self.timeouts.dial, ask(node)).await,
+        }))
+        .await
+    }
+
+    /// Asks the nodes in turn while an error `may_pass`, until `within` is over and each was asked.
+    /// One that hangs is asked only as a last resort.
+    pub(crate) async fn ask_any<T>(
+        &self,
+        within: Duration,
+        may_pass: impl Fn(&OperatorError) -> bool,
+        mut ask: impl AsyncFnMut(&Node) -> Result<T, OperatorError>,
+    ) -> Result<T, OperatorError> {
+        if self.nodes.is_empty() {
+            return Err(OperatorError::Silent {
+                url: "no node".into(),
+                why: "none was given".into(),
+            });
+        }
+        let (began, mut index, mut last_sent) = (Instant::now(), self.current(), None);
+        let mut untried = BTreeSet::from_iter(0..self.nodes.len());
+        loop {
+            let node = &self.nodes[index];
+            self.current.set(index);
+            let error = match self.verify(index).await {
+                Ok(()) => match node.observe(self.timeouts.dial, ask(node)).await {
+                    Ok(response) => {
+                        node.confirm();
+                        return Ok(response);
+                    }
+                    Err(error) if may_pass(&error) => last_sent.insert(error).clone(),
+                    Err(error) => return Err(error),
+                },
+                Err(error) if mismatch_in(&error).is_some() => return Err(error),
+                // What became of the last request says more than a node that was not reached.
+                Err(error) => last_sent.clone().unwrap_or(error),
+            };
+            untried.remove(&index);
+            index = self.fail_over(index).await;
+            if began.elapsed() >= within {
+                let is_worth_trying = |index: &usize| {
+                    let is_skipped = self.reason_to_skip(&self.nodes[*index]).is_some();
+                    untried.contains(index) && !(is_skipped && is_denied(&error))
+                };
+                let Some(next) = self.order_from(index).into_iter().find(is_worth_trying) else {
+                    return Err(error);
+                };
+                index = next;
+            }
+        }
+    }
+
+    /// Sends a request that is safe to repeat: a POST if it has a body, and a GET otherwise.
+    pub(crate) async fn request(
+        &self,
+        path: &str,
+        body: Option<Value>,
+    ) -> Result<Value, OperatorError> {
+        let mut unknown = None;
+        let send = async |node: &Node| {
+            let Some(body) = &body else { return node.get(path, REQUEST_TIMEOUT).await };
+            node.post(path, body, REQUEST_TIMEOUT).await.inspect_err(|error| {
+                if is_unknown(error) {
+                    let why = format!("{error}; the outcome is unknown, run the command again");
+                    unknown = Some(OperatorError::Silent { url: node.name().into(), why });
+                }
+            })
+        };
+        let response = self.ask_any(self.timeouts.request, may_pass, send).await;
+        response.map_err(|error| unknown.unwrap_or(error))
+    }
+
+    /// Like [`Self::request`], where a conflict is final.
+    pub(crate) async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value, ControlError> {
+        self.request(path, body).await.map_err(|error| match error {
+            OperatorError::Refused { status: 409, message, .. } => ControlError::Refused(message),
+            error => error.into(),
+        })
+    }
+
+    /// A connection to the v2 API. Those with different numbers begin at different nodes.
+    pub(crate) fn connect(&self, number: usize, request_timeout: Duration) -> Connection {
+        let order = self.order_from(self.current.get() + number);
+        let mut urls = order.into_iter().map(|index| self.nodes[index].url());
+        let first = Connection::new(urls.next().expect("there is a node"), request_timeout);
+        urls.fold(first, |connection, url| connection.with_other(url).with_pin(self.pin()))
+    }
+
+    pub(crate) fn pin(&self) -> &ClusterPin {
+        &self.identity.pin
+    }
+}
+
+/// The message of an error that says that a node belongs to another cluster.
+pub(crate) fn mismatch_in(error: &OperatorError) -> Option<&str> {
+    match error {
+        OperatorError::Refused { code, message, .. } if code == OTHER_CLUSTER => Some(message),
+        OperatorError::Refused { .. } | OperatorError::Silent { .. } => None,
+    }
+}
+
+/// Whether another node, or the same one later, may succeed.
+pub(crate) fn may_pass(error: &OperatorError) -> bool {
+    is_unknown(error) || matches!(error, OperatorError::Refused { status: 408 | 429 | 503, .. })
+}
+
+/// Whether a request that was sent may have taken effect.
+pub(crate) fn is_unknown(error: &OperatorError) -> bool {
+    matches!(error, OperatorError::Silent { .. } | OperatorError::Refused { status: 504, .. })
+}

@@ -1,0 +1,127 @@
+//! One node of a handle, and what is known about it.
+
+use std::cell::{Cell, RefCell};
+use std::ops::Deref;
+use std::rc::Rc;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::denial;
+use client::{ClusterPin, Operator, OperatorError};
+
+/// A request that fails sooner has cost too little to be avoided.
+const QUICK_FAILURE: Duration = Duration::from_secs(1);
+/// Within this time, no other cluster has taken over an address without a failed request.
+const CONFIRMED_FOR: Duration = Duration::from_secs(1);
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(Clone)]
+pub struct Node {
+    name: String,
+    operator: Operator,
+    /// When it last responded as a member of the cluster, unless it has failed since.
+    confirmed: Rc<Cell<Option<Instant>>>,
+    contact: Rc<RefCell<Contact>>,
+}
+
+enum Contact {
+    /// It was not asked yet, or could not be reached.
+    None,
+    Responded,
+    /// A request has timed out. The task ends when the node no longer hangs.
+    Hung(OperatorError, JoinHandle<()>),
+}
+
+impl Drop for Contact {
+    fn drop(&mut self) {
+        if let Contact::Hung(_, task) = self {
+            task.abort();
+        }
+    }
+}
+
+impl Deref for Node {
+    type Target = Operator;
+
+    fn deref(&self) -> &Operator {
+        &self.operator
+    }
+}
+
+impl Node {
+    pub(super) fn new(name: String, operator: Operator) -> Node {
+        Node { name, operator, confirmed: Rc::default(), contact: Rc::new(Contact::None.into()) }
+    }
+
+    pub(super) fn with_pin(&self, pin: &ClusterPin) -> Node {
+        let operator = self.operator.clone().with_pin(pin);
+        Node { operator, confirmed: Rc::default(), ..self.clone() }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(super) fn confirm(&self) {
+        self.confirmed.set(Some(Instant::now()));
+    }
+
+    pub(super) fn doubt(&self) {
+        self.confirmed.set(None);
+    }
+
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.confirmed.get().is_some_and(|at| at.elapsed() < CONFIRMED_FOR)
+    }
+
+    pub(super) fn has_responded(&self) -> bool {
+        matches!(*self.contact.borrow(), Contact::Responded)
+    }
+
+    /// The error of its last request, as long as it hangs.
+    pub(super) fn hang(&self) -> Option<OperatorError> {
+        match &*self.contact.borrow() {
+            Contact::Hung(error, task) if !task.is_finished() => Some(error.clone()),
+            _ => None,
+        }
+    }
+
+    /// Notes that a request has timed out, and waits in the background for the node to respond.
+    pub fn suspect(&self, why: String) {
+        let error = OperatorError::Silent { url: self.url().to_owned(), why };
+        self.contact.replace(Contact::Hung(error, actix::spawn(wait_for(self.operator.clone()))));
+    }
+
+    /// Learns from the result of a request, and explains a denial.
+    pub(super) async fn observe<T>(
+        &self,
+        dial_timeout: Duration,
+        request: impl Future<Output = Result<T, OperatorError>>,
+    ) -> Result<T, OperatorError> {
+        let began = Instant::now();
+        let result = request.await;
+        match &result {
+            Err(OperatorError::Silent { why, .. })
+                if began.elapsed() >= QUICK_FAILURE.min(dial_timeout) =>
+            {
+                self.suspect(why.clone());
+            }
+            Err(OperatorError::Silent { .. }) => drop(self.contact.replace(Contact::None)),
+            Ok(_) | Err(_) => drop(self.contact.replace(Contact::Responded)),
+        }
+        result.map_err(denial::explain)
+    }
+}
+
+/// Ends when the node responds, or when it fails quickly, as one that is down does.
+async fn wait_for(node: Operator) {
+    loop {
+        let began = Instant::now();
+        let result = node.download("/livez", RECHECK_TIMEOUT, |_| Ok(())).await;
+        if !matches!(result, Err(OperatorError::Silent { .. })) || began.elapsed() < QUICK_FAILURE {
+            return;
+        }
+    }
+}

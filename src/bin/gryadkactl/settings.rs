@@ -1,0 +1,141 @@
+//! The resolved connection settings of a command, and the handle that they open.
+
+use std::time::Duration;
+
+use gryadka::client::{Endpoint, Security, secure};
+use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
+use gryadka::ctl::{ClusterHandle, ControlError, Timeouts, boxed, warn};
+use gryadka::process::fail;
+use gryadka::tls::Tls;
+use tokio::time::{Instant, sleep};
+
+use super::address::{Address, needs_tls};
+use super::hints;
+
+pub const ETCDCTL_ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// The nodes, in the form in which they were given.
+pub enum Chosen {
+    Addresses(Vec<Address>),
+    Cluster(Box<Cluster>),
+}
+
+/// How an address without a scheme is reached.
+pub enum BareScheme {
+    Http,
+    Https,
+    /// With these certificates if the nodes need TLS.
+    Either(Tls),
+}
+
+pub struct Settings {
+    pub nodes: Chosen,
+    /// The option or variable that names the nodes.
+    pub source: &'static str,
+    pub security: Security,
+    /// Whether etcdctl would send its login without TLS.
+    pub has_password: bool,
+    pub bare_scheme: BareScheme,
+    pub timeouts: Timeouts,
+    pub is_verbose: bool,
+}
+
+impl Chosen {
+    /// Those of the client listeners. An address without a scheme gets `http://`.
+    pub fn urls(&self) -> Vec<String> {
+        match self {
+            Chosen::Addresses(addresses) => addresses.iter().map(Address::url).collect(),
+            Chosen::Cluster(cluster) => cluster.endpoints().into_iter().map(|it| it.1).collect(),
+        }
+    }
+}
+
+impl Settings {
+    /// The client addresses, at least one. If their scheme depends on the nodes, it waits `within`
+    /// for one to start.
+    pub async fn endpoints(&self, within: Duration) -> Vec<Endpoint> {
+        let endpoints = match &self.nodes {
+            Chosen::Addresses(addresses) => {
+                let has_tls = self.has_tls(addresses, within).await;
+                addresses.iter().map(|it| it.resolve(has_tls)).collect()
+            }
+            Chosen::Cluster(cluster) => endpoints_of(cluster),
+        };
+        self.report(endpoints.iter().map(Endpoint::url).collect());
+        endpoints
+    }
+
+    async fn has_tls(&self, addresses: &[Address], within: Duration) -> bool {
+        let BareScheme::Either(tls) = &self.bare_scheme else {
+            return matches!(self.bare_scheme, BareScheme::Https);
+        };
+        let began = Instant::now();
+        loop {
+            match needs_tls(addresses, tls, within.max(self.timeouts.dial)).await {
+                Some(true) => {
+                    secure(Security { tls: Some(tls.clone()), ..self.security.clone() });
+                    return true;
+                }
+                None if began.elapsed() < within => sleep(RETRY_AFTER).await,
+                Some(false) | None => return false,
+            }
+        }
+    }
+
+    /// Says how the nodes are reached, if that was asked for or may surprise.
+    pub fn report(&self, urls: Vec<&str>) {
+        // etcdctl would send it, so its users would not understand the rejection.
+        if let Some(url) =
+            urls.iter().find(|url| self.has_password && !Security::may_send_token_to(url))
+        {
+            warn(format!(
+                "warning: the password is not sent to {url}, which has no TLS; to send it anyway, \
+                 set GRYADKA_PLAINTEXT_TOKEN=1"
+            ));
+        }
+        for url in urls.iter().filter(|_| self.is_verbose) {
+            let login = if Security::sends_token_to(url) { "with" } else { "without" };
+            warn(format!("debug: connecting to {url}, from {}, {login} a login", self.source));
+        }
+    }
+
+    /// The handle of the client listeners, which has not checked them yet.
+    pub async fn handle(&self) -> ClusterHandle {
+        let cluster =
+            ClusterHandle::new(&self.endpoints(self.timeouts.request).await, self.timeouts);
+        hints::expect_listeners(&cluster, "client");
+        cluster
+    }
+
+    /// The handle of the client listeners, if they belong to one cluster.
+    pub async fn open(&self) -> Result<ClusterHandle, ControlError> {
+        checked(self.handle().await).await
+    }
+
+    /// Like [`Settings::open`], for other listeners of the cluster file.
+    pub async fn open_at(&self, urls: Vec<String>) -> Result<ClusterHandle, ControlError> {
+        self.report(urls.iter().map(String::as_str).collect());
+        checked(ClusterHandle::at(urls).with_timeouts(self.timeouts)).await
+    }
+}
+
+async fn checked(cluster: ClusterHandle) -> Result<ClusterHandle, ControlError> {
+    boxed::check(&cluster).await.map_err(ControlError::Refused)?;
+    Ok(cluster)
+}
+
+pub fn admin_urls(cluster: &Cluster) -> Vec<String> {
+    cluster.in_order().filter_map(|node| Some(node.admin_url()?.to_string())).collect()
+}
+
+fn endpoints_of(cluster: &Cluster) -> Vec<Endpoint> {
+    let endpoints = cluster.endpoints().into_iter();
+    let endpoints: Result<Vec<_>, _> =
+        endpoints.map(|(name, url)| Endpoint::new(&name, &url)).collect();
+    match endpoints {
+        Ok(endpoints) if !endpoints.is_empty() => endpoints,
+        Ok(_) => fail(EXIT_BAD_CONFIG, "the cluster file has no node that serves clients"),
+        Err(error) => fail(EXIT_BAD_CONFIG, error),
+    }
+}
