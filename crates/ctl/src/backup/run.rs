@@ -128,7 +128,13 @@ impl Run {
             is_unknown = sent.as_ref().is_err_and(handle::is_unknown);
             sent.map(Ok)
         };
-        target.ask_any(TIMEOUT, may_pass, send).await?
+        match target.ask_any(TIMEOUT, may_pass, send).await {
+            Err(error) if is_unknown => Err(ControlError::NotNow(format!(
+                "{error}; the last batch may still take effect, until the command is run again or \
+                 `gryadkactl abort-restore` ends it"
+            ))),
+            loaded => loaded?,
+        }
     }
 
     fn batch_route(&self, keep: bool) -> String {
@@ -176,14 +182,24 @@ impl Run {
     }
 
     async fn post_step(&mut self, step: Value) -> Result<Value, ControlError> {
-        let post = async |node: &Node| node.post(ROUTE, &step, REQUEST_TIMEOUT).await;
+        let mut may_be_made = false;
+        let post = async |node: &Node| {
+            let response = node.post(ROUTE, &step, REQUEST_TIMEOUT).await;
+            response.inspect_err(|error| may_be_made |= handle::is_unknown(error))
+        };
         match self.target.ask_any(TIMEOUT, may_pass, post).await {
             Ok(response) => Ok(response),
-            Err(error) if self.ends_own_access && is_denied(&error) => {
+            Err(error) if self.ends_own_access && may_be_made && is_denied(&error) => {
                 Ok(json!({ "mark": RestoreMark::default() }))
             }
             Err(OperatorError::Refused { status: 409, message, .. }) => {
                 Err(ControlError::Refused(message))
+            }
+            Err(error) if may_be_made => {
+                let why = error.to_string().replace("; nothing was changed", "");
+                Err(ControlError::NotNow(format!(
+                    "{why}; the outcome is unknown, run the command again"
+                )))
             }
             Err(error) => Err(ControlError::NotNow(format!("{error}; run the command again"))),
         }
