@@ -196,10 +196,18 @@ pub enum ChangeError {
 pub struct Probed {
     /// Whether it can call the prober.
     pub reaches_prober: bool,
-    /// Whether it and a quorum can call one another, and it has space for entries.
+    /// Whether it and a quorum can call one another, and it has space for entries. A member
+    /// that is full counts as having space if compacting its store will free enough.
     pub is_eligible: bool,
     /// Whether its disk or its memory is full.
     pub is_full: bool,
+}
+
+impl Probed {
+    /// Whether it could lead now.
+    pub(crate) fn can_lead(self) -> bool {
+        self.is_eligible && !self.is_full
+    }
 }
 
 /// The answer to a [`Call`].

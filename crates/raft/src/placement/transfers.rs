@@ -179,7 +179,7 @@ impl Placement {
         let Some(url) = self.consensus.url_of(to) else { return false };
         let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
         let Ok(Reply::Probed(said)) = reply else { return false };
-        said.is_eligible || said.is_full && self.state.disk().rejects_growth()
+        said.can_lead() || said.is_full && self.state.disk().rejects_growth()
     }
 
     /// Returns whether `to` has taken over.

@@ -123,10 +123,11 @@ impl Replica {
     /// Tells another voter what it can do with this one.
     pub(crate) fn answer_probe(&self, from: ReplicaId) -> Reply {
         let (now, reachability) = (Instant::now(), &self.quorum.reachability);
-        let is_full = self.state.disk().rejects_growth();
+        let account = self.state.disk().account();
+        let is_full = account.shortage().is_some();
         Reply::Probed(Probed {
             reaches_prober: reachability.reaches(now, from),
-            is_eligible: !is_full
+            is_eligible: (!is_full || self.frees_enough(&account))
                 && !self.disk_hangs()
                 && self.doubt().is_none()
                 && self.consensus.with_membership(|it| reachability.is_eligible(now, it)),

@@ -111,7 +111,7 @@ impl Replica {
     /// Lets a leader append a command, or says who lacks the room. The caller holds the share until
     /// the command is applied.
     ///
-    /// A shortage passes if the store can free enough garbage, or if the leader can hand over to a
+    /// A shortage passes if stores can free enough garbage, or if the leader can hand over to a
     /// majority with room. The command then waits, but only for half of its time, so that a
     /// rejection still reaches its client.
     pub(super) async fn share_for(
@@ -162,11 +162,28 @@ impl Replica {
             Ok(_) => Box::pin(self.share_of_reserve(command, cost, deadline)).await,
             Err(_) => None,
         };
-        share.ok_or_else(|| match shortage {
+        share.ok_or_else(|| match self.ends_by_itself(&room) {
             // Clients take a lack of space for a reason to call an operator, and not to try again.
-            Shortage::Disk if self.state.disk().frees_enough() => Refusal::Overloaded,
-            _ => Refusal::Full(room.explain(shortage, self.settings.id)),
+            true => Refusal::Overloaded,
+            false => Refusal::Full(room.explain(shortage, self.settings.id)),
         })
+    }
+
+    /// Whether this replica is full only of garbage, which its store is about to free.
+    pub(super) fn frees_enough(&self, account: &Account) -> bool {
+        let afterwards = Account { is_disk_full: false, ..*account };
+        account.is_disk_full && self.state.disk().frees_enough() && afterwards.shortage().is_none()
+    }
+
+    /// Whether the shortage ends once the stores have freed their garbage.
+    fn ends_by_itself(&self, room: &LeaderRoom) -> bool {
+        let frees_enough = self.frees_enough(&room.account);
+        let Some(mut full) = room.full_quorum.clone() else { return frees_enough };
+        if frees_enough {
+            full.remove(&self.settings.id);
+        }
+        let (now, reachability) = (Instant::now(), &self.quorum.reachability);
+        self.consensus.with_membership(|it| reachability.has_quorum_after_freeing(now, &full, it))
     }
 
     /// Takes the disk space that an admitted command needs, if the reserve has that.

@@ -113,7 +113,7 @@ impl Reachability {
     pub fn is_healthy(&self, id: ReplicaId) -> bool {
         lock(&self.others).get(&id).is_some_and(|other| {
             other.silent_since.is_none()
-                && other.answered.is_some_and(|(_, said)| said.is_eligible && said.reaches_prober)
+                && other.answered.is_some_and(|(_, said)| said.can_lead() && said.reaches_prober)
         })
     }
 
@@ -163,16 +163,28 @@ impl Reachability {
         self.said_lately(now, |said| said.is_full)
     }
 
+    /// Whether a quorum has room once those of the `full` members that said lately that they are
+    /// full only of garbage have freed it.
+    pub fn has_quorum_after_freeing(
+        &self,
+        now: Instant,
+        full: &BTreeSet<ReplicaId>,
+        membership: &Membership,
+    ) -> bool {
+        let lasting = full - &self.said_lately(now, |said| said.is_full && said.is_eligible);
+        is_quorum(&membership.voter_ids().filter(|id| !lasting.contains(id)).collect(), membership)
+    }
+
     /// Who said lately that it is not eligible. Nobody is while a quorum is unreachable, so then
     /// it says nothing about the member.
     pub fn unfit(&self, now: Instant, members: &Membership) -> BTreeSet<ReplicaId> {
         let has_quorum = self.is_eligible(now, members);
-        self.said_lately(now, |said| has_quorum && !said.is_eligible)
+        self.said_lately(now, |said| has_quorum && !said.can_lead())
     }
 
     /// The others that said lately that they and a quorum can call one another.
     pub fn eligible(&self, now: Instant) -> BTreeSet<ReplicaId> {
-        self.said_lately(now, |said| said.is_eligible)
+        self.said_lately(now, Probed::can_lead)
     }
 
     fn said_lately(&self, now: Instant, what: impl Fn(Probed) -> bool) -> BTreeSet<ReplicaId> {
@@ -277,6 +289,27 @@ mod tests {
             }
         }
         (reachability, now)
+    }
+
+    #[test]
+    fn a_member_that_is_full_of_garbage_will_have_room_but_cannot_lead() {
+        let (now, reachability) = (Instant::now(), Reachability::new(1, TIMEOUT));
+        for (id, is_eligible) in [(2, true), (3, false)] {
+            reachability.note_answer(
+                now,
+                id,
+                Probed { reaches_prober: true, is_eligible, is_full: true },
+            );
+        }
+        let passes = |at, full: &[ReplicaId]| {
+            let full = full.iter().copied().collect();
+            reachability.has_quorum_after_freeing(at, &full, &membership(&[&[1, 2, 3]]))
+        };
+        assert!(passes(now, &[2, 3]));
+        assert!(!passes(now, &[1, 2, 3]));
+        assert!(!passes(now + TIMEOUT, &[2, 3]));
+        assert_eq!(reachability.full(now), [2, 3].into());
+        assert!(reachability.eligible(now).is_empty() && !reachability.is_healthy(2));
     }
 
     #[test]
