@@ -114,10 +114,11 @@ impl Run {
     pub async fn load(&mut self, keep: bool, lines: Bytes) -> Result<Value, ControlError> {
         let (target, mut is_unknown) = (self.target.clone(), false);
         let send = async |node: &Node| {
-            if std::mem::take(&mut is_unknown) {
+            if is_unknown {
                 if let Err(error) = self.abandon_attempt().await {
                     return Ok(Err(error));
                 }
+                is_unknown = false;
                 if target.nodes()[target.current()].url() != node.url() {
                     let why = "it has stopped responding".into();
                     return Err(OperatorError::Silent { url: node.url().into(), why });
@@ -128,12 +129,13 @@ impl Run {
             is_unknown = sent.as_ref().is_err_and(handle::is_unknown);
             sent.map(Ok)
         };
-        match target.ask_any(TIMEOUT, may_pass, send).await {
-            Err(error) if is_unknown => Err(ControlError::NotNow(format!(
-                "{error}; the last batch may still take effect, until the command is run again or \
+        let loaded = target.ask_any(TIMEOUT, may_pass, send).await;
+        match loaded.unwrap_or_else(|error| Err(error.into())) {
+            Err(ControlError::NotNow(why)) if is_unknown => Err(ControlError::NotNow(format!(
+                "{why}; the last batch may still take effect, until the command is run again or \
                  `gryadkactl abort-restore` ends it"
             ))),
-            loaded => loaded?,
+            loaded => loaded,
         }
     }
 
