@@ -21,7 +21,7 @@ mask() {
     s/TIME \([^)]*\)/TIME/
     s/on the disk of m[0-9]/on the disk of NODE/
     s/^token [0-9]+$/token TOKEN/
-    s/^using cluster [0-9a-f]+ /using cluster ID /
+    s/^using (cluster [0-9a-f]+|a cluster whose ID is unknown) /using cluster ID /
     s/ [0-9]+\.[0-9]+\.[0-9]+$/ RELEASE/'
 }
 

@@ -4,6 +4,7 @@
 //! chooses the node for each request.
 
 mod identity;
+mod listener;
 mod node;
 
 use std::cell::{Cell, OnceCell};
@@ -164,11 +165,14 @@ impl ClusterHandle {
         self.nodes.len() < 2 || self.identity.is_checked.get()
     }
 
-    /// The cluster's ID; `None` if no node tells it.
+    /// The cluster's ID; `None` if no node tells it. A cluster that is starting gets a moment.
     pub async fn id(&self) -> Option<String> {
-        if self.identity.id.get().is_none() {
-            let timeout = self.probe_timeout();
+        let (began, timeout) = (Instant::now(), self.probe_timeout());
+        while self.identity.id.get().is_none() && began.elapsed() < self.timeouts.dial {
             self.ask_all(async |node| self.identify(node, timeout, true).await).await;
+            if self.identity.id.get().is_none() {
+                sleep(RETRY_AFTER).await;
+            }
         }
         self.identity.id.get().cloned()
     }
