@@ -14,7 +14,7 @@ use actix_web::http::Method;
 use actix_web::http::header::AUTHORIZATION;
 
 use super::ApiError;
-use super::admin::viewer::Viewer;
+use super::admin::viewer::{MayGet, Viewer};
 use super::api::v2;
 use super::request::authorization::Authorization;
 use super::routes::{RAW_KEYS, Route, V2_KEYS, is_balancer_check};
@@ -61,7 +61,14 @@ impl Access {
             return Err(ApiError::Forbidden(why.to_lowercase()));
         }
         if needed == Role::Read && route.is_some_and(Route::is_page) {
-            request.extensions_mut().insert(Viewer { name: name.clone(), user: user.clone() });
+            let (routes, own) = (self.routes, user.clone());
+            let may_get: MayGet =
+                Box::new(move |path, key| may_get(&own, Route::find(routes, path), path, key));
+            request.extensions_mut().insert(Viewer {
+                name: name.clone(),
+                user: user.clone(),
+                may_get,
+            });
             return Ok(());
         }
         check_keys(user, needed, path, || key(route, request))
@@ -69,7 +76,7 @@ impl Access {
 }
 
 /// Whether [`Access::check`] admits a user's GET of a path that is not part of the dashboard itself.
-pub(super) fn may_get(user: &User, route: Option<&Route>, path: &str, key: Option<&str>) -> bool {
+fn may_get(user: &User, route: Option<&Route>, path: &str, key: Option<&str>) -> bool {
     needed_role(route, &Method::GET).is_none_or(|needed| {
         user.role >= needed && check_keys(user, needed, path, || key.map(str::to_owned)).is_ok()
     })

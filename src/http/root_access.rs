@@ -16,6 +16,7 @@ use requests::raft_loop::Task;
 use requests::v3::{Login, Requirement};
 
 use super::access::DISCOVERY;
+use super::admin::viewer::{self, LoginRights};
 use super::api::v2_answer::refuse;
 use super::routes::{Route, is_balancer_check};
 use super::{ApiError, ClientState};
@@ -55,6 +56,10 @@ pub(crate) async fn require_root(
             return Ok(request.into_response(response));
         }
         request.extensions_mut().insert(client.clone());
+        if request.match_info().as_str() == viewer::PATH {
+            let rights = rights_of(client.clone(), request.request());
+            request.extensions_mut().insert(rights);
+        }
     }
     let response = routes.call(request).await?;
     if is_confirmed || !v3.auth().is_enabled() {
@@ -107,8 +112,13 @@ fn acting_for(request: &HttpRequest, v3: &V3, state: &ClientState) -> Option<V3>
     Some(v3.acting_for(Login::new(requirement, credentials, common_name)))
 }
 
+fn rights_of(client: V3, request: &HttpRequest) -> LoginRights {
+    let routes = request.app_data::<Vec<Route>>().cloned().unwrap_or_default();
+    LoginRights(Box::new(move |path, _| may_get(&client, Route::find(&routes, path), path)))
+}
+
 /// Whether a client that has logged in is admitted to a GET of this path.
-pub(super) fn may_get(client: &V3, route: Option<&Route>, path: &str) -> bool {
+fn may_get(client: &V3, route: Option<&Route>, path: &str) -> bool {
     let auth = client.auth();
     requirement(route, &Method::GET, path) != Some(Requirement::Root)
         || auth.rights(client.principal()).is_ok_and(|rights| rights.is_root())

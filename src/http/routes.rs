@@ -69,7 +69,7 @@ const CLIENTS: Route = route("/clients", Admin, Admin, |config, path| {
     add(config, readable(path, clients::of_cluster))
 });
 const VIEWER: Route =
-    route("/viewer", Read, Admin, |config, path| add(config, readable(path, viewer::describe)));
+    route(viewer::PATH, Read, Admin, |config, path| add(config, readable(path, viewer::describe)));
 const PAGE: Route = route("/", Read, Admin, |config, _| page::routes(config));
 const PAGE_FILES: Route = route("/{file}", Read, Admin, |_, _| {});
 

@@ -14,10 +14,10 @@ use serde_json::{Map, Value, json};
 use super::page::accepts_writes;
 use crate::config::User;
 use crate::grpc::{is_within, ranges_within};
+use crate::http::ClientState;
 use crate::http::api::members;
-use crate::http::routes::Route;
-use crate::http::{ClientState, access, root_access};
 
+pub(in crate::http) const PATH: &str = "/viewer";
 /// The page offers a tab or a button for each of these.
 const OPTIONAL_PATHS: [&str; 3] = ["/nodes", "/clients", "/copies"];
 
@@ -25,7 +25,14 @@ const OPTIONAL_PATHS: [&str; 3] = ["/nodes", "/clients", "/copies"];
 pub(in crate::http) struct Viewer {
     pub name: String,
     pub user: User,
+    pub may_get: MayGet,
 }
+
+/// Whether the caller is admitted to a GET of a path, which may be about a key or a directory.
+pub(in crate::http) type MayGet = Box<dyn Fn(&str, Option<&str>) -> bool>;
+
+/// What etcd's authentication allows the login of a request for [`PATH`].
+pub(in crate::http) struct LoginRights(pub MayGet);
 
 /// Who the caller is, and what this listener has.
 pub(in crate::http) async fn describe(
@@ -34,8 +41,7 @@ pub(in crate::http) async fn describe(
 ) -> HttpResponse {
     let extensions = request.extensions();
     let (listed, login) = (extensions.get::<Viewer>(), extensions.get::<V3>());
-    let routes = request.app_data::<Vec<Route>>().map_or(&[][..], Vec::as_slice);
-    let caller = Caller { user: listed.map(|it| &it.user), login, routes };
+    let caller = Caller { listed, login, rights: extensions.get() };
     let paths: Vec<&str> =
         OPTIONAL_PATHS.into_iter().filter(|path| caller.may_get(path, None)).collect();
     let etcd = state.etcd();
@@ -68,22 +74,21 @@ fn permissions_by_role(login: &V3) -> Option<Map<String, Value>> {
 /// What limits a caller's requests. With neither a user nor a login, nothing does.
 struct Caller<'a> {
     /// Its entry of the users file.
-    user: Option<&'a User>,
+    listed: Option<&'a Viewer>,
     /// Its login, while etcd's authentication is enabled.
     login: Option<&'a V3>,
-    routes: &'a [Route],
+    rights: Option<&'a LoginRights>,
 }
 
 impl Caller<'_> {
     fn keys(&self) -> Option<&str> {
-        self.user?.keys.as_deref()
+        self.listed?.user.keys.as_deref()
     }
 
     /// `key` is the key or directory that the request would be about.
     fn may_get(&self, path: &str, key: Option<&str>) -> bool {
-        let route = Route::find(self.routes, path);
-        self.user.is_none_or(|user| access::may_get(user, route, path, key))
-            && self.login.is_none_or(|login| root_access::may_get(login, route, path))
+        self.listed.is_none_or(|it| (it.may_get)(path, key))
+            && self.rights.is_none_or(|LoginRights(may_get)| may_get(path, key))
     }
 
     /// The highest v2 directory that it may list, with a slash at both ends.
