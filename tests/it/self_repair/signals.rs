@@ -105,6 +105,12 @@ fn status_says_that_a_repair_waits_for_its_safety_copy() {
     let (old, url) = (cluster.dir.path().join("old"), cluster.url(1));
     write(&format!("{url}/k"), b"v");
     let writers = Load::writers(&cluster);
+    // An empty store is not wiped, so its repair does not wait for a copy.
+    wait_until("the acceptor holds a key", || {
+        let acceptors = cluster.ask(0, "/acceptors").unwrap_or_default();
+        let mut acceptors = acceptors.as_array().into_iter().flatten();
+        acceptors.any(|it| it["id"] == "a1" && it["status"]["registers"].as_u64() > Some(0))
+    });
     cluster.node(0).signal("STOP");
     replace(&data(&cluster, 0), &old);
     cluster.node(0).signal("CONT");
