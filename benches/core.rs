@@ -18,7 +18,7 @@ use gryadka::kv::{Command, Key, Record, apply};
 use gryadka::rpc::{Batch, BatchCalls, decode, encode};
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;
 
 const VALUE: [u8; 100] = [b'v'; 100];
 

@@ -9,7 +9,7 @@ use gryadka::{demo, process};
 use structopt::StructOpt;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;
 
 /// Run a node of the gryadka replicated key-value store. Without a deployment file, run a demo:
 /// three local nodes under an increment workload, with throughput printed every second.

@@ -22,4 +22,4 @@ use requirements::require;
 
 /// This would not compile if the library chose an allocator for the programs that use it.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;

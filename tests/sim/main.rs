@@ -12,4 +12,4 @@ mod timing;
 
 /// As in the programs; simulated clusters allocate much.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;

@@ -1,18 +1,13 @@
 //! The few calls to the allocator and the kernel that need unsafe code. No other crate has any.
 //! It is internal to gryadka.
 
+mod allocator;
+
 use std::io;
 use std::os::fd::BorrowedFd;
 
-/// Has mimalloc return the empty pages of this thread, and those that no thread owns.
-///
-/// Left alone, mimalloc does that only while a thread keeps allocating, so a node that rejects
-/// writes would stay full.
 #[doc(hidden)]
-pub fn release_freed_memory() {
-    // SAFETY: any thread may call it at any time, and it frees no block that is in use.
-    unsafe { libmimalloc_sys::mi_collect(true) }
-}
+pub use allocator::{Allocator, release_freed_memory};
 
 /// Turns transparent huge pages off for this process and its children. Where they are `always` on,
 /// each touched byte would keep 2 MiB, which doubles a node's memory.

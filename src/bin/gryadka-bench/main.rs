@@ -18,7 +18,7 @@ use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;
 
 const EXAMPLES: &str = "EXAMPLES:
     bin/bench

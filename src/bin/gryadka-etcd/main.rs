@@ -59,7 +59,7 @@ use self::plan::Plan;
 use self::sources::Request;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
 

@@ -43,7 +43,7 @@ use structopt::StructOpt;
 use structopt::clap::{AppSettings, Shell};
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;
 
 /// Command-line client and administration tool for gryadka clusters.
 #[derive(StructOpt)]

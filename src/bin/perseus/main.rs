@@ -22,7 +22,7 @@ use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;
 
 /// The most connections to a node, clients or keys.
 const MAX_COUNT: usize = 1024;

@@ -18,7 +18,7 @@ use gryadka::process;
 use structopt::StructOpt;
 
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: system::Allocator = system::Allocator;
 
 /// Run a member of a Raft cluster.
 ///
