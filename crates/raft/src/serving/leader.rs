@@ -163,7 +163,12 @@ impl Replica {
     /// The round trip within which a majority answers, if one does.
     pub(super) fn quorum_distance(&self) -> Option<Duration> {
         let members = self.state.members();
-        self.quorum.reachability.quorum_distance(Instant::now(), members.membership.voter_ids())
+        let (reachability, now) = (&self.quorum.reachability, Instant::now());
+        match &members.membership.membership().get_joint_config()[..] {
+            // `voter_ids` would copy the set.
+            [voters] => reachability.quorum_distance(now, voters.iter().copied()),
+            _ => reachability.quorum_distance(now, members.membership.voter_ids()),
+        }
     }
 
     /// Appends one entry and responds to its writers. Returns how many commands it has applied.

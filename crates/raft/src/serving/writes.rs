@@ -5,7 +5,6 @@
 //! come while entries are under way go into the next one together; a lone command
 //! does not wait.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -102,9 +101,9 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
             next_group(&mut queue, &mut held, &mut gatherer, &delay_until).await
     {
         let short = (!is_full).then_some(short);
-        let (appended, patience) = (append(group), patience());
+        // Spawning copies a future several times, and this one is large.
+        let (mut appended, patience) = (Box::pin(append(group)), patience());
         tokio::task::spawn_local(async move {
-            let mut appended = pin!(appended);
             let is_pending = timeout(patience, &mut appended).await.is_err();
             drop(short);
             if is_pending {

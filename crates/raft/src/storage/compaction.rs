@@ -93,7 +93,7 @@ impl Retention {
 
     /// The last entry that the newest snapshot has.
     fn newest(&self) -> Option<u64> {
-        self.snapshots.newest()?.last_log_id.map(|id| id.index)
+        self.snapshots.newest_index()
     }
 
     /// Replaces what is known of the members that may need entries.

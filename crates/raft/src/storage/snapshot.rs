@@ -121,6 +121,11 @@ impl Snapshots {
         lock(&self.newest).clone()
     }
 
+    /// The last entry that the newest snapshot covers.
+    pub(crate) fn newest_index(&self) -> Option<u64> {
+        lock(&self.newest).as_ref()?.last_log_id.map(|id| id.index)
+    }
+
     /// Notes what is on the disk as the newest snapshot.
     pub fn note(&self, meta: SnapshotMeta) {
         *lock(&self.newest) = Some(meta);

@@ -195,20 +195,22 @@ impl Way {
     /// Sends one message. Entries that come while it waits go with the next one.
     async fn send_entries(&self, rpc: AppendRequest) -> Result<AppendResponse, SendError> {
         let thrifty = &self.network.thrifty;
-        let mut append = Append::new(self.to, &rpc);
+        let mut began = Instant::now();
+        let mut append = Append::new(began, self.to, &rpc);
         // One without entries has waited in `stream_append`, if it may.
         let has_entries = !rpc.entries.is_empty();
         let call = Call::Append(rpc);
         let bytes = call.size_bytes();
-        if has_entries && bytes < MAX_WAITING_BYTES && thrifty.may_wait(Instant::now(), &append) {
+        if has_entries && bytes < MAX_WAITING_BYTES && thrifty.may_wait(began, &append) {
             sleep(MAX_DELAY).await;
+            began = Instant::now();
         }
-        thrifty.note_sent(Instant::now(), &mut append);
-        let began = Instant::now();
+        thrifty.note_sent(began, &mut append);
         let timeout = lock(&self.sizing).timeout(began, bytes);
         let response = self.append(call, timeout).await;
-        lock(&self.sizing).note_end(began..Instant::now(), bytes, response.is_ok());
-        thrifty.note_end(Instant::now(), &append, response.as_ref().ok());
+        let ended = Instant::now();
+        lock(&self.sizing).note_end(began..ended, bytes, response.is_ok());
+        thrifty.note_end(ended, &append, response.as_ref().ok());
         response
     }
 

@@ -91,12 +91,12 @@ pub struct Append {
 
 impl Append {
     /// What is to be remembered of a message.
-    pub fn new(to: ReplicaId, rpc: &AppendRequest) -> Append {
+    pub fn new(now: Instant, to: ReplicaId, rpc: &AppendRequest) -> Append {
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let last_index = last.or(rpc.prev_log_id.as_ref().map(|id| id.index));
         let committed = rpc.leader_commit.as_ref().map(|id| id.index);
         let entries_term = last.map(|_| rpc.vote.leader_id.term);
-        Append { to, last_index, committed, entries_term, began: Instant::now() }
+        Append { to, last_index, committed, entries_term, began: now }
     }
 }
 
