@@ -1,6 +1,7 @@
 //! Why a request to a peer listener failed.
 
-use actix_web::error::ParseError;
+use std::io;
+
 use awc::error::{ConnectError, SendRequestError};
 use tokio_rustls::rustls;
 
@@ -20,15 +21,20 @@ impl From<String> for CallError {
     }
 }
 
-impl From<SendRequestError> for CallError {
-    fn from(error: SendRequestError) -> Self {
-        let cause = match &error {
-            SendRequestError::Connect(ConnectError::Io(error))
-            | SendRequestError::Send(error)
-            | SendRequestError::Response(ParseError::Io(error)) => error.get_ref(),
-            _ => None,
-        };
-        let tls = cause.and_then(|it| it.downcast_ref().cloned()).map(Box::new);
-        CallError { text: ErrorKind::from(error).to_string(), tls }
+impl From<ConnectError> for CallError {
+    fn from(error: ConnectError) -> Self {
+        let tls = if let ConnectError::Io(error) = &error { tls_cause(error) } else { None };
+        CallError { text: ErrorKind::from(SendRequestError::Connect(error)).to_string(), tls }
     }
+}
+
+/// An error on a connection that was open.
+impl From<io::Error> for CallError {
+    fn from(error: io::Error) -> Self {
+        CallError { text: ErrorKind::Closed(error.to_string()).to_string(), tls: tls_cause(&error) }
+    }
+}
+
+fn tls_cause(error: &io::Error) -> Option<Box<rustls::Error>> {
+    error.get_ref()?.downcast_ref().cloned().map(Box::new)
 }

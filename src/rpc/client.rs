@@ -1,22 +1,17 @@
 //! The way of a batch to another node and of its replies back, over HTTP.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 use std::future::{pending, poll_fn};
 use std::mem::replace;
-use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use actix_web::body::{BodySize, MessageBody};
 use actix_web::http::StatusCode;
 use bytes::Bytes;
 use prometheus::IntCounter;
 use requests::clocks::{self, Reading};
 use requests::context::context;
 use resolver::Responder;
-use tokio::sync::oneshot;
 use tokio_rustls::rustls;
 
 use super::batch::{
@@ -24,9 +19,10 @@ use super::batch::{
     OLDEST_WIRE_VERSION, WIRE_HEADER, WIRE_VERSION, decode, encode_in,
 };
 use super::call_error::CallError;
+use super::http1::Response;
 use super::pool::Pool;
 use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender, STUCK_AFTER};
-use super::responder;
+use super::responder::{self, WRONG_NODE_HEADER};
 use super::schemes;
 use super::session::{SESSION_HEADER, Ticket};
 use super::stall::{Transfer, Transfers};
@@ -77,6 +73,17 @@ struct Copies {
     pool: Pool,
     /// The next ticket of each idle session.
     tickets: RefCell<Vec<Ticket>>,
+}
+
+/// One request with a batch.
+#[derive(Clone, Copy)]
+struct Post<'a> {
+    path: &'a str,
+    body: &'a Bytes,
+    timeout: Duration,
+    opens_session: bool,
+    /// For a copy: its pool, and the count of the copies that have left.
+    copy: Option<(&'a Pool, &'a Cell<u32>)>,
 }
 
 /// Why there are no replies.
@@ -162,10 +169,11 @@ impl PeerClient {
         }
         match &result {
             Ok(replies) => {
-                if began.elapsed().as_millis() > u128::from(batch.timeout_ms / 2) {
+                let took = began.elapsed();
+                if took.as_millis() > u128::from(batch.timeout_ms / 2) {
                     self.transfers.note_slow_success();
                 }
-                self.pool.note_response(began.elapsed());
+                self.pool.note_response(took);
                 self.note_responder(&batch.calls, replies);
             }
             Err(Failure::NotSent(why))
@@ -208,16 +216,18 @@ impl PeerClient {
         let body = Bytes::from(encode_in(version, batch));
         let is_resent = version > OLDEST_WIRE_VERSION && body.len() <= MAX_RESENT_BYTES;
         let copies = self.copies.as_deref().filter(|_| is_resent);
+        let post =
+            Post { path: BATCH_PATH, body: &body, timeout, opens_session: false, copy: None };
         if let Some(copies) = copies {
             if !copies.needs_ticket {
-                return self.send_with_copies(copies, None, false, &body, timeout).await;
+                return self.send_with_copies(copies, post, false).await;
             }
             let ticket = copies.tickets.borrow_mut().pop();
             if let Some(ticket) = ticket {
                 // Without IDs, a quick error keeps later writes from waiting for a dead leader.
                 let has_ids = batch.calls.has_write_ids();
-                let result =
-                    self.send_with_copies(copies, Some(ticket), has_ids, &body, timeout).await;
+                let path = &format!("{BATCH_PATH}/{}/{}", ticket.session, ticket.number);
+                let result = self.send_with_copies(copies, Post { path, ..post }, has_ids).await;
                 if !matches!(result, Err(Failure::NotFound(_))) {
                     let next = Ticket { number: ticket.number + 1, ..ticket };
                     copies.tickets.borrow_mut().push(next);
@@ -226,24 +236,13 @@ impl PeerClient {
                 copies.tickets.borrow_mut().clear();
             }
         }
-        let mut request = self.pool.post(&self.batch_url(None));
-        if copies.is_some() {
-            request = request.insert_header((SESSION_HEADER, "new"));
-        }
         let began = Instant::now();
         let transfer = self.transfers.begin(body.len());
-        let replies = self.send(request, body, timeout, &transfer, None).await?;
+        let replies =
+            self.send(Post { opens_session: copies.is_some(), ..post }, &transfer).await?;
         // The first batch with a ticket may already need copies.
         copies.iter().for_each(|it| it.resender.note_response(Some(began.elapsed())));
         Ok(replies)
-    }
-
-    fn batch_url(&self, ticket: Option<Ticket>) -> String {
-        let url = schemes::choose(&self.url);
-        match ticket {
-            Some(Ticket { session, number }) => format!("{url}{BATCH_PATH}/{session}/{number}"),
-            None => url + BATCH_PATH,
-        }
     }
 
     /// Sends a batch, and copies of it while its response is overdue. If it `outlasts_breaks`,
@@ -251,21 +250,18 @@ impl PeerClient {
     async fn send_with_copies(
         &self,
         Copies { resender, pool, .. }: &Copies,
-        ticket: Option<Ticket>,
+        post: Post<'_>,
         outlasts_breaks: bool,
-        body: &Bytes,
-        timeout: Duration,
     ) -> Result<BatchReplies, Failure> {
-        let (url, began, sent) = (self.batch_url(ticket), Instant::now(), Rc::new(Cell::new(0)));
-        let (original, connected) = (self.transfers.begin(body.len()), Cell::new(0));
+        let (began, sent) = (Instant::now(), Cell::new(0));
+        let (original, connected) = (self.transfers.begin(post.body.len()), Cell::new(0));
         let copy = async || {
             // A copy would only take bandwidth from an original that is advancing.
             if original.progress().silent_from().is_some_and(|at| at.elapsed() < STUCK_AFTER) {
                 return None;
             }
-            let request = pool.post(&url).force_close();
             let transfer = self.transfers.begin_copy();
-            let sending = self.send(request, body.clone(), timeout, &transfer, Some(sent.clone()));
+            let sending = self.send(Post { copy: Some((pool, &sent)), ..post }, &transfer);
             let (mut sending, mut is_counted) = (Box::pin(sending), false);
             let counting = poll_fn(|context| {
                 let result = sending.as_mut().poll(context);
@@ -285,7 +281,7 @@ impl PeerClient {
         };
         let (result, took) = tokio::select! {
             biased;
-            result = self.send(self.pool.post(&url), body.clone(), timeout, &original, None) => {
+            result = self.send(post, &original) => {
                 resender.note_waste(connected.get());
                 (result, Some(began.elapsed()))
             }
@@ -297,7 +293,7 @@ impl PeerClient {
         // After a broken connection, a copy fetches the response or delivers the batch.
         let (result, took) = match result {
             Err(Failure::MaybeServed(why)) if outlasts_breaks => {
-                let patience = DOWN_AFTER.min(timeout.saturating_sub(began.elapsed()));
+                let patience = DOWN_AFTER.min(post.timeout.saturating_sub(began.elapsed()));
                 let resending = resender.resend(&connected, copy);
                 let replies = tokio::time::timeout(patience, resending).await;
                 (replies.map_err(|_| Failure::MaybeServed(why)), None)
@@ -318,127 +314,85 @@ impl PeerClient {
         }
     }
 
-    /// Sends one request. `sent` is incremented when a connection takes the body.
-    async fn send(
-        &self,
-        request: awc::ClientRequest,
-        body: Bytes,
-        timeout: Duration,
-        transfer: &Transfer<'_>,
-        sent: Option<Rc<Cell<u32>>>,
-    ) -> Result<BatchReplies, Failure> {
-        let (body, mut leaves) = BatchBody::new(body, sent);
-        let client = self.clone();
-        let posting = async move { client.post(request, body).await };
-        let mut replies = Box::pin(transfer.progress().follow(posting));
-        tokio::select! {
-            biased;
-            result = &mut replies => result.map_err(|failure| match (failure, leaves.try_recv()) {
-                (Failure::MaybeServed(why), Err(_)) => Failure::NotSent(why),
-                (failure, _) => failure,
-            }),
-            Ok(()) = &mut leaves => {
-                let result = transfer.wait(timeout, replies).await;
-                result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.to_owned().into())))
-            }
-            () = self.pool.handshake_stalls(transfer.progress(), &self.transfers) => {
-                Err(Failure::NotSent("timeout during the TLS handshake".to_owned().into()))
-            }
+    /// Sends one request. Its timeout begins once there is a connection.
+    async fn send(&self, post: Post<'_>, transfer: &Transfer<'_>) -> Result<BatchReplies, Failure> {
+        let (url, pool) = (schemes::choose(&self.url), post.copy.map_or(&*self.pool, |it| it.0));
+        let is_patient = || self.transfers.spares_handshakes();
+        let connection = pool.connection(&url, transfer.progress(), &is_patient).await;
+        let connection = connection.map_err(Failure::NotSent)?;
+        let mut request = connection.request("POST", post.path, post.body.clone());
+        request.add_header("content-type", BATCH_CONTENT_TYPE);
+        if post.opens_session {
+            request.add_header(SESSION_HEADER, "new");
         }
+        if let Some((_, sent)) = post.copy {
+            sent.set(sent.get() + 1);
+            request.close_connection();
+        }
+        let now = Instant::now();
+        let reads_clock = self.clock.asked.get().is_none_or(|at| now - at >= clocks::INTERVAL);
+        if reads_clock {
+            self.clock.asked.set(Some(now));
+            request.add_header(clocks::HEADER, context().environment.unix_ms());
+        }
+        TRAFFIC.sent_bytes.inc_by(post.body.len() as u64);
+        // The link may go on listening after the timeout, so this borrows nothing.
+        let client = self.clone();
+        let replies = Box::pin(async move {
+            let response = connection.exchange(request, MAX_REPLY_BYTES + 1024).await;
+            client.read(response.map_err(Failure::MaybeServed)?, reads_clock.then_some(now))
+        });
+        let result = transfer.wait(post.timeout, replies).await;
+        result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.to_owned().into())))
     }
 
-    async fn post(
+    /// Takes note of a response, and decodes its replies.
+    fn read(
         &self,
-        request: awc::ClientRequest,
-        body: BatchBody,
+        response: Response,
+        asked_clock_at: Option<Instant>,
     ) -> Result<BatchReplies, Failure> {
-        let (mut request, began) = (request.content_type(BATCH_CONTENT_TYPE), Instant::now());
-        let reads_clock = self.clock.asked.get().is_none_or(|at| began - at >= clocks::INTERVAL);
-        if reads_clock {
-            self.clock.asked.set(Some(began));
-            request = request.insert_header((clocks::HEADER, context().environment.unix_ms()));
-        }
-        let sent = request.send_body(body).await.map_err(CallError::from);
-        let mut response = sent.map_err(Failure::MaybeServed)?;
-        if reads_clock && response.status().is_success() {
-            let header = response.headers().get(clocks::HEADER);
-            let reading = header.and_then(|it| Reading::parse(it.as_bytes(), Some(began)));
-            self.clock.reading.set(reading);
-        }
-        let told = response.headers().get(WIRE_HEADER).and_then(|told| told.to_str().ok());
-        let told = told.and_then(|told| told.parse().ok()).unwrap_or(OLDEST_WIRE_VERSION);
+        TRAFFIC.received_bytes.inc_by(response.body.len() as u64);
+        let told = response.number(WIRE_HEADER).unwrap_or(OLDEST_WIRE_VERSION);
         self.version.set(told.clamp(OLDEST_WIRE_VERSION, WIRE_VERSION));
-        let opened = response.headers().get(SESSION_HEADER);
-        if let Some(session) = opened.and_then(|it| it.to_str().ok()?.parse().ok())
-            && let Some(Copies { tickets, .. }) = self.copies.as_deref()
+        if let Some(Copies { tickets, .. }) = self.copies.as_deref()
+            && let Some(session) = response.number(SESSION_HEADER)
             && tickets.borrow().len() < MAX_BATCHES
         {
             tickets.borrow_mut().push(Ticket { session, number: 1 });
         }
-        let body = response.body().limit(MAX_REPLY_BYTES + 1024).await;
-        let body = body.map_err(|error| Failure::MaybeServed(error.to_string().into()))?;
-        TRAFFIC.received_bytes.inc_by(body.len() as u64);
-        if !response.status().is_success() {
-            let start: String = String::from_utf8_lossy(&body).chars().take(300).collect();
-            let why = match start.trim_end() {
-                ETCD_NOT_FOUND if response.status() == StatusCode::NOT_FOUND => IS_ETCD.into(),
-                start => format!("{}: {start}", response.status()),
-            };
-            let why = CallError::from(why);
-            let other = responder::of_rejection(response.headers(), &start);
-            let is_misdirected = other.is_some();
-            // New connections would only add to the load of a node that is too slow.
-            if start == responder::TOO_SLOW || response.status() == StatusCode::REQUEST_TIMEOUT {
-                self.transfers.note_overload();
-            } else {
-                self.pool.report(other.unwrap_or(Responder::Unknown));
-            }
-            return Err(match response.status() {
-                StatusCode::CONFLICT if is_misdirected => Failure::Unread(why),
-                StatusCode::BAD_REQUEST => Failure::Unread(why),
-                StatusCode::NOT_FOUND => Failure::NotFound(why),
-                _ => Failure::MaybeServed(why),
-            });
+        if !response.status.is_success() {
+            return Err(self.note_rejection(&response));
         }
-        let replies = decode(&body).inspect_err(|_| self.pool.report(Responder::Unknown));
+        if asked_clock_at.is_some() {
+            let header = response.header(clocks::HEADER);
+            self.clock.reading.set(header.and_then(|it| Reading::parse(it, asked_clock_at)));
+        }
+        let replies = decode(&response.body).inspect_err(|_| self.pool.report(Responder::Unknown));
         replies.map_err(|error| Failure::MaybeServed(error.to_string().into()))
     }
-}
 
-/// A request body that tells when it is taken, which is when a connection
-/// stands. Before that no byte of a batch has left, whatever became of the
-/// request; the errors of the HTTP client do not say so: it calls an answer
-/// that broke off a failure to connect, too.
-struct BatchBody {
-    bytes: Bytes,
-    leaves: Option<oneshot::Sender<()>>,
-    sent: Option<Rc<Cell<u32>>>,
-}
-
-impl BatchBody {
-    fn new(bytes: Bytes, sent: Option<Rc<Cell<u32>>>) -> (BatchBody, oneshot::Receiver<()>) {
-        let (leaves, receiver) = oneshot::channel();
-        (BatchBody { bytes, leaves: Some(leaves), sent }, receiver)
-    }
-}
-
-impl MessageBody for BatchBody {
-    type Error = Infallible;
-
-    fn size(&self) -> BodySize {
-        BodySize::Sized(self.bytes.len() as u64)
-    }
-
-    fn poll_next(
-        mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Bytes, Infallible>>> {
-        let Some(leaves) = self.leaves.take() else { return Poll::Ready(None) };
-        self.sent.iter().for_each(|sent| sent.set(sent.get() + 1));
-        TRAFFIC.sent_bytes.inc_by(self.bytes.len() as u64);
-        // Who no longer listens has given the batch up.
-        let _ = leaves.send(());
-        Poll::Ready(Some(Ok(std::mem::take(&mut self.bytes))))
+    fn note_rejection(&self, response: &Response) -> Failure {
+        let status = response.status;
+        let start: String = String::from_utf8_lossy(&response.body).chars().take(300).collect();
+        let why = CallError::from(match start.trim_end() {
+            ETCD_NOT_FOUND if status == StatusCode::NOT_FOUND => IS_ETCD.into(),
+            start => format!("{status}: {start}"),
+        });
+        let other = responder::of_rejection(response.header(WRONG_NODE_HEADER).is_some(), &start);
+        let is_misdirected = other.is_some();
+        // New connections would only add to the load of a node that is too slow.
+        if start == responder::TOO_SLOW || status == StatusCode::REQUEST_TIMEOUT {
+            self.transfers.note_overload();
+        } else {
+            self.pool.report(other.unwrap_or(Responder::Unknown));
+        }
+        match status {
+            StatusCode::CONFLICT if is_misdirected => Failure::Unread(why),
+            StatusCode::BAD_REQUEST => Failure::Unread(why),
+            StatusCode::NOT_FOUND => Failure::NotFound(why),
+            _ => Failure::MaybeServed(why),
+        }
     }
 }
 

@@ -136,10 +136,10 @@ impl Inquirer {
         }
         let url = peer_url(&peer.to_string());
         let attempt = async || {
-            let request = self.pool.get(&(schemes::choose(&url) + path));
-            let mut response = request.send_body(body.to_owned()).await?;
-            let body = response.body().limit(MAX_RESPONSE_BYTES).await;
-            Ok((response.status(), body.map_err(|error| error.to_string())?))
+            let connection = self.pool.patient_connection(&schemes::choose(&url)).await?;
+            let request = connection.request("GET", path, body.to_owned().into());
+            let response = connection.exchange(request, MAX_RESPONSE_BYTES).await?;
+            Ok((response.status, response.body))
         };
         let exchange = async {
             let first: Result<(StatusCode, Bytes), CallError> = attempt().await;

@@ -15,7 +15,7 @@ use super::pool::{Pool, raised};
 use crate::caspaxos::Countdown;
 use crate::caspaxos::readiness::ReachRequest;
 use crate::chaos::{Chaos, Delivery};
-use crate::client::{ErrorKind, peer_url};
+use crate::client::peer_url;
 use crate::kv::Key;
 
 /// Where a peer listener takes the key after which a page starts. Each request is encoded like a
@@ -101,11 +101,13 @@ impl InquiryClient {
         if deliveries.iter().any(|delivery| matches!(delivery, Delivery::Drop)) {
             return Err("dropped by fault injection".into());
         }
-        let request = self.pool.post(&format!("{}{path}", self.url));
-        let sent = request.content_type(BATCH_CONTENT_TYPE).send_body(body).await;
-        let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
-        let body = response.body().limit(MAX_RESPONSE_BYTES).await;
-        match (response.status(), body.map_err(|error| error.to_string())?) {
+        let connection =
+            self.pool.patient_connection(&self.url).await.map_err(|error| error.text)?;
+        let mut request = connection.request("POST", path, body);
+        request.add_header("content-type", BATCH_CONTENT_TYPE);
+        let response =
+            connection.exchange(request, MAX_RESPONSE_BYTES).await.map_err(|error| error.text)?;
+        match (response.status, response.body) {
             (StatusCode::OK, body) => decode(&body).map(Some).map_err(|error| error.to_string()),
             (StatusCode::NOT_FOUND, _) => Ok(None),
             (status, _) => {

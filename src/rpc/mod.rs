@@ -25,6 +25,7 @@ mod batch;
 mod call_error;
 mod client;
 mod discovery;
+mod http1;
 mod inquiries;
 mod large_values;
 mod latency;

@@ -1,18 +1,25 @@
 //! The connections to another node.
 
 use std::cell::{Cell, RefCell};
-use std::future::pending;
+use std::collections::VecDeque;
+use std::pin::{Pin, pin};
+use std::rc::{Rc, Weak};
+use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
-use awc::http::Method;
+use awc::http::Uri;
+use bytes::Bytes;
 use requests::context::context;
 use resolver::Responder;
-use tokio::time::sleep;
+use tokio::io::ReadBuf;
+use tokio::time::timeout;
 
+use super::call_error::CallError;
+use super::http1::{self, Request, Response};
 use super::latency::{MAX_ALLOWANCE, OVERLOAD_PATIENCE, ROUND_TRIPS};
-use super::stall::{MAX_LISTENERS, Transfers};
+use super::stall::MAX_LISTENERS;
 use super::window::MAX_BATCHES;
-use crate::client::{Bounds, Destination, Progress, http_client_to, tls_generation, unix_client};
+use crate::client::{Destination, PeerStream, Progress, tls_generation};
 
 /// How long connecting to a nearby node may take. It is short because a network that drops packets
 /// silently makes the system wait ever longer before it tries again; a new attempt does not. A
@@ -28,6 +35,8 @@ const QUICK_RESPONSE: Duration = Duration::from_millis(100);
 /// How long a connection is kept without a batch. That is less than the other node or a usual proxy
 /// keeps it, and long enough that the quiet lanes need no new handshakes after an overload.
 const IDLE: Duration = Duration::from_secs(50);
+/// A link never uses more connections at once.
+const MAX_IDLE_CONNECTIONS: usize = MAX_BATCHES + MAX_LISTENERS;
 
 /// Connections to an unexpected server are replaced at most this often.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
@@ -52,11 +61,55 @@ fn at_distance(handshake_timeout: Duration) -> Duration {
     raised(handshake_timeout).max(ROUND_TRIPS * context().distances.farthest())
 }
 
+/// The connections that wait for a request, and since when. They take turns, so that all stay open.
+type Idle = RefCell<VecDeque<(Instant, Box<Connection>)>>;
+
+/// A connection for one request at a time.
+pub struct Connection {
+    stream: PeerStream,
+    /// The base URL that it leads to, and its host and path as a request names them.
+    url: String,
+    host: String,
+    base_path: String,
+    pool: Weak<Idle>,
+}
+
+impl Connection {
+    /// A request for a path below the base URL.
+    pub fn request(&self, method: &str, path: &str, body: Bytes) -> Request {
+        Request::new(method, &self.host, [&self.base_path, path], body)
+    }
+
+    /// Sends a request. The connection returns to its pool only once the whole response is read.
+    pub async fn exchange(
+        mut self: Box<Self>,
+        request: Request,
+        max_bytes: usize,
+    ) -> Result<Response, CallError> {
+        let response = http1::exchange(self.stream.io(), request, max_bytes).await?;
+        if response.keeps_connection
+            && let Some(idle) = self.pool.upgrade()
+            && idle.borrow().len() < MAX_IDLE_CONNECTIONS
+        {
+            idle.borrow_mut().push_back((Instant::now(), self));
+        }
+        Ok(response)
+    }
+
+    /// Whether the other end has neither closed it nor written to it since the last response.
+    fn is_quiet(&mut self) -> bool {
+        let (mut context, mut byte) = (Context::from_waker(Waker::noop()), [0]);
+        Pin::new(self.stream.io())
+            .poll_read(&mut context, &mut ReadBuf::new(&mut byte))
+            .is_pending()
+    }
+}
+
 /// Connections made with the same certificates.
 pub struct Pool {
     generation: Cell<Option<u64>>,
-    /// Over TCP and over Unix sockets, each from its first use on.
-    clients: RefCell<[Option<awc::Client>; 2]>,
+    /// Replacing the list also closes the connections that are in use, once they are done.
+    idle: RefCell<Rc<Idle>>,
     destination: Destination,
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,
@@ -67,11 +120,11 @@ pub struct Pool {
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
-        let (clients, destination, dropped) = Default::default();
+        let (idle, destination, dropped) = Default::default();
         let handshake_timeout = Cell::new(HANDSHAKE_TIMEOUT);
         Pool {
             generation: tls_generation().into(),
-            clients,
+            idle,
             destination,
             dropped,
             reconnect_pause: Cell::new(RECONNECT_PAUSE),
@@ -79,16 +132,77 @@ impl Pool {
         }
     }
 
-    /// Resolves if TLS takes too long on the connection of a request that has just begun. During an
-    /// overload, and for a caller that does not ask, the limit is [`OVERLOAD_PATIENCE`].
-    pub async fn handshake_stalls(&self, progress: &Progress, transfers: &Transfers) {
-        if self.generation.get().is_some() {
-            sleep(at_distance(self.handshake_timeout.get())).await;
-            if progress.is_connected() && !transfers.spares_handshakes() {
-                return;
+    /// An idle connection to this base URL, or a new one, which `progress` then follows. After an
+    /// error, no byte of a request has left.
+    ///
+    /// TLS may take up to [`OVERLOAD_PATIENCE`] if the caller `is_patient` once the usual time is over.
+    pub async fn connection(
+        &self,
+        url: &str,
+        progress: &Progress,
+        is_patient: &dyn Fn() -> bool,
+    ) -> Result<Box<Connection>, CallError> {
+        // After a reload, both ends verify again. Batches in flight finish.
+        if self.generation.get().is_some() && self.generation.get() != tls_generation() {
+            self.generation.set(tls_generation());
+            self.disconnect();
+        }
+        let Some(connection) = self.take_idle(url) else {
+            return Box::pin(self.connect(url, progress, is_patient)).await;
+        };
+        connection.stream.report_to(progress);
+        Ok(connection)
+    }
+
+    /// A connection for a request that is no batch. The caller bounds the time.
+    pub async fn patient_connection(&self, url: &str) -> Result<Box<Connection>, CallError> {
+        self.connection(url, &Progress::default(), &|| true).await
+    }
+
+    fn take_idle(&self, url: &str) -> Option<Box<Connection>> {
+        let idle = self.idle.borrow();
+        let mut idle = idle.borrow_mut();
+        loop {
+            let position = idle.iter().position(|(_, connection)| connection.url == url)?;
+            let (since, mut connection) = idle.remove(position)?;
+            if since.elapsed() < IDLE && connection.is_quiet() {
+                return Some(connection);
             }
         }
-        pending().await
+    }
+
+    async fn connect(
+        &self,
+        url: &str,
+        progress: &Progress,
+        is_patient: &dyn Fn() -> bool,
+    ) -> Result<Box<Connection>, CallError> {
+        let pool = Rc::downgrade(&self.idle.borrow());
+        let uri: Uri = url.parse().map_err(|error| format!("invalid URL: {error}"))?;
+        let authority = match (uri.scheme_str(), uri.authority()) {
+            (Some("http" | "https" | "unix" | "unixs"), Some(authority)) => authority.as_str(),
+            _ => {
+                return Err("invalid URL: it needs a host, and the scheme http or https"
+                    .to_owned()
+                    .into());
+            }
+        };
+        let mut stream =
+            PeerStream::connect(&uri, &self.destination, raised(CONNECT_TIMEOUT)).await?;
+        stream.report_to(progress);
+        if PeerStream::needs_tls(&uri) {
+            let usual = at_distance(self.handshake_timeout.get());
+            let mut handshake = pin!(stream.with_tls(&uri));
+            let mut result = timeout(usual, &mut handshake).await;
+            if result.is_err() && is_patient() {
+                result =
+                    timeout(at_distance(OVERLOAD_PATIENCE).saturating_sub(usual), handshake).await;
+            }
+            stream = result.map_err(|_| "timeout during the TLS handshake".to_owned())??;
+        }
+        let host = authority.rsplit('@').next().unwrap_or(authority).to_owned();
+        let base_path = uri.path().trim_end_matches('/').to_owned();
+        Ok(Box::new(Connection { stream, url: url.to_owned(), host, base_path, pool }))
     }
 
     /// Records that connecting failed after this time. Behind a proxy, TLS has to wait for the
@@ -116,49 +230,64 @@ impl Pool {
             && self.dropped.get().is_none_or(|at| at.elapsed() >= self.reconnect_pause.get())
         {
             self.dropped.set(Some(Instant::now()));
-            self.clients.take();
+            self.disconnect();
         }
         self.destination.report(responder);
     }
 
     /// Drops the connections, for a caller that cannot tell whether they lead to the right node.
     pub fn disconnect(&self) {
-        self.clients.take();
-    }
-
-    pub fn post(&self, url: &str) -> awc::ClientRequest {
-        self.request(Method::POST, url)
-    }
-
-    pub fn get(&self, url: &str) -> awc::ClientRequest {
-        self.request(Method::GET, url)
-    }
-
-    /// Reconnects after a reload, so that both ends verify again. Batches in flight finish.
-    fn request(&self, method: Method, url: &str) -> awc::ClientRequest {
-        if self.generation.get().is_some() && self.generation.get() != tls_generation() {
-            self.generation.set(tls_generation());
-            self.clients.take();
-        }
-        let unix = url.strip_prefix("unix").map(|rest| format!("http{rest}"));
-        let mut clients = self.clients.borrow_mut();
-        let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
-            let (connect, handshake) = (raised(CONNECT_TIMEOUT), at_distance(OVERLOAD_PATIENCE));
-            let connections = MAX_BATCHES + MAX_LISTENERS;
-            let bounds = Bounds { connections, connect, handshake, idle: IDLE };
-            if unix.is_some() {
-                unix_client(bounds)
-            } else {
-                http_client_to(&self.destination, bounds)
-            }
-        });
-        client.request(method, unix.as_deref().unwrap_or(url))
+        self.idle.take();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
     use super::*;
+
+    #[actix_web::test]
+    async fn a_connection_is_used_again_unless_it_was_dropped_closed_or_abandoned() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/base/", listener.local_addr().unwrap());
+        // Responds with the number of the connection, and then closes it if it is asked to.
+        actix::spawn(async move {
+            for number in 1.. {
+                let (mut socket, mut buffer) = (listener.accept().await.unwrap().0, [0; 999]);
+                actix::spawn(async move {
+                    while let Ok(1..) = socket.read(&mut buffer).await {
+                        assert!(buffer.starts_with(b"GET /base/"));
+                        let response =
+                            format!("HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n{number}");
+                        socket.write_all(response.as_bytes()).await.unwrap();
+                        if buffer.starts_with(b"GET /base/close") {
+                            return;
+                        }
+                    }
+                });
+            }
+        });
+        let pool = Pool::new();
+        let get = async |connection: Box<Connection>, path| {
+            let request = connection.request("GET", path, Bytes::new());
+            connection.exchange(request, 1).await.unwrap().body
+        };
+        let next = async || pool.patient_connection(&url).await.unwrap();
+        assert_eq!([get(next().await, "/").await, get(next().await, "/").await], ["1", "1"]);
+
+        let in_use = next().await;
+        pool.disconnect();
+        assert_eq!([get(in_use, "/").await, get(next().await, "/close").await], ["1", "2"]);
+        while pool.idle.borrow().borrow_mut()[0].1.is_quiet() {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(get(next().await, "/").await, "3");
+
+        drop(next().await);
+        assert_eq!(get(next().await, "/").await, "4");
+    }
 
     #[test]
     fn connections_to_an_unidentified_server_are_kept_longer_on_a_slow_link() {

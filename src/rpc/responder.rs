@@ -1,6 +1,5 @@
 //! Whether the node that responded to a batch is the one that the batch was meant for.
 
-use actix_web::http::header::HeaderMap;
 use resolver::Responder;
 
 use super::batch::{BatchCalls, BatchReplies};
@@ -52,11 +51,11 @@ fn compare(own: Option<ClusterId>, held: Option<ClusterId>) -> Responder {
     }
 }
 
-/// Who the node is, if this is its rejection of a batch that is meant for another.
-pub fn of_rejection(headers: &HeaderMap, body: &str) -> Option<Responder> {
+/// Who the node is, if this is its rejection of a batch that is meant for another. `is_marked` says
+/// whether it has the [`WRONG_NODE_HEADER`].
+pub fn of_rejection(is_marked: bool, body: &str) -> Option<Responder> {
     let body = body.trim_end();
-    let is_wrong_node =
-        headers.contains_key(WRONG_NODE_HEADER) || body.ends_with(CHECK_DEPLOYMENTS);
+    let is_wrong_node = is_marked || body.ends_with(CHECK_DEPLOYMENTS);
     // The advice at the end does not apply if a name has led to the wrong node.
     let who = body.rsplit_once("; ").map_or(body, |(who, _)| who);
     is_wrong_node.then(|| Responder::Other(who.replace(char::is_control, "?")))
@@ -64,21 +63,17 @@ pub fn of_rejection(headers: &HeaderMap, body: &str) -> Option<Responder> {
 
 #[cfg(test)]
 mod tests {
-    use actix_web::http::header::HeaderName;
-
     use super::*;
 
     #[test]
     fn a_wrong_node_is_known_by_its_header_or_by_the_text_of_an_earlier_release() {
-        let who = |headers, body| match of_rejection(headers, body) {
+        let who = |is_marked, body| match of_rejection(is_marked, body) {
             Some(Responder::Other(who)) => Some(who),
             _ => None,
         };
-        let (mut marked, unmarked) = (HeaderMap::new(), HeaderMap::new());
-        marked.insert(HeaderName::from_static(WRONG_NODE_HEADER), 1.into());
-        assert_eq!(who(&marked, "any\u{1b} text\n").as_deref(), Some("any? text"));
-        assert_eq!(who(&unmarked, "any text\n"), None);
+        assert_eq!(who(true, "any\u{1b} text\n").as_deref(), Some("any? text"));
+        assert_eq!(who(false, "any text\n"), None);
         let earlier = "node p2 runs a2; check the acceptors of both deployment files\n";
-        assert_eq!(who(&unmarked, earlier).as_deref(), Some("node p2 runs a2"));
+        assert_eq!(who(false, earlier).as_deref(), Some("node p2 runs a2"));
     }
 }

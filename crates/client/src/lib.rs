@@ -29,6 +29,7 @@ mod endpoint;
 mod entry;
 mod error;
 mod operator;
+mod peer_stream;
 mod progress;
 mod retries;
 mod security;
@@ -53,8 +54,9 @@ pub use security::{
 pub use {
     connection::{Moment, Tenure},
     destination::Destination,
+    peer_stream::{Io, PeerStream},
     progress::Progress,
-    security::{http_client_to, keep_peer_schemes, unix_client},
+    security::{http_client_to, keep_peer_schemes},
 };
 
 /// The longest answer that is read, in bytes. One to a change shows a value of a megabyte

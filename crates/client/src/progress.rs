@@ -46,6 +46,10 @@ impl Progress {
         CURRENT.scope(self.clone(), request)
     }
 
+    pub(crate) fn attach(&self, socket: &SocketHandle) {
+        self.0.socket.replace(socket.0.clone());
+    }
+
     /// The time from which the request counts as silent: when bytes last moved, plus the time that
     /// TCP may need to send lost ones again. `None` if nothing is known.
     pub fn silent_from(&self) -> Option<Instant> {
@@ -139,7 +143,15 @@ impl WatchedSocket {
         let socket = Socket { stream, exchanged_bytes: 0, read_at: None };
         WatchedSocket(Rc::new(RefCell::new(socket)))
     }
+
+    pub fn handle(&self) -> SocketHandle {
+        SocketHandle(Rc::downgrade(&self.0))
+    }
 }
+
+/// Refers to a [`WatchedSocket`] without keeping it open. The default refers to none.
+#[derive(Default)]
+pub(crate) struct SocketHandle(Weak<RefCell<Socket>>);
 
 impl AsyncRead for WatchedSocket {
     fn poll_read(
@@ -162,7 +174,7 @@ impl AsyncWrite for WatchedSocket {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         // Most callers do not follow their requests.
-        let _ = CURRENT.try_with(|progress| progress.0.socket.replace(Rc::downgrade(&self.0)));
+        let _ = CURRENT.try_with(|progress| progress.attach(&self.handle()));
         let mut socket = self.0.borrow_mut();
         if socket.read_at.take().is_some() {
             socket.exchanged_bytes = 0;

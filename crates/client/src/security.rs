@@ -1,7 +1,6 @@
 //! The credentials of clients: one default for the process, or their own per connection.
 
 use std::env;
-use std::fmt::Debug;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -9,9 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use actix_rt::net::{ActixStream, UnixStream};
-use actix_service::{Service, fn_service};
-use actix_tls::connect::{ConnectError, ConnectInfo, Connection};
+use actix_service::fn_service;
+use actix_tls::connect::{ConnectInfo, Connection};
 use address::Address;
 use awc::http::Uri;
 use base64::Engine;
@@ -131,8 +129,7 @@ impl Credentials {
         destination: Destination,
         nearby_limit: Option<Duration>,
     ) -> awc::Client {
-        // A lookup gives up just before the attempt does, so that the error names the host.
-        let lookup_limit = nearby_limit.unwrap_or(bounds.connect).min(MAX_LOOKUP_WAIT).mul_f32(0.9);
+        let lookup_limit = lookup_limit(nearby_limit.unwrap_or(bounds.connect));
         let connect = fn_service(move |target: ConnectInfo<Uri>| {
             let destination = destination.clone();
             async move {
@@ -145,17 +142,8 @@ impl Credentials {
                 Ok(Connection::new(for_handshake(target.request()), WatchedSocket::new(socket)))
             }
         });
-        self.client_with(awc::Connector::new().connector(connect), bounds)
-    }
-
-    fn client_with<S, Io>(&self, connector: awc::Connector<S>, bounds: Bounds) -> awc::Client
-    where
-        S: Service<ConnectInfo<Uri>, Response = Connection<Uri, Io>, Error = ConnectError>
-            + Clone
-            + 'static,
-        Io: ActixStream + Debug + 'static,
-    {
-        let mut connector = connector
+        let mut connector = awc::Connector::new()
+            .connector(connect)
             .limit(bounds.connections)
             .timeout(bounds.connect)
             .handshake_timeout(bounds.handshake)
@@ -248,24 +236,18 @@ pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client 
     Credentials::default().tcp_client(bounds, destination.clone(), nearby_limit)
 }
 
+/// A lookup gives up just before the attempt to connect does, so that the error names the host.
+pub(super) fn lookup_limit(connect_limit: Duration) -> Duration {
+    connect_limit.min(MAX_LOOKUP_WAIT).mul_f32(0.9)
+}
+
 /// A URI whose host can be the server name of a TLS handshake with `target`.
-fn for_handshake(target: &Uri) -> Uri {
+pub(super) fn for_handshake(target: &Uri) -> Uri {
     let bracketed = target.host().and_then(|host| host.strip_prefix('['));
     // A zone ID is no part of a certificate.
     let address = bracketed.and_then(|host| host.split([']', '%']).next()?.parse().ok());
     let alias = address.and_then(|address| format!("https://{}", ipv6_alias(address)).parse().ok());
     alias.unwrap_or_else(|| target.clone())
-}
-
-/// As [`http_client`], but a URL's `HOST:PORT` names a Unix socket in the working directory.
-#[doc(hidden)]
-pub fn unix_client(bounds: Bounds) -> awc::Client {
-    let connect = fn_service(|target: ConnectInfo<Uri>| async move {
-        let uri = target.request().clone();
-        let socket = UnixStream::connect(uri.authority().map_or("", |it| it.as_str())).await;
-        Ok(Connection::new(uri, socket.map_err(ConnectError::Io)?))
-    });
-    Credentials::default().client_with(awc::Connector::new().connector(connect), bounds)
 }
 
 /// Uses the HTTP client's own parser, so that both agree on the host.

@@ -1,0 +1,76 @@
+//! A connection to the peer listener of another node, below HTTP.
+
+use std::io;
+use std::time::Duration;
+
+use actix_rt::net::UnixStream;
+use awc::error::ConnectError;
+use awc::http::Uri;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+
+use super::destination::Destination;
+use super::distance;
+use super::progress::{Progress, SocketHandle, WatchedSocket};
+use super::security::{Credentials, for_handshake, lookup_limit};
+
+/// A stream of bytes in both directions.
+pub trait Io: AsyncRead + AsyncWrite + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> Io for T {}
+
+/// A connection over TCP or a Unix socket, with or without TLS.
+pub struct PeerStream {
+    io: Box<dyn Io>,
+    socket: SocketHandle,
+}
+
+impl PeerStream {
+    /// Connects without TLS. An attempt ends after `nearby_limit`, unless the host is known to be
+    /// farther away. With the scheme `unix` or `unixs`, `HOST:PORT` names a socket in the working
+    /// directory.
+    pub async fn connect(
+        uri: &Uri,
+        destination: &Destination,
+        nearby_limit: Duration,
+    ) -> Result<PeerStream, ConnectError> {
+        if matches!(uri.scheme_str(), Some("unix" | "unixs")) {
+            let path = uri.authority().map_or("", |it| it.as_str());
+            let io = Box::new(UnixStream::connect(path).await.map_err(ConnectError::Io)?);
+            return Ok(PeerStream { io, socket: SocketHandle::default() });
+        }
+        let host = uri.host().unwrap_or_default();
+        let port = uri.port_u16().unwrap_or(if PeerStream::needs_tls(uri) { 443 } else { 80 });
+        let connecting = destination.connect(host, port, lookup_limit(nearby_limit));
+        let socket = distance::connect_within(nearby_limit, host, port, connecting).await?;
+        let socket = WatchedSocket::new(socket);
+        Ok(PeerStream { socket: socket.handle(), io: Box::new(socket) })
+    }
+
+    /// Whether the scheme asks for [`Self::with_tls`].
+    pub fn needs_tls(uri: &Uri) -> bool {
+        matches!(uri.scheme_str(), Some("https" | "unixs"))
+    }
+
+    /// Begins TLS, with the certificates of the process.
+    pub async fn with_tls(self, uri: &Uri) -> Result<PeerStream, ConnectError> {
+        let config = Credentials::default().tls().ok_or(ConnectError::SslIsNotSupported)?;
+        let host = for_handshake(uri).host().unwrap_or_default().to_owned();
+        let name = ServerName::try_from(host)
+            .map_err(|error| ConnectError::Io(io::Error::other(error)))?;
+        let handshake = TlsConnector::from(config).connect(name, self.io);
+        let io = Box::new(handshake.await.map_err(ConnectError::Io)?);
+        Ok(PeerStream { io, socket: self.socket })
+    }
+
+    /// Has `progress` follow this connection.
+    pub fn report_to(&self, progress: &Progress) {
+        progress.attach(&self.socket);
+    }
+
+    /// The bytes, above TLS.
+    pub fn io(&mut self) -> &mut dyn Io {
+        &mut *self.io
+    }
+}
