@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use futures::future::LocalBoxFuture;
 use prometheus::{Histogram, HistogramVec, exponential_buckets, register_histogram_vec};
 use requests::RepeatedWarning;
 use requests::context::context;
@@ -263,7 +264,7 @@ impl<D: Destination> Link<D> {
             state.due = Some(now);
         } else if state.due.is_none() {
             state.due = Some(now + LONGEST_WAIT);
-            self.later(LONGEST_WAIT, |link| link.send_batches());
+            self.later(LONGEST_WAIT, |link| link.send_gathered(&mut link.0.state.borrow_mut()));
         }
         if !may_wait || state.queue.len() >= MAX_BATCH_CALLS {
             self.send_gathered(state);
@@ -279,7 +280,12 @@ impl<D: Destination> Link<D> {
                     gather(|| link.0.state.borrow().queue.len() >= MAX_BATCH_CALLS).await;
                 }
                 link.0.state.borrow_mut().sends_soon = false;
-                link.send_batches();
+                // Usually there is one batch, which needs no task of its own.
+                let Some(first) = link.begin_batch() else { return };
+                while let Some(next) = link.begin_batch() {
+                    actix::spawn(link.exchange(next));
+                }
+                link.exchange(first).await;
             });
         }
     }
@@ -292,47 +298,54 @@ impl<D: Destination> Link<D> {
         });
     }
 
-    fn send_batches(&self) {
-        while let Some(Next { call_ids, calls, bytes, timeout, too_old }) = self.next_batch() {
-            if !too_old.is_empty() {
-                self.fail(too_old, RpcError::NotSent(TOO_OLD.into()));
+    /// Counts the next batch as in flight, if one has to go now.
+    fn begin_batch(&self) -> Option<Next<D>> {
+        while !self.0.state.borrow().queue.is_empty() {
+            let now = Instant::now();
+            let mut next = self.next_batch(now)?;
+            if !next.too_old.is_empty() {
+                self.fail(std::mem::take(&mut next.too_old), RpcError::NotSent(TOO_OLD.into()));
             }
-            if calls.is_empty() {
-                continue;
+            if !next.calls.is_empty() {
+                let mut state = self.0.state.borrow_mut();
+                state.window.begin(now);
+                state.calls_in_flight += next.calls.len();
+                return Some(next);
             }
-            self.0.state.borrow_mut().window.begin(Instant::now());
-            self.0.state.borrow_mut().calls_in_flight += call_ids.len();
-            let link = self.clone();
-            actix::spawn(async move {
-                let began = Instant::now();
-                let result = link.0.destination.exchange(calls, bytes, timeout).await;
-                let mut state = link.0.state.borrow_mut();
-                state.calls_in_flight -= call_ids.len();
-                state.window.end(result.is_ok().then(|| began.elapsed()));
-                state.window.resize(result.is_ok(), began.elapsed(), timeout);
-                if result.is_ok() {
-                    state.round_trip = began.elapsed();
-                    let took = state.round_trip;
-                    if !link.0.destination.spares_handshakes() {
-                        state.window.note_route(bytes, took);
-                    }
-                    state.meter.iter_mut().for_each(|meter| meter.note_answer(bytes, took));
-                    link.0.round_trips.iter().for_each(|all| all.observe(took.as_secs_f64()));
-                }
-                drop(state);
-                match result {
-                    Ok(replies) => link.take_in(call_ids, replies),
-                    Err(why) => link.fail(call_ids, why),
-                }
-                link.send_gathered(&mut link.0.state.borrow_mut());
-            });
         }
+        None
+    }
+
+    /// Sends a batch and ends its calls. The future is large, and a task would copy it several times.
+    fn exchange(&self, batch: Next<D>) -> LocalBoxFuture<'static, ()> {
+        let (link, Next { call_ids, calls, bytes, timeout, .. }) = (self.clone(), batch);
+        Box::pin(async move {
+            let began = Instant::now();
+            let result = link.0.destination.exchange(calls, bytes, timeout).await;
+            let (took, mut state) = (began.elapsed(), link.0.state.borrow_mut());
+            state.calls_in_flight -= call_ids.len();
+            state.window.end(result.is_ok().then_some(took));
+            state.window.resize(result.is_ok(), took, timeout);
+            if result.is_ok() {
+                state.round_trip = took;
+                if !link.0.destination.spares_handshakes() {
+                    state.window.note_route(bytes, took);
+                }
+                state.meter.iter_mut().for_each(|meter| meter.note_answer(bytes, took));
+                link.0.round_trips.iter().for_each(|all| all.observe(took.as_secs_f64()));
+            }
+            drop(state);
+            match result {
+                Ok(replies) => link.take_in(call_ids, replies),
+                Err(why) => link.fail(call_ids, why),
+            }
+            link.send_gathered(&mut link.0.state.borrow_mut());
+        })
     }
 
     /// The calls that go next, if some have to go now.
-    fn next_batch(&self) -> Option<Next<D>> {
+    fn next_batch(&self, now: Instant) -> Option<Next<D>> {
         let mut state = self.0.state.borrow_mut();
-        let now = Instant::now();
         let is_due = state.due.is_some_and(|due| due <= now);
         let is_full = state.queue.len() >= MAX_BATCH_CALLS;
         let wait = state.window.wait(now).filter(|_| is_due || is_full)?;
@@ -342,8 +355,9 @@ impl<D: Destination> Link<D> {
         if !wait.is_zero() {
             if !std::mem::replace(&mut state.awaits_window, true) {
                 self.later(wait, |link| {
-                    link.0.state.borrow_mut().awaits_window = false;
-                    link.send_batches();
+                    let mut state = link.0.state.borrow_mut();
+                    state.awaits_window = false;
+                    link.send_gathered(&mut state);
                 });
             }
             return None;

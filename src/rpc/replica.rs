@@ -1,11 +1,11 @@
 //! What a replica says to the others, over a link for each [`Lane`] to each of them:
 //! heartbeats and votes never wait behind entries, commands or snapshots.
 
-use std::collections::HashMap;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message as ActorMessage};
+use foldhash::HashMap;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use requests::context::context;
@@ -165,7 +165,7 @@ impl ReplicaLinks {
     /// The links of `replica` on `node` of `cluster`.
     pub fn new(cluster: &str, node: &str, replica: ReplicaId, chaos: Chaos) -> Self {
         let (cluster, node) = (cluster.into(), node.into());
-        ReplicaLinks { cluster, node, replica, chaos, links: HashMap::new() }
+        ReplicaLinks { cluster, node, replica, chaos, links: HashMap::default() }
     }
 
     /// The number of the link for a call. Renewals never wait behind other commands, and use one
