@@ -333,7 +333,7 @@ impl PeerClient {
         let reads_clock = self.clock.asked.get().is_none_or(|at| now - at >= clocks::INTERVAL);
         if reads_clock {
             self.clock.asked.set(Some(now));
-            request.add_header(clocks::HEADER, context().environment.unix_ms());
+            request.add_header(clocks::HEADER, &context().environment.unix_ms().to_string());
         }
         TRAFFIC.sent_bytes.inc_by(post.body.len() as u64);
         // The link may go on listening after the timeout, so this borrows nothing.

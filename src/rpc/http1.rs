@@ -5,7 +5,7 @@
 //! of HTTP's framings.
 
 use std::fmt::Display;
-use std::io::{self, Write};
+use std::io;
 use std::ops::Range;
 
 use actix_web::http::StatusCode;
@@ -37,13 +37,15 @@ impl Request {
             head.extend_from_slice(part.as_bytes());
         }
         let (length, mut request) = (body.len(), Request { head, body, closes: false });
-        request.add_header("content-length", length);
+        request.add_header("content-length", &length.to_string());
         request
     }
 
     /// The value must not contain a line break.
-    pub fn add_header(&mut self, name: &str, value: impl Display) {
-        write!(self.head, "{name}: {value}\r\n").expect("a vector takes all bytes");
+    pub fn add_header(&mut self, name: &str, value: &str) {
+        for part in [name, ": ", value, "\r\n"] {
+            self.head.extend_from_slice(part.as_bytes());
+        }
     }
 
     /// Makes it the last request on its connection.

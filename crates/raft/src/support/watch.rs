@@ -55,7 +55,12 @@ impl Waiters {
 
 impl Changes {
     fn wake_all(&self) {
-        let wakers = std::mem::take(&mut lock(&self.waiters).wakers);
+        let mut waiters = lock(&self.waiters);
+        if waiters.wakers.is_empty() {
+            return;
+        }
+        let wakers = std::mem::take(&mut waiters.wakers);
+        drop(waiters);
         wakers.into_iter().for_each(|(_, waker)| waker.wake());
     }
 }
@@ -195,6 +200,8 @@ impl Future for Changed<'_> {
         let version = changes.version.load(SeqCst);
         let is_changed = std::mem::replace(*seen, version) != version;
         if is_changed || is_closed {
+            // The sender has taken the waker, or is about to.
+            *ticket = None;
             return Poll::Ready(is_changed);
         }
         if let Some(position) = ticket.and_then(|ticket| waiters.position(ticket)) {
