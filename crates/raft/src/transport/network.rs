@@ -12,7 +12,7 @@ use openraft::raft::{AppendResult, SnapshotResponse};
 use openraft::storage::Snapshot;
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 use super::moves::Moves;
 use super::peers::{OwnPeers, RpcError};
@@ -20,7 +20,7 @@ use super::pipeline::{Follower, Pipeline};
 use super::reachability::{DISTANT, QuorumCheck};
 use super::sending::{Sender, send_snapshot};
 use super::sizing::Sizing;
-use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
+use super::thrifty::{Append, Thrifty};
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
@@ -192,25 +192,18 @@ impl Way {
         self.send_entries(rpc).await
     }
 
-    /// Sends one message. Entries that come while it waits go with the next one.
+    /// Sends one message.
     async fn send_entries(&self, rpc: AppendRequest) -> Result<AppendResponse, SendError> {
-        let thrifty = &self.network.thrifty;
-        let mut began = Instant::now();
-        let mut append = Append::new(began, self.to, &rpc);
-        // One without entries has waited in `stream_append`, if it may.
-        let has_entries = !rpc.entries.is_empty();
+        let (thrifty, began) = (&self.network.thrifty, Instant::now());
+        let append = Append::new(began, self.to, &rpc);
         let call = Call::Append(rpc);
         let bytes = call.size_bytes();
-        if has_entries && bytes < MAX_WAITING_BYTES && thrifty.may_wait(began, &append) {
-            sleep(MAX_DELAY).await;
-            began = Instant::now();
-        }
-        thrifty.note_sent(began, &mut append);
+        thrifty.note_sent(&append);
         let timeout = lock(&self.sizing).timeout(began, bytes);
         let response = self.append(call, timeout).await;
         let ended = Instant::now();
         lock(&self.sizing).note_end(began..ended, bytes, response.is_ok());
-        thrifty.note_end(ended, &append, response.as_ref().ok());
+        thrifty.note_end(ended, &append, bytes, response.as_ref().ok());
         response
     }
 
@@ -221,7 +214,7 @@ impl Way {
         limit: Duration,
     ) -> Result<AppendResponse, SendError> {
         let Network { quorum, heartbeat, thrifty, .. } = &self.network;
-        if let Some(due) = thrifty.heartbeat_due(Instant::now(), self.to) {
+        while let Some(due) = thrifty.heartbeat_due(Instant::now(), self.to) {
             sleep_until(due).await;
         }
         let timeout = *heartbeat + 2 * quorum.reachability.round_trip(self.to);

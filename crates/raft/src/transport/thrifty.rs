@@ -1,25 +1,25 @@
 //! Which followers get their entries a little later.
 //!
-//! A quorum is enough: the followers that are not needed for one get their entries in
-//! larger batches, which costs them and the leader fewer messages and fewer writes. It
-//! delays messages, each for [`MAX_DELAY`] at most. Only [`Thrifty::next_message`], which drops
-//! some, bears on safety. A follower is relied on only as long as it acknowledges what is committed,
-//! at once. One that serves clients gets its entries at once: they wait for what is
-//! committed to be applied there.
+//! A quorum is enough. A follower that is not needed for one is a spare: it rests after each small
+//! message, so that the next one has all entries that came meanwhile. That costs it and the leader
+//! fewer messages and fewer writes. Only [`Thrifty::next_message`], which drops some messages, bears
+//! on safety. A follower is relied on only as long as it acknowledges what is committed, at once. One
+//! that serves clients never rests: they wait for what is committed to be applied there.
 //!
-//! A new commit index waits as long for entries to go with, to any follower that serves no
+//! A new commit index waits up to [`MAX_DELAY`] for entries to go with, to any follower that serves no
 //! reads or watches, and to all of them while commands are queued for the next entry.
 //!
 //! Each batch of reads takes a round of heartbeats, for which a quorum is enough too. The other
-//! followers get at most one per [`MAX_DELAY`].
+//! followers get at most one per [`REST`].
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::stream::{FusedStream, StreamExt};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::machine::state::Members;
 use crate::message::AppendResponse;
@@ -29,10 +29,17 @@ use crate::support::recent::Recent;
 use crate::types::AppendRequest;
 use identity::ReplicaId;
 
-/// How long entries wait for later ones at most.
-pub const MAX_DELAY: Duration = Duration::from_millis(3);
-/// A message of this many bytes does not wait.
-pub const MAX_WAITING_BYTES: usize = 32 << 10;
+/// How long a message is delayed after its follower has become needed, at most.
+const MAX_DELAY: Duration = Duration::from_millis(3);
+/// How long a spare follower rests after a message.
+fn rest() -> Duration {
+    static R: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
+    Duration::from_millis(
+        *R.get_or_init(|| std::env::var("REST").map_or(9, |it| it.parse().unwrap())),
+    )
+}
+/// After a message of this many bytes it does not rest, because it may be catching up.
+const LARGE_BYTES: usize = 32 << 10;
 /// A follower that takes longer to answer is not relied on.
 const PROMPT: Duration = MAX_DELAY;
 /// How long a read index or a forwarded write shows that a follower serves such clients.
@@ -55,6 +62,8 @@ struct Follower {
     last_heartbeat: Option<Instant>,
     /// The index of the last entry that it acknowledged.
     acknowledged: Option<u64>,
+    /// Until when it may rest, and what was committed when that began.
+    rest: Option<(Instant, Option<u64>)>,
     /// A term, and how long it has taken in that term to acknowledge entries.
     append_times: (u64, Recent),
     /// Until when its clients wait for entries, and for the commit index.
@@ -90,7 +99,7 @@ pub struct Append {
 }
 
 impl Append {
-    /// What is to be remembered of a message.
+    /// What is to be remembered of a message that leaves now.
     pub fn new(now: Instant, to: ReplicaId, rpc: &AppendRequest) -> Append {
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let last_index = last.or(rpc.prev_log_id.as_ref().map(|id| id.index));
@@ -115,24 +124,26 @@ impl Thrifty {
         })
     }
 
-    /// Whether entries may wait: enough voters that get theirs at once answer promptly, and have
-    /// what is committed. Those are the ones that serve clients, and those with lower ids.
-    pub fn may_wait(&self, now: Instant, append: &Append) -> bool {
+    /// Until when the next entries may wait, before this is asked again. Enough voters that never
+    /// rest must answer promptly, and have what is committed. Those are the ones that serve clients,
+    /// and those with lower ids.
+    fn entries_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let is_served = |follower: &Follower| follower.needs_entries > Some(now);
-        !lock(&self.followers).get(&append.to).is_some_and(is_served)
-            && self.is_quorum_without(append.to, |id, follower| {
-                (id < append.to || is_served(follower))
-                    && follower.entries.is_prompt(now)
-                    && follower.acknowledged >= append.committed
-            })
+        let (due, committed) = lock(&self.followers).get(&to).filter(|it| !is_served(it))?.rest?;
+        let is_relied_on = |id, follower: &Follower| {
+            (id < to || is_served(follower))
+                && follower.entries.is_prompt(now)
+                && follower.acknowledged >= committed
+        };
+        (now < due && self.is_quorum_without(to, is_relied_on)).then(|| due.min(now + MAX_DELAY))
     }
 
-    /// Until when a heartbeat may wait. Followers with higher ids are relied on, because they get
-    /// their entries last, and so are the least likely to be waiting for their disk.
+    /// The same for a heartbeat. Followers with higher ids are relied on, because they get their
+    /// entries last, and so are the least likely to be waiting for their disk.
     pub fn heartbeat_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
-        let due = lock(&self.followers).get(&to)?.last_heartbeat? + MAX_DELAY;
+        let due = lock(&self.followers).get(&to)?.last_heartbeat? + rest();
         let is_relied_on = |id, follower: &Follower| id > to && follower.heartbeats.is_prompt(now);
-        (now < due && self.is_quorum_without(to, is_relied_on)).then_some(due)
+        (now < due && self.is_quorum_without(to, is_relied_on)).then(|| due.min(now + MAX_DELAY))
     }
 
     /// Whether the leader and the other followers that count are a majority.
@@ -155,7 +166,7 @@ impl Thrifty {
         lock(&self.followers).get(&id).is_some_and(|it| it.needs_commits > Some(now))
     }
 
-    /// The next message for a follower. One without entries only tells what is committed, and
+    /// The next message for a follower, once it has rested. One without entries only tells what is committed, and
     /// the entries behind it would wait for its answer. So it waits for them instead, and
     /// they go in its place: each message tells what is committed.
     ///
@@ -166,6 +177,14 @@ impl Thrifty {
         to: ReplicaId,
         messages: &mut (impl FusedStream<Item = AppendRequest> + Unpin),
     ) -> Option<AppendRequest> {
+        let mut has_rested = false;
+        while let Some(due) = self.entries_due(Instant::now(), to) {
+            sleep_until(due).await;
+            has_rested = true;
+        }
+        if has_rested && let Some(waiting) = messages.next().now_or_never() {
+            return waiting;
+        }
         let mut message = messages.next().await?;
         let now = Instant::now();
         while message.entries.is_empty()
@@ -185,17 +204,24 @@ impl Thrifty {
     }
 
     /// Entries go to their follower.
-    pub fn note_sent(&self, now: Instant, append: &mut Append) {
-        append.began = now;
-        lock(&self.followers).entry(append.to).or_default().entries.owes_since = Some(now);
+    pub fn note_sent(&self, append: &Append) {
+        lock(&self.followers).entry(append.to).or_default().entries.owes_since = Some(append.began);
     }
 
-    /// It has answered, or it has not.
-    pub fn note_end(&self, now: Instant, append: &Append, answer: Option<&AppendResponse>) {
+    /// It has answered a message of so many bytes, or it has not.
+    pub fn note_end(
+        &self,
+        now: Instant,
+        append: &Append,
+        bytes: usize,
+        answer: Option<&AppendResponse>,
+    ) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(append.to).or_default();
         let took = answer.map(|_| now.duration_since(append.began));
         follower.entries = Pace { owes_since: None, took };
+        let may_rest = matches!(answer, Some(AppendResponse::Success)) && bytes < LARGE_BYTES;
+        follower.rest = may_rest.then(|| (append.began + rest(), append.committed));
         if let (Some(AppendResponse::Success), Some(term)) = (answer, append.entries_term) {
             if follower.append_times.0 != term {
                 follower.append_times = (term, Recent::default());
@@ -290,9 +316,39 @@ mod tests {
 
     /// A follower acknowledges entries after some time.
     fn acknowledge(thrifty: &Thrifty, from: ReplicaId, took: Duration) {
-        let (now, mut entries) = (Instant::now(), append(from));
-        thrifty.note_sent(now, &mut entries);
-        thrifty.note_end(now + took, &entries, Some(&AppendResponse::Success));
+        let entries = append(from);
+        thrifty.note_sent(&entries);
+        thrifty.note_end(entries.began + took, &entries, 100, Some(&AppendResponse::Success));
+    }
+
+    /// Whether a follower rests at this time, if it has just acknowledged entries.
+    fn rests(thrifty: &Thrifty, now: Instant, id: ReplicaId) -> bool {
+        lock(&thrifty.followers).entry(id).or_default().rest = Some((now + rest(), Some(8)));
+        thrifty.entries_due(now, id).is_some()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_spare_rests_after_a_small_message_until_it_is_needed() {
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        let (vote, entries) = (Vote::new(1, 1), Vec::new());
+        let message = AppendRequest { vote, prev_log_id: None, entries, leader_commit: None };
+        // How long the next message waits after one of so many bytes.
+        let delay = async |bytes| {
+            let sent = append(3);
+            thrifty.note_end(sent.began, &sent, bytes, Some(&AppendResponse::Success));
+            thrifty.next_message(3, &mut futures::stream::iter([message.clone()]).fuse()).await;
+            sent.began.elapsed()
+        };
+        acknowledge(&thrifty, 2, MOMENT);
+        assert_eq!([delay(100).await, delay(LARGE_BYTES).await], [rest(), Duration::ZERO]);
+        thrifty.note_sent(&append(2));
+        assert_eq!(delay(100).await, MAX_DELAY, "2 has stalled");
+        acknowledge(&thrifty, 2, MOMENT);
+        let read = async {
+            tokio::time::sleep(MOMENT).await;
+            thrifty.note_reader(Instant::now(), 3);
+        };
+        assert_eq!(tokio::join!(delay(100), read).0, MAX_DELAY, "3 has begun to serve reads");
     }
 
     #[tokio::test(start_paused = true)]
@@ -326,29 +382,29 @@ mod tests {
     fn entries_for_the_last_follower_wait_while_the_others_are_prompt() {
         let now = Instant::now();
         let thrifty = thrifty(1, &[1, 2, 3]);
-        assert!(!thrifty.may_wait(now, &append(3)), "nobody has shown that it answers");
+        assert!(!rests(&thrifty, now, 3), "nobody has shown that it answers");
         acknowledge(&thrifty, 2, MOMENT);
-        assert!(thrifty.may_wait(now, &append(3)) && !thrifty.may_wait(now, &append(2)));
-        thrifty.note_sent(now, &mut append(2));
-        assert!(thrifty.may_wait(now, &append(3)));
-        assert!(!thrifty.may_wait(now + PROMPT, &append(3)), "2 owes an answer for too long");
-        thrifty.note_end(now, &append(2), None);
-        assert!(!thrifty.may_wait(now, &append(3)), "2 did not answer");
+        assert!(rests(&thrifty, now, 3) && !rests(&thrifty, now, 2));
+        thrifty.note_sent(&Append { began: now, ..append(2) });
+        assert!(rests(&thrifty, now, 3));
+        assert!(!rests(&thrifty, now + PROMPT, 3), "2 owes an answer for too long");
+        thrifty.note_end(now, &append(2), 100, None);
+        assert!(!rests(&thrifty, now, 3), "2 did not answer");
         acknowledge(&thrifty, 2, PROMPT);
-        assert!(!thrifty.may_wait(now, &append(3)), "2 is far away");
+        assert!(!rests(&thrifty, now, 3), "2 is far away");
     }
 
     #[test]
     fn a_follower_that_lacks_what_is_committed_is_not_relied_on() {
         let now = Instant::now();
         let thrifty = thrifty(1, &[1, 2, 3]);
-        thrifty.note_end(now, &append(2), Some(&AppendResponse::Conflict));
-        assert!(!thrifty.may_wait(now, &append(3)), "2 has another log");
+        thrifty.note_end(now, &append(2), 100, Some(&AppendResponse::Conflict));
+        assert!(!rests(&thrifty, now, 3), "2 has another log");
         let behind = Append { last_index: Some(7), ..append(2) };
-        thrifty.note_end(now, &behind, Some(&AppendResponse::Success));
-        assert!(!thrifty.may_wait(now, &append(3)), "2 is catching up");
+        thrifty.note_end(now, &behind, 100, Some(&AppendResponse::Success));
+        assert!(!rests(&thrifty, now, 3), "2 is catching up");
         acknowledge(&thrifty, 2, MOMENT);
-        assert!(thrifty.may_wait(now, &append(3)));
+        assert!(rests(&thrifty, now, 3));
     }
 
     #[test]
@@ -356,7 +412,7 @@ mod tests {
         let now = Instant::now();
         let thrifty = thrifty(3, &[1, 2, 3, 4, 5]);
         [1, 2, 4, 5].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
-        let waiting = [1, 2, 4, 5].into_iter().filter(|id| thrifty.may_wait(now, &append(*id)));
+        let waiting = [1, 2, 4, 5].into_iter().filter(|id| rests(&thrifty, now, *id));
         assert_eq!(waiting.collect::<Vec<_>>(), [4, 5]);
     }
 
@@ -366,12 +422,12 @@ mod tests {
         let thrifty = thrifty(1, &[1, 2, 3]);
         acknowledge(&thrifty, 2, MOMENT);
         thrifty.note_reader(now, 3);
-        assert!(!thrifty.may_wait(now, &append(3)));
-        assert!(thrifty.may_wait(now + SERVES_LATELY, &append(3)));
+        assert!(!rests(&thrifty, now, 3));
+        assert!(rests(&thrifty, now + SERVES_LATELY, 3));
         thrifty.note_watcher(now, 3);
         thrifty.note_reader(now, 3);
-        assert!(!thrifty.may_wait(now + SERVES_LATELY, &append(3)));
-        assert!(thrifty.may_wait(now + WATCHES_LATELY, &append(3)));
+        assert!(!rests(&thrifty, now + SERVES_LATELY, 3));
+        assert!(rests(&thrifty, now + WATCHES_LATELY, 3));
     }
 
     #[test]
@@ -380,7 +436,7 @@ mod tests {
         let thrifty = thrifty(1, &[1, 2, 3]);
         [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
         thrifty.note_writer(now, 3);
-        assert!(thrifty.may_wait(now, &append(2)) && !thrifty.may_wait(now, &append(3)));
+        assert!(rests(&thrifty, now, 2) && !rests(&thrifty, now, 3));
     }
 
     #[test]
@@ -391,9 +447,9 @@ mod tests {
             thrifty.note_heartbeat_sent(now, id);
             thrifty.note_heartbeat_end(now + MOMENT, id, true);
         }
-        assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), Some(now + MAX_DELAY));
+        assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), Some(now + MOMENT + MAX_DELAY));
         assert_eq!(thrifty.heartbeat_due(now + MOMENT, 3), None);
-        assert_eq!(thrifty.heartbeat_due(now + MAX_DELAY, 2), None);
+        assert_eq!(thrifty.heartbeat_due(now + rest(), 2), None);
         thrifty.note_heartbeat_sent(now + MOMENT, 3);
         thrifty.note_heartbeat_end(now + MOMENT, 3, false);
         assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), None, "3 did not answer");
