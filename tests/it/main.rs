@@ -1,72 +1,21 @@
 //! The product as its users meet it: real processes over real sockets.
+//!
+//! `bin/campaign` selects tests by the name of their module, and so do `support/directory.rs` and
+//! `support/threads.rs`. Check those three before you name or rename a module.
 
 #[macro_use]
 mod support;
 
-mod abandoned;
-mod addresses;
-mod applications;
-mod backup;
-mod bench;
-mod bulk;
-mod chaos;
-mod chart;
-mod client;
-mod collection;
-mod command_line;
-mod damage;
-mod demo;
-mod deploy;
-mod disks;
-mod etcd_command;
-mod etcd_data;
-mod etcd_parity;
-mod etcd_v2;
-mod exactly_once;
-mod example;
-mod failover;
-mod faults;
-mod full_memory;
-mod grpc;
-mod hostile_clients;
-mod hostile_peers;
-mod hot_key;
-mod identity;
-mod laboratory;
-mod leader_loss;
-mod leaderless_coordination;
-mod link;
-mod malformed;
-mod membership;
-mod memory;
+mod api;
+mod cluster;
+mod consistency;
+mod deployment;
+mod etcd;
+mod guides;
+mod limits;
 mod monitoring;
-mod names;
-mod node;
-mod original_steps;
-mod package;
-mod perseus;
-mod raftkvd;
-mod raw_conditions;
-mod recover;
-mod redis;
-mod redis_pipelines;
-mod reference;
+mod recovery;
 mod releases;
-mod remote;
-mod replica_api;
-mod replica_tree;
-mod scrub;
 mod security;
-mod self_repair;
-mod slow_listing;
-mod snapshot_catch_up;
-mod suite;
-mod ten_nodes;
-mod threads;
-mod tutorial;
-mod two_clusters;
-mod undo;
-mod upgrade;
-mod v3_commands;
-mod v3_faults;
-mod v3_store;
+mod storage;
+mod tools;

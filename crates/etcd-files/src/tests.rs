@@ -1,4 +1,4 @@
-//! Files that this crate writes, or that are built here. `tests/it/etcd_data` has etcd's own.
+//! Files that this crate writes, or that are built here. `tests/it/etcd/data` has etcd's own.
 
 use std::fs;
 use std::io::{self, ErrorKind};

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 
-use crate::chaos::matrix::Matrix;
+use crate::consistency::chaos::matrix::Matrix;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
     Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request, require,

@@ -16,7 +16,7 @@ const ON_DISK: [&str; 2] = ["disks::", "damage::"];
 pub fn directory() -> TempDir {
     let test = std::thread::current();
     let wants_disk = std::env::var_os("CAMPAIGN").is_some()
-        || ON_DISK.iter().any(|module| test.name().is_some_and(|name| name.starts_with(module)));
+        || ON_DISK.iter().any(|module| test.name().is_some_and(|name| name.contains(module)));
     if wants_disk { on_disk() } else { memory_directory() }
 }
 

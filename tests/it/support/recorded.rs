@@ -9,7 +9,7 @@ use super::{Answer, form_request, request};
 /// Asks all that was recorded, of the servers in turn, and panics when one of
 /// them answers differently. Nothing else may write meanwhile.
 pub fn assert_answers_as_recorded(urls: &[String], order: IndexOrder) {
-    let recording = include_str!("../etcd_v2_recorded.jsonl");
+    let recording = include_str!("etcd_v2_recorded.jsonl");
     let mut count = 0;
     let mut shift = None;
     let mut newest = 0;

@@ -1,0 +1,12 @@
+//! Nodes start, find each other, elect leaders, and are added, replaced and upgraded.
+
+mod addresses;
+mod failover;
+mod identity;
+mod leader_loss;
+mod link;
+mod membership;
+mod names;
+mod node;
+mod snapshot_catch_up;
+mod upgrade;

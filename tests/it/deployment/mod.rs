@@ -1,0 +1,6 @@
+//! The chart, the package and the tools that deploy a cluster.
+
+mod chart;
+mod deploy;
+mod package;
+mod remote;

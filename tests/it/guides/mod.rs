@@ -1,0 +1,8 @@
+//! The demo and the manual's first steps work as they are printed.
+
+mod demo;
+mod example;
+mod original_steps;
+mod raftkvd;
+mod ten_nodes;
+mod tutorial;

@@ -1,0 +1,120 @@
+//! The way out of a full memory.
+
+use etcd_proto::LeaseRevokeRequest;
+use futures::future::join_all;
+use rand::SeedableRng;
+use rand::rngs::SmallRng;
+use rand::seq::SliceRandom;
+
+use super::*;
+
+const LIMIT_KIB: u64 = 56 << 10;
+const BATCH_KEYS: usize = 128;
+const CONCURRENT_BATCHES: usize = 8;
+
+fn job(number: usize) -> String {
+    format!("/jobs/{number:09}")
+}
+
+fn is_shortage(error: &Status) -> bool {
+    error.message().contains("space exceeded")
+}
+
+/// Adds short keys until that is rejected. Returns a bound on their numbers.
+async fn fill(client: &Client) -> usize {
+    for first in (0..).step_by(BATCH_KEYS * CONCURRENT_BATCHES) {
+        let end = first + BATCH_KEYS * CONCURRENT_BATCHES;
+        let batches = (first..end).step_by(BATCH_KEYS).map(|first| {
+            transact(
+                client,
+                (first..first + BATCH_KEYS).map(|it| Request::RequestPut(put_of(job(it)))),
+            )
+        });
+        if let Some(error) = join_all(batches).await.into_iter().find_map(Result::err) {
+            assert!(is_shortage(&error), "{error}");
+            return end;
+        }
+    }
+    unreachable!("the numbers do not end")
+}
+
+fn compact_all(cluster: &Cluster) {
+    let mut command = Command::new(program("gryadkactl"));
+    let output = command.args(["v3", "compact", "all", "--endpoints", &cluster.url(0)]).output();
+    assert!(output.unwrap().status.success());
+}
+
+#[tokio::test]
+async fn a_full_member_survives_deletes_by_name_in_random_order_and_restarts() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, LIMIT_KIB, None);
+    let client = connect(&cluster).await;
+    let mut numbers = Vec::from_iter(0..fill(&client).await);
+    numbers.shuffle(&mut SmallRng::seed_from_u64(1));
+    let delete = async |numbers: &[usize]| {
+        let by_name =
+            |it: &usize| DeleteRangeRequest { key: job(*it).into(), ..Default::default() };
+        transact(&client, numbers.iter().map(by_name).map(Request::RequestDeleteRange)).await
+    };
+    for part in numbers.chunks(BATCH_KEYS * CONCURRENT_BATCHES) {
+        let attempt = async || join_all(part.chunks(BATCH_KEYS).map(&delete)).await;
+        while let Some(error) = attempt().await.into_iter().find_map(Result::err) {
+            assert!(is_shortage(&error), "{error}");
+            compact_all(&cluster);
+        }
+    }
+    assert_never_exceeded(&mut cluster, LIMIT_KIB);
+
+    cluster.kill(0);
+    cluster.launch(0);
+    cluster.wait_ready(0);
+    compact_all(&cluster);
+    assert_never_exceeded(&mut cluster, LIMIT_KIB);
+    wait_until("the memory has room", || memory(&cluster, 0)["isLow"] == false);
+}
+
+#[tokio::test]
+async fn deletes_wait_for_a_compaction_at_the_last_stage_but_a_lock_is_released() {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    let client = connect(&cluster).await;
+    let lease = client.call(LeaseGrantRequest { id: 0, ttl: 600 }).await.unwrap().id;
+    for key in ["lock", "second lock"] {
+        client.call(PutRequest { lease, ..put_of(key) }).await.unwrap();
+    }
+    for _ in 0..100 {
+        transact(&client, (0..BATCH_KEYS).map(|it| Request::RequestPut(put_of(job(it)))))
+            .await
+            .unwrap();
+    }
+    set_limit(&mut cluster, 0, 1024);
+    wait_until("the warning names the history", || {
+        status(&cluster).contains("growing most: history; ")
+    });
+
+    let delete =
+        |key: String| client.call(DeleteRangeRequest { key: key.into(), ..Default::default() });
+    assert!(is_shortage(&delete(job(0)).await.unwrap_err()));
+    assert_eq!(delete("lock".into()).await.unwrap().deleted, 1);
+    client.call(LeaseRevokeRequest { id: lease }).await.unwrap();
+    compact_all(&cluster);
+    let began = Instant::now();
+    while let Err(error) = delete(job(0)).await {
+        assert!(began.elapsed() < TIMEOUT, "{error}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[test]
+fn deleting_missing_redis_keys_takes_no_memory_of_a_full_acceptor() {
+    let mut cluster = start(Protocol::Caspaxos, 1, AMPLE_KIB, None);
+    let url = format!("redis://{}:{REDIS_PORT}", cluster.address);
+    let mut connection = crate::api::redis::open(&::redis::Client::open(url).unwrap());
+    set_limit(&mut cluster, 0, 1024);
+    for number in 0..100 {
+        assert_eq!(::redis::cmd("DEL").arg(job(number)).query::<u64>(&mut connection).unwrap(), 0);
+    }
+    set_limit(&mut cluster, 0, AMPLE_KIB);
+    wait_until("it has room", || put(&format!("{}/k", cluster.url(0)), b"v").status == 204);
+    let history = r#"gryadka_room_history_bytes{limit="memory"}"#;
+    assert!(metric(&cluster, history) < 2000.0, "the deletes have left registers");
+}
