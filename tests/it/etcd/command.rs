@@ -1,16 +1,14 @@
 //! `gryadka-etcd`, operated with etcd's own tools.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use gryadka::perseus::cluster::ends_with_stdin;
 use gryadka::tls::{Authority, Holder};
 
-use crate::support::{
-    Process, own_address, program, request, require, start, wait_for_end, wait_until,
-};
+use crate::etcd::site::Site;
+use crate::support::{own_address, program, request, require, start, wait_for_end, wait_until};
 
 /// Runs the unit's command as systemd would.
 const SYSTEM: &str = r#"
@@ -73,38 +71,23 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     assert_eq!(seen, expected, "{log}");
 }
 
-/// Members 1 and 2 on one host. Clients and peers have different CAs, and no certificate names a
-/// member.
-struct Site<'a> {
-    dir: &'a Path,
-    host: String,
-}
+/// Clients and peers have different CAs, and no certificate names a member.
+const TLS_FLAGS: &str = "--name=m/# --data-dir=# --heartbeat-interval=500 --election-timeout=5000 \
+    --listen-client-urls=https://HOST:1#379,https://HOST:1#378 \
+    --advertise-client-urls=https://HOST:1#379 \
+    --listen-peer-urls=https://HOST:1#380 \
+    --initial-advertise-peer-urls=https://HOST:1#380 \
+    --listen-metrics-urls=http://HOST:1#381 \
+    --cert-file=server.pem --key-file=server.key --trusted-ca-file=ca.pem \
+    --peer-cert-file=peer.pem --peer-key-file=peer.key --peer-trusted-ca-file=peer-ca.pem";
 
-impl Site<'_> {
+impl Site {
     fn issue(&self, ca: &str, file: &str) {
-        let at = |name: String| self.dir.join(name);
+        let at = |name: String| self.path(&name);
         let holder = Holder::Node { name: "host", hosts: std::slice::from_ref(&self.host) };
         let files = (&*at(format!("{file}.pem")), &*at(format!("{file}.key")));
         let authority = Authority::open(&at(format!("{ca}.pem"))).unwrap();
         authority.issue(&holder, Duration::from_hours(2400), files).unwrap();
-    }
-
-    fn start(&self, number: u8, more: &str) -> Process {
-        let host = &self.host;
-        let flags = format!(
-            "--name=m/{number} --data-dir={number} --heartbeat-interval=500 --election-timeout=5000 \
-             --listen-client-urls=https://{host}:1{number}379,https://{host}:1{number}378 \
-             --advertise-client-urls=https://{host}:1{number}379 \
-             --listen-peer-urls=https://{host}:1{number}380 \
-             --initial-advertise-peer-urls=https://{host}:1{number}380 \
-             --listen-metrics-urls=http://{host}:1{number}381 \
-             --cert-file=server.pem --key-file=server.key --trusted-ca-file=ca.pem \
-             --peer-cert-file=peer.pem --peer-key-file=peer.key --peer-trusted-ca-file=peer-ca.pem \
-             {more}"
-        );
-        let mut command = ends_with_stdin(program("gryadka-etcd"));
-        command.args(flags.split_whitespace()).current_dir(self.dir);
-        start(command, &self.dir.join(format!("{number}.log")))
     }
 
     /// The output of a tool, once it succeeds.
@@ -120,18 +103,18 @@ impl Site<'_> {
     fn try_run(&self, line: &str) -> Option<String> {
         let (tool, rest) = line.split_once(' ').unwrap();
         let mut command = Command::new(require(tool));
-        command.args(rest.split_whitespace()).current_dir(self.dir).env("NO_PROXY", "*");
+        command.args(rest.split_whitespace()).current_dir(&self.dir).env("NO_PROXY", "*");
         let output = command.env("no_proxy", "*").output().unwrap();
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
     }
 
-    fn etcdctl(&self, port: u16, rest: &str) -> String {
+    fn tls_ctl(&self, port: u16, rest: &str) -> String {
         let tls = "--cacert ca.pem --cert server.pem --key server.key --command-timeout 60s";
         self.run(&format!("etcdctl --endpoints https://{}:{port} {tls} {rest}", self.host))
     }
 
     /// The status of a GET at member 1; `None` if the handshake fails.
-    fn status(&self, certificate: Option<&str>, path: &str) -> Option<String> {
+    fn tls_status(&self, certificate: Option<&str>, path: &str) -> Option<String> {
         let own = certificate.map(|it| format!("--cert {it}.pem --key {it}.key"));
         let (own, url) = (own.unwrap_or_default(), format!("https://{}:11378{path}", self.host));
         self.try_run(&format!("curl -s -o /dev/null -w %{{http_code}} --cacert ca.pem {own} {url}"))
@@ -140,18 +123,17 @@ impl Site<'_> {
 
 #[test]
 fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_on_alone() {
-    let dir = crate::support::directory();
-    let site = Site { dir: dir.path(), host: own_address() };
+    let site = Site::with_flags(own_address(), TLS_FLAGS);
     let host = &site.host;
     site.issue("ca", "server");
     site.issue("peer-ca", "peer");
     let mut first = site.start(1, "");
-    site.etcdctl(11379, "put color green");
+    site.tls_ctl(11379, "put color green");
 
     for (path, status) in
         [("/version", "200"), ("/v2/members", "200"), ("/v2/keys/", "404"), ("/color", "404")]
     {
-        assert_eq!(site.status(Some("server"), path).as_deref(), Some(status), "{path}");
+        assert_eq!(site.tls_status(Some("server"), path).as_deref(), Some(status), "{path}");
     }
     for (method, path, status) in
         [("GET", "/metrics", 200), ("GET", "/v2/admin/backup", 404), ("POST", "/v3/kv/range", 404)]
@@ -161,7 +143,7 @@ fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_
     }
     for (certificate, cause) in [(None, "no certificate"), (Some("peer"), "its certificate")] {
         wait_until(cause, || {
-            assert_eq!(site.status(certificate, "/version"), None);
+            assert_eq!(site.tls_status(certificate, "/version"), None);
             first
                 .log()
                 .lines()
@@ -170,21 +152,21 @@ fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_
     }
 
     let cluster = format!("m/1=https://{host}:11380,m/2=https://{host}:12380");
-    site.etcdctl(11379, &format!("member add m/2 --learner --peer-urls https://{host}:12380"));
+    site.tls_ctl(11379, &format!("member add m/2 --learner --peer-urls https://{host}:12380"));
     let joining = format!("--initial-cluster={cluster} --initial-cluster-state=existing");
     let mut second = site.start(2, &joining);
     let read = "get color --print-value-only --consistency s";
-    wait_until("the new member has the key", || site.etcdctl(12379, read) == "green\n");
-    assert!(site.etcdctl(11379, "member list").contains(", m/2, "));
+    wait_until("the new member has the key", || site.tls_ctl(12379, read) == "green\n");
+    assert!(site.tls_ctl(11379, "member list").contains(", m/2, "));
 
     // After a reset it is rejected. Once it is added again, no second reset is needed.
     let id_of_second = || {
-        let list = site.etcdctl(11379, "member list");
+        let list = site.tls_ctl(11379, "member list");
         let line = list.lines().find(|line| line.contains(", m/2, ")).unwrap();
         line.split_once(',').unwrap().0.to_owned()
     };
     second.kill();
-    fs::remove_dir_all(site.dir.join("2/member")).unwrap();
+    fs::remove_dir_all(site.path("2/member")).unwrap();
     let mut second = site.start(2, &joining);
     assert_eq!(wait_for_end(&mut second).code(), Some(1), "{}", second.log());
     let remove = format!("member remove {}", id_of_second());
@@ -192,32 +174,32 @@ fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_
     assert!(second.log().contains(&format!(
         "restore its newest data, start it with --self-repair, or replace it: `etcdctl {remove}`"
     )));
-    site.etcdctl(11379, &remove);
-    site.etcdctl(11379, &format!("member add m/2 --learner --peer-urls https://{host}:12380"));
+    site.tls_ctl(11379, &remove);
+    site.tls_ctl(11379, &format!("member add m/2 --learner --peer-urls https://{host}:12380"));
     let mut second = site.start(2, &joining);
-    wait_until("it has joined again", || site.etcdctl(11379, "member list").contains(", m/2, "));
-    site.etcdctl(12379, "put color blue");
+    wait_until("it has joined again", || site.tls_ctl(11379, "member list").contains(", m/2, "));
+    site.tls_ctl(12379, "put color blue");
 
     // It moves while it is down, and starts without `initial-*` settings for its new address.
     second.kill();
     let moved = format!("https://{host}:12382");
-    site.etcdctl(11379, &format!("member update {} --peer-urls {moved}", id_of_second()));
+    site.tls_ctl(11379, &format!("member update {} --peer-urls {moved}", id_of_second()));
     for color in ["red", "green"] {
-        site.etcdctl(11379, &format!("put color {color}"));
+        site.tls_ctl(11379, &format!("put color {color}"));
         second.kill();
         second = site.start(2, &format!("{joining} --listen-peer-urls={moved}"));
-        wait_until("it has caught up", || site.etcdctl(12379, read).trim() == color);
+        wait_until("it has caught up", || site.tls_ctl(12379, read).trim() == color);
     }
 
     // The new CA's clients are admitted, and trust the server, without a signal.
-    ["ca.pem", "ca.key"].iter().for_each(|file| fs::remove_file(site.dir.join(file)).unwrap());
+    ["ca.pem", "ca.key"].iter().for_each(|file| fs::remove_file(site.path(file)).unwrap());
     site.issue("ca", "server");
-    wait_until("the reload", || site.status(Some("server"), "/version").is_some());
+    wait_until("the reload", || site.tls_status(Some("server"), "/version").is_some());
 
     first.kill();
     second.kill();
     let _first = site.start(1, "--force-new-cluster --initial-cluster=ignored");
-    site.etcdctl(11379, "put other value");
-    assert_eq!(site.etcdctl(11379, read), "green\n");
-    assert_eq!(site.etcdctl(11379, "member list").lines().count(), 1);
+    site.tls_ctl(11379, "put other value");
+    assert_eq!(site.tls_ctl(11379, read), "green\n");
+    assert_eq!(site.tls_ctl(11379, "member list").lines().count(), 1);
 }

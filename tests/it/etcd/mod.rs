@@ -3,3 +3,4 @@
 mod command;
 mod data;
 mod parity;
+mod site;

@@ -1,6 +1,7 @@
 //! Clusters that switch under faults. No member is started twice for that.
 
-use super::site::{ETCD, GRYADKA, Site};
+use super::servers::{ETCD, GRYADKA};
+use crate::etcd::site::Site;
 use crate::support::{request, wait_for_end, wait_until};
 
 fn add_learner(site: &Site) -> String {
@@ -12,8 +13,8 @@ fn add_learner(site: &Site) -> String {
 
 #[test]
 fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
-    let site = Site::new(3);
-    let mut etcds = [1, 2, 3].map(|number| site.start(ETCD, number, ""));
+    let site = Site::of(3);
+    let mut etcds = [1, 2, 3].map(|number| site.start_as(ETCD, number, ""));
     site.wait_for(1);
     site.ctl(1, "put a early");
     // etcd 3.4 stores a different hash on each member.
@@ -29,7 +30,7 @@ fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
     // As with kubeadm, whose members' flags list only the earlier ones.
     let start = |number, more: &str| {
         let cluster = format!("--initial-cluster=m{number}={}", site.peer(number));
-        site.start(GRYADKA, number, &format!("{cluster} {more}"))
+        site.start_as(GRYADKA, number, &format!("{cluster} {more}"))
     };
     let probes = site.url(5);
     let mut first = start(1, &format!("--listen-metrics-urls={probes}"));
@@ -60,14 +61,14 @@ fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
     site.ctl(3, "put a last");
     wait_until("the watch goes on", || watch.log().contains("last"));
 
-    let _fourth = site.start(GRYADKA, 4, &joining);
+    let _fourth = site.start_as(GRYADKA, 4, &joining);
     let read = || site.try_ctl(4, "get a --consistency=s", b"");
     wait_until("the converted keys on the learner", || read().is_ok_and(|it| it == "a\nlast\n"));
 }
 
 #[test]
 fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier_one() {
-    let site = Site::new(3);
+    let site = Site::of(3);
     // Nothing listens at the first URL of each member.
     let urls = |number| [format!("{}0", site.url(number).trim_end_matches('9')), site.peer(number)];
     let listed = (1..=3).flat_map(|number| urls(number).map(|url| format!("m{number}={url}")));
@@ -75,7 +76,7 @@ fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier
     let start = |number| {
         let own = urls(number).join(",");
         let flags = format!("--initial-cluster={cluster} --initial-advertise-peer-urls={own}");
-        site.start(GRYADKA, number, &flags)
+        site.start_as(GRYADKA, number, &flags)
     };
     let mut members = vec![start(1), start(2)];
     site.wait_for(1);
@@ -85,18 +86,18 @@ fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier
     assert_eq!(site.ctl(3, "get a"), "a\n1\n");
 
     members[0].kill();
-    assert!(site.shell("rm -r 1"));
+    site.shell("rm -r 1").unwrap();
     let mut emptied = start(1);
     assert_eq!(wait_for_end(&mut emptied).code(), Some(1));
     assert!(emptied.log().contains("its data is gone"), "{}", emptied.log());
 
     members[1].kill();
-    assert!(site.shell("rm -r 2"));
+    site.shell("rm -r 2").unwrap();
     let emptied = [1, 2].map(start);
     wait_until("both wait", || emptied.iter().all(|it| it.log().contains("its data is gone")));
     assert!(!site.path("1/member/snap").exists(), "it has promised nothing");
     members[2].kill();
-    assert!(site.shell("rm -r 3"));
+    site.shell("rm -r 3").unwrap();
     members[2] = start(3);
     site.wait_for(1);
     assert_eq!(site.ctl(1, "get a"), "");
@@ -104,21 +105,21 @@ fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier
 
 #[test]
 fn a_member_whose_data_contradicts_the_others_is_found_beforehand_and_left_out() {
-    let site = Site::new(3);
-    let mut etcds = [1, 2, 3].map(|number| site.start(ETCD, number, ""));
+    let site = Site::of(3);
+    let mut etcds = [1, 2, 3].map(|number| site.start_as(ETCD, number, ""));
     site.wait_for(1);
     site.ctl(1, "put a precious");
     site.wait_for(3);
     site.stop(&mut etcds[2]);
-    assert!(site.shell("LC_ALL=C sed -i s/precious/previous/g 3/member/snap/db"));
+    site.shell("LC_ALL=C sed -i s/precious/previous/g 3/member/snap/db").unwrap();
     etcds[2] = site.serve(ETCD, 3, "");
     assert!(site.offline(3, "--check", "", 1).contains("etcd's data differs"));
     etcds.iter_mut().for_each(|etcd| etcd.kill());
 
     // Two members that disagree cannot tell which of them is right.
-    let (mut third, first) = (site.start(GRYADKA, 3, ""), site.start(GRYADKA, 1, ""));
+    let (mut third, first) = (site.start_as(GRYADKA, 3, ""), site.start_as(GRYADKA, 1, ""));
     wait_until("both wait", || [&first, &third].iter().all(|it| it.log().contains("data differs")));
-    let _second = site.start(GRYADKA, 2, "");
+    let _second = site.start_as(GRYADKA, 2, "");
     assert_eq!(wait_for_end(&mut third).code(), Some(1), "{}", third.log());
     site.wait_for(1);
     assert_eq!(site.ctl(1, "get a"), "a\nprecious\n");
@@ -126,11 +127,11 @@ fn a_member_whose_data_contradicts_the_others_is_found_beforehand_and_left_out()
 
 #[test]
 fn a_watch_outlasts_a_leader_that_stops_and_finds_no_successor() {
-    let site = Site::new(3);
-    let mut members = [1, 2, 3].map(|number| site.start(GRYADKA, number, ""));
+    let site = Site::of(3);
+    let mut members = [1, 2, 3].map(|number| site.start_as(GRYADKA, number, ""));
     (1..=3).for_each(|number| site.wait_for(number));
     let leads = |number: &u8| {
-        let status = site.call(*number, "maintenance/status", "{}");
+        let status = site.call_once(*number, "maintenance/status", "{}");
         status["leader"] == status["header"]["member_id"]
     };
     members.swap(0, usize::from((1..=3).find(leads).unwrap_or(1) - 1));
@@ -141,7 +142,7 @@ fn a_watch_outlasts_a_leader_that_stops_and_finds_no_successor() {
     let watch = site.watch("a");
     wait_for_end(&mut members[0]);
     members.iter_mut().for_each(|member| member.kill());
-    let _members = [1, 2, 3].map(|number| site.start(GRYADKA, number, ""));
+    let _members = [1, 2, 3].map(|number| site.start_as(GRYADKA, number, ""));
     site.wait_for(1);
     site.ctl(1, "put a later");
     wait_until("the watch goes on", || watch.log().contains("later"));

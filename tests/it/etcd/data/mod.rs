@@ -5,12 +5,13 @@
 mod cluster;
 mod kills;
 mod leftovers;
-mod site;
+mod servers;
 mod way_back;
 
 use std::fs;
 
-use self::site::{ETCD, GRYADKA, Site};
+use self::servers::{ETCD, GRYADKA};
+use crate::etcd::site::Site;
 use crate::support::request;
 
 /// History with a compaction at a deletion, a large value, leases and users. It ends with
@@ -42,7 +43,7 @@ fn fill(site: &Site) {
 
 #[test]
 fn history_leases_and_users_survive_the_way_from_etcd_and_back() {
-    let site = Site::new(1);
+    let site = Site::of(1);
     let mut etcd = site.serve(ETCD, 1, "--snapshot-count=10");
     fill(&site);
     let before = site.contents(1, 5);
@@ -113,11 +114,11 @@ fn history_leases_and_users_survive_the_way_from_etcd_and_back() {
 
 #[test]
 fn the_log_of_a_killed_etcd_is_replayed_as_etcd_replays_it() {
-    let site = Site::new(1);
+    let site = Site::of(1);
     let mut etcd = site.serve(ETCD, 1, "");
     site.ctl(1, "put early 1");
     site.stop(&mut etcd);
-    assert!(site.shell("cp 1/member/snap/db early.db"));
+    site.shell("cp 1/member/snap/db early.db").unwrap();
     let mut etcd = site.serve(ETCD, 1, "");
     fill(&site);
     for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
@@ -131,7 +132,7 @@ fn the_log_of_a_killed_etcd_is_replayed_as_etcd_replays_it() {
     site.ctl(1, "auth enable");
     etcd.kill();
     // As if it had committed nothing to its database since.
-    assert!(site.shell("cp early.db 1/member/snap/db"));
+    site.shell("cp early.db 1/member/snap/db").unwrap();
     site.offline(1, "--check", "", 0);
     let _server = site.serve(GRYADKA, 1, "");
     assert_eq!(site.ctl(1, "--user app:secret get a"), "a\nallowed\n");
@@ -147,8 +148,8 @@ fn directories_of_etcd_3_6_and_3_7_convert_to_what_etcd_serves() {
     let archives = Vec::from_iter(archives.filter(|it| it.ends_with(".tar.xz")));
     assert_eq!(archives.len(), 4);
     for archive in archives {
-        let site = Site::new(1);
-        assert!(site.shell(&format!("tar -xJf {archive}; mv data 1")));
+        let site = Site::of(1);
+        site.shell(&format!("tar -xJf {archive}; mv data 1")).unwrap();
         let expected = fs::read(site.path("expected.json")).unwrap();
         let expected: serde_json::Value = serde_json::from_slice(&expected).unwrap();
         site.offline(1, "--check", "", 0);
@@ -158,7 +159,7 @@ fn directories_of_etcd_3_6_and_3_7_convert_to_what_etcd_serves() {
             (&revision.to_string().into(), &keys),
             (&expected["revision"], &expected["kvs"])
         );
-        let leases = site.call(1, "lease/leases", "{}")["leases"].take();
+        let leases = site.call_once(1, "lease/leases", "{}")["leases"].take();
         let ids = Vec::from_iter(leases.as_array().unwrap().iter().map(|it| it["ID"].clone()));
         assert_eq!(&ids, expected["leases"].as_array().unwrap(), "{archive}");
     }
@@ -166,7 +167,7 @@ fn directories_of_etcd_3_6_and_3_7_convert_to_what_etcd_serves() {
 
 #[test]
 fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
-    let site = Site::new(1);
+    let site = Site::of(1);
     assert!(site.offline(1, "--check", "", 1).contains("holds no data of etcd"));
     assert!(!site.path("1").exists());
     let mut etcd = site.serve(ETCD, 1, "");
@@ -179,7 +180,7 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
     }
 
     let weak = "openssl req -x509 -newkey rsa:1024 -nodes -keyout ca.key -out ca.pem -subj /CN=ca";
-    assert!(site.shell(weak));
+    site.shell(weak).unwrap();
     let tls = "--auto-tls --trusted-ca-file=ca.pem --listen-client-urls=";
     let tls = &format!("{tls}{}", site.url(1).replace("http", "https"));
     assert!(site.offline(1, "--check", tls, 1).contains("1 of 1 CAs"));
@@ -214,7 +215,7 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
 #[test]
 fn values_are_converted_up_to_the_highest_limit_on_requests() {
     for (bytes, is_converted) in [(9_000_000, true), (10_500_000, false)] {
-        let site = Site::new(1);
+        let site = Site::of(1);
         let mut etcd = site.serve(ETCD, 1, "--max-request-bytes=12000000");
         // etcdctl sends no more than 2 MiB.
         let large = format!(r#"{{"key":"bGFyZ2U=","value":"{}"}}"#, "eHh4".repeat(bytes / 3));
@@ -233,7 +234,7 @@ fn values_are_converted_up_to_the_highest_limit_on_requests() {
 
 #[test]
 fn the_first_write_after_a_conversion_is_undone_by_time() {
-    let site = Site::new(1);
+    let site = Site::of(1);
     let mut etcd = site.serve(ETCD, 1, "");
     site.ctl(1, "put color green");
     site.stop(&mut etcd);
@@ -241,7 +242,7 @@ fn the_first_write_after_a_conversion_is_undone_by_time() {
     let options = format!("--endpoints {} --timeout 2m", site.url(1));
     let tool = crate::support::program("gryadkactl");
     let read = format!("'{}' v3 get color --rev '0s ago' {options}", tool.display());
-    crate::support::wait_until("times have begun", || site.shell(&read));
+    crate::support::wait_until("times have begun", || site.shell(&read).is_ok());
     let time = humantime::format_rfc3339_millis(std::time::SystemTime::now());
     site.ctl(1, "del color");
     site.tool(&format!("gryadkactl v3 revert --prefix color --to {time} --yes {options}"), 0);

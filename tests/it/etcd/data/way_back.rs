@@ -1,13 +1,14 @@
 //! `gryadka-etcd snapshot save` and `snapshot restore`.
 
-use super::site::{ETCD, GRYADKA, Site};
+use super::servers::{ETCD, GRYADKA};
+use crate::etcd::site::Site;
 use crate::support::hosts::with_hosts;
 use crate::support::wait_until;
 
 #[test]
 fn a_cluster_goes_back_with_authentication_and_todays_members() {
-    let site = Site::new(3);
-    let mut members = [1, 2, 3].map(|number| site.start(GRYADKA, number, ""));
+    let site = Site::of(3);
+    let mut members = [1, 2, 3].map(|number| site.start_as(GRYADKA, number, ""));
     (1..=3).for_each(|number| site.wait_for(number));
     site.ctl(1, "put a 1");
     assert!(site.offline(1, "snapshot save early.db", "", 1).contains("stop its member first"));
@@ -28,7 +29,7 @@ fn a_cluster_goes_back_with_authentication_and_todays_members() {
     for number in 1..=3 {
         site.offline(number, "snapshot restore back.db", "", 0);
     }
-    let mut etcds = [1, 2, 3].map(|number| site.start(ETCD, number, ""));
+    let mut etcds = [1, 2, 3].map(|number| site.start_as(ETCD, number, ""));
     site.wait_for(3);
     let read = site.ctl(3, "--user root:secret get a -w fields");
     assert!(read.contains(r#""Revision" : 3"#) && read.contains(r#""Value" : "2""#), "{read}");
@@ -37,7 +38,7 @@ fn a_cluster_goes_back_with_authentication_and_todays_members() {
     etcds.iter_mut().for_each(|etcd| etcd.kill());
     assert!(site.offline(3, "snapshot restore back.db", "", 1).contains("etcd has run"));
 
-    let _members = [1, 2, 3].map(|number| site.start(GRYADKA, number, ""));
+    let _members = [1, 2, 3].map(|number| site.start_as(GRYADKA, number, ""));
     site.wait_for(2);
     assert_eq!(site.ctl(2, "--user root:secret get a"), "a\n3\n");
 }
@@ -53,7 +54,7 @@ fn a_cluster_on_ipv6_switches_from_etcd_and_back() {
                     site.offline(number, "snapshot restore back.db", "", 0);
                 }
             }
-            let mut running = members.map(|number| site.start(server, number, ""));
+            let mut running = members.map(|number| site.start_as(server, number, ""));
             members.into_iter().for_each(|number| site.wait_for(number));
             site.ctl(1, &format!("put k{turn} v"));
             let keys = site.ctl(2, "get k --prefix --keys-only");
@@ -65,12 +66,12 @@ fn a_cluster_on_ipv6_switches_from_etcd_and_back() {
 
 #[test]
 fn writes_after_the_snapshot_are_dropped_only_on_request() {
-    let site = Site::new(1);
+    let site = Site::of(1);
     let flags = "--wal-dir=elsewhere";
     for (write, lacks) in
         [("lease grant 600", "lease"), ("role add r", "roles"), ("put a 2", "revision 3")]
     {
-        assert!(site.shell("rm -rf 1"));
+        site.shell("rm -rf 1").unwrap();
         let mut server = site.serve(GRYADKA, 1, flags);
         site.ctl(1, "put a 1");
         site.ctl(1, "snapshot save back.db");
@@ -80,7 +81,7 @@ fn writes_after_the_snapshot_are_dropped_only_on_request() {
         assert!(refusal.contains(lacks), "{refusal}");
     }
     site.stop(&mut site.serve(GRYADKA, 1, flags));
-    assert!(site.shell("head -c -1 back.db >short.db"));
+    site.shell("head -c -1 back.db >short.db").unwrap();
     assert!(site.offline(1, "snapshot restore short.db", flags, 1).contains("truncated"));
     site.offline(1, "snapshot restore back.db --drop-later-writes", flags, 0);
     let _etcd = site.serve(ETCD, 1, flags);
@@ -90,11 +91,11 @@ fn writes_after_the_snapshot_are_dropped_only_on_request() {
 
 #[test]
 fn a_snapshot_of_etcd_for_an_empty_directory_is_left_to_etcdutl() {
-    let site = Site::new(1);
+    let site = Site::of(1);
     let mut etcd = site.serve(ETCD, 1, "");
     site.ctl(1, "snapshot save before.db");
     etcd.kill();
-    assert!(site.shell("mv 1/member away"));
+    site.shell("mv 1/member away").unwrap();
     let refusal = site.offline(1, "snapshot restore before.db", "", 1);
     assert!(refusal.contains("use `etcdutl snapshot restore`"), "{refusal}");
 }

@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 
 use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::Value;
-use tempfile::TempDir;
 
+use crate::etcd::site::{PLAIN_URLS, Site};
 use crate::support::{
     Process, own_address, program, request, require, start, wait_for_end, wait_until,
 };
@@ -29,58 +29,36 @@ pub struct Contents {
     auth: [String; 2],
 }
 
-pub struct Site {
-    dir: TempDir,
-    host: String,
-    size: u8,
-}
-
 fn etcd_program(name: &str) -> PathBuf {
     PathBuf::from(std::env::var_os("ETCD_BIN").unwrap_or_default()).join(name)
 }
 
 impl Site {
-    pub fn new(size: u8) -> Site {
+    /// A cluster of `size` members. Member N has its data in the directory `N`.
+    pub fn of(size: u8) -> Site {
         Site::on(own_address(), size)
     }
 
     pub fn on(host: String, size: u8) -> Site {
-        Site { dir: crate::support::directory(), host, size }
+        let cluster = Vec::from_iter((1..=size).map(|n| format!("m{n}=http://HOST:1{n}380")));
+        let cluster = cluster.join(",");
+        let flags = format!("--name=m# --data-dir=# --initial-cluster={cluster} {PLAIN_URLS}");
+        Site::with_flags(host, &flags)
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
-        self.dir.path().join(name)
-    }
-
-    pub fn url(&self, number: u8) -> String {
-        format!("http://{}:1{number}379", self.host)
-    }
-
-    pub fn peer(&self, number: u8) -> String {
-        format!("http://{}:1{number}380", self.host)
-    }
-
+    /// The flags that `snapshot restore` shares with a start.
     fn member_flags(&self, number: u8) -> String {
-        let cluster = Vec::from_iter((1..=self.size).map(|n| format!("m{n}={}", self.peer(n))));
-        let (cluster, peer) = (cluster.join(","), self.peer(number));
-        format!(
-            "--name=m{number} --data-dir={number} --initial-cluster={cluster} --initial-advertise-peer-urls={peer}"
-        )
+        let flags = self.flags(number, "");
+        let is_shared = |flag: &&str| {
+            ["--name=", "--data-dir=", "--initial-"].iter().any(|name| flag.starts_with(name))
+        };
+        Vec::from_iter(flags.split(' ').filter(is_shared)).join(" ")
     }
 
-    fn flags(&self, number: u8, more: &str) -> String {
-        let (client, peer) = (self.url(number), self.peer(number));
-        format!(
-            "{} --listen-client-urls={client} --advertise-client-urls={client} --listen-peer-urls={peer} {more}",
-            self.member_flags(number)
-        )
-    }
-
-    pub fn start(&self, server: &str, number: u8, more: &str) -> Process {
+    /// Starts a member of either server, with an empty log.
+    pub fn start_as(&self, server: &str, number: u8, more: &str) -> Process {
         let path = if server == ETCD { require(etcd_program(ETCD)) } else { program(server) };
-        let mut command = ends_with_stdin(path);
-        command.args(self.flags(number, more).split_whitespace());
-        command.current_dir(self.dir.path()).env_remove("ETCD_BIN");
+        let command = self.command(&path, number, more);
         let log = self.path(&format!("{server}-{number}.log"));
         let _ = fs::remove_file(&log);
         start(command, &log)
@@ -113,17 +91,9 @@ impl Site {
         assert_eq!(self.files(&format!("{number}/member/snap")), files);
     }
 
-    /// Whether a shell command succeeds.
-    pub fn shell(&self, line: &str) -> bool {
-        crate::support::require_for_script(line);
-        let mut shell = Command::new("bash");
-        shell.args(["-ec", line]).current_dir(self.dir.path()).env("ETCDCTL_API", "3");
-        shell.output().unwrap().status.success()
-    }
-
-    /// Watches a key through all members, and prints to the log.
+    /// Watches a key through members 1 to 3, and prints to the log.
     pub fn watch(&self, key: &str) -> Process {
-        let urls = Vec::from_iter((1..=self.size).map(|number| self.url(number))).join(",");
+        let urls = Vec::from_iter((1..=3).map(|number| self.url(number))).join(",");
         let mut command = ends_with_stdin(require(etcd_program("etcdctl")));
         command.args(["--endpoints", &urls, "--dial-timeout=100s", "watch", key, "--rev=1"]);
         command.env("ETCDCTL_API", "3").env("NO_PROXY", "*").env("no_proxy", "*");
@@ -132,7 +102,7 @@ impl Site {
 
     /// Starts the only member, and waits for it.
     pub fn serve(&self, server: &str, number: u8, more: &str) -> Process {
-        let process = self.start(server, number, more);
+        let process = self.start_as(server, number, more);
         self.wait_for(number);
         process
     }
@@ -153,7 +123,7 @@ impl Site {
 
     /// The log of a server that fails to start.
     pub fn refusal(&self, server: &str, number: u8) -> String {
-        let mut process = self.start(server, number, "");
+        let mut process = self.start_as(server, number, "");
         assert!(!wait_for_end(&mut process).success(), "{}", process.log());
         eprintln!("{}", process.log());
         process.log()
@@ -171,7 +141,7 @@ impl Site {
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     }
 
-    fn command(&self, name: &str, line: &str) -> Command {
+    fn etcd_command(&self, name: &str, line: &str) -> Command {
         let mut command = Command::new(require(etcd_program(name)));
         command.args(line.split(' ')).current_dir(self.dir.path());
         command.env("ETCDCTL_API", "3").env("NO_PROXY", "*").env("no_proxy", "*");
@@ -181,7 +151,7 @@ impl Site {
 
     fn etcdctl(&self, number: u8, line: &str) -> Command {
         let patience = "--command-timeout=100s --dial-timeout=100s";
-        self.command("etcdctl", &format!("--endpoints={} {patience} {line}", self.url(number)))
+        self.etcd_command("etcdctl", &format!("--endpoints={} {patience} {line}", self.url(number)))
     }
 
     pub fn try_ctl(&self, number: u8, line: &str, input: &[u8]) -> Result<String, String> {
@@ -201,7 +171,7 @@ impl Site {
     }
 
     pub fn etcd_has_v2(&self) -> bool {
-        let help = self.command(ETCD, "--help").output().unwrap();
+        let help = self.etcd_command(ETCD, "--help").output().unwrap();
         String::from_utf8([help.stdout, help.stderr].concat()).unwrap().contains("--enable-v2 ")
     }
 
@@ -210,7 +180,7 @@ impl Site {
         // etcd 3.4 has no etcdutl.
         let tool = if etcd_program("etcdutl").exists() { "etcdutl" } else { "etcdctl" };
         let run = |line: String| {
-            let output = self.command(tool, &line).output().unwrap();
+            let output = self.etcd_command(tool, &line).output().unwrap();
             assert!(output.status.success(), "{line}: {output:?}");
             output.stdout
         };
@@ -232,7 +202,7 @@ impl Site {
         files
     }
 
-    pub fn call(&self, number: u8, path: &str, body: &str) -> Value {
+    pub fn call_once(&self, number: u8, path: &str, body: &str) -> Value {
         request(
             "POST",
             &format!("{}/v3/{path}", self.url(number)),
@@ -245,7 +215,7 @@ impl Site {
     /// The current revision, and all keys at `revision`.
     pub fn range(&self, number: u8, revision: u64) -> (u64, Value) {
         let all = format!(r#"{{"key":"AA==","range_end":"AA==","revision":{revision}}}"#);
-        let mut range = self.call(number, "kv/range", &all);
+        let mut range = self.call_once(number, "kv/range", &all);
         let current = range["header"]["revision"].as_str().unwrap_or_else(|| panic!("{range}"));
         (current.parse().unwrap(), range["kvs"].take())
     }
@@ -256,9 +226,9 @@ impl Site {
             let read = self.try_ctl(number, &format!("get a --rev {}", compacted - 1), b"");
             assert!(read.unwrap_err().contains("compacted"));
         }
-        let listed = self.call(number, "lease/leases", "{}");
+        let listed = self.call_once(number, "lease/leases", "{}");
         let describe = |lease: &Value| {
-            let it = self.call(
+            let it = self.call_once(
                 number,
                 "lease/timetolive",
                 &format!(r#"{{"ID":{},"keys":true}}"#, lease["ID"]),
