@@ -18,8 +18,8 @@ use super::error::{ConfigError, Problem};
 pub enum OldData {
     /// The data directory has not been migrated.
     #[error(
-        "{0} holds data of release 900dea8; stop all nodes and run `gryadka-migrate --cluster-id \
-         ID {0}` (docs/history/migrate.md)"
+        "{0} holds data of the first release (900dea8); stop all nodes and run `gryadka-migrate \
+         --cluster-id ID {0}` (docs/history/migrate.md)"
     )]
     Unmigrated(PathBuf),
     /// The migration of the data directory is running or was interrupted.
@@ -30,9 +30,9 @@ pub enum OldData {
     Interrupted(PathBuf),
     /// The data is in the default directory of 900dea8, and the node would start empty.
     #[error(
-        "{new} is empty, but {old}, this node's default data directory in release 900dea8, holds \
-         data; run `mkdir -p {new} && mv {old}/* {new}`, then `gryadka-migrate --cluster-id ID \
-         {new}` (docs/history/migrate.md)"
+        "{new} is empty, but {old}, this node's default data directory in the first release \
+         (900dea8), holds data; run `mkdir -p {new} && mv {old}/* {new}`, then `gryadka-migrate \
+         --cluster-id ID {new}` (docs/history/migrate.md)"
     )]
     Misplaced {
         /// The directory that holds the data.

@@ -47,8 +47,8 @@ const LEAST_PAUSE: Duration = Duration::from_millis(100);
 const GREATEST_PAUSE: Duration = Duration::from_secs(2);
 
 /// The reason given for a server that has not been migrated.
-const NEEDS_MIGRATION: &str = "it holds data of release 900dea8; stop all nodes and run \
-    `gryadka-migrate --cluster-id ID DEPLOYMENT.json` (docs/history/migrate.md)";
+const NEEDS_MIGRATION: &str = "it holds data of the first release (900dea8); stop all nodes and \
+    run `gryadka-migrate --cluster-id ID DEPLOYMENT.json` (docs/history/migrate.md)";
 
 impl RedisError {
     /// Whether the server is unusable until its data of release 900dea8 is migrated.

@@ -34,7 +34,7 @@ pub fn relabel(bytes: &[u8]) -> Result<Vec<u8>> {
 }
 
 fn old_body(bytes: &[u8]) -> Result<&[u8]> {
-    Ok(bytes.strip_prefix(&[OLD_VERSION]).ok_or("not a value of release 900dea8")?)
+    Ok(bytes.strip_prefix(&[OLD_VERSION]).ok_or("not a value of the first release (900dea8)")?)
 }
 
 fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T> {

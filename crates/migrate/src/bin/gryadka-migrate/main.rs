@@ -34,7 +34,7 @@ use crate::error::{Context, Result};
 
 const EXIT_BAD_ARGUMENTS: u8 = 2;
 
-/// Convert data of gryadka release 900dea8 to store format 5
+/// Convert data of gryadka's first release (900dea8) to store format 5
 ///
 /// Stop all nodes first and leave Redis servers running. Run it on every host, in the node's
 /// working directory. The old data is kept. If interrupted, run the same command again.

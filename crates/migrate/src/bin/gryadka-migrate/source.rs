@@ -71,7 +71,10 @@ impl Source {
         };
         match text("format")?.as_str() {
             "1" => Ok((text("cluster")?, text(role)?)),
-            other => Err(format!("it is in format {other}; release 900dea8 wrote format 1").into()),
+            other => {
+                Err(format!("it is in format {other}; the first release (900dea8) wrote format 1")
+                    .into())
+            }
         }
     }
 }
