@@ -9,6 +9,17 @@ permissions:
   contents: read
 
 jobs:
+  # bin/check only compares checksums, which cannot show that a newer generator writes other code.
+  generated:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: crates/etcd-proto/generate.sh
+      - run: git diff --exit-code
+
   campaign:
     strategy:
       fail-fast: false
