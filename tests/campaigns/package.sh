@@ -123,4 +123,4 @@ typed 'ls /usr/share/gryadka/prometheus{,-archive}-alerts.yml /usr/share/gryadka
 
 # The manifests' ports and settings are their own.
 unset GRYADKA_CLUSTER GRYADKA_CACERT GRYADKA_TOKEN
-HOME=$home GRYADKA_BIN=$system/usr/bin tests/campaigns/image.sh
+HOME=$home GRYADKA_BIN=$system/usr/bin tests/campaigns/table.sh image

@@ -42,6 +42,11 @@ class Campaign(unittest.TestCase):
         self.expect("a", failed=1)
         self.expect("all", failed=1)
 
+    def test_an_entry_of_the_table_runs_under_its_name(self) -> None:
+        self.script("tests/campaigns/table.sh", '\n# fails\ncampaign_a() { exit 3; }\n"campaign_$1"')
+        self.expect("a", failed=1)
+        self.expect("all", failed=1)
+
     def test_a_missed_goal_fails_a_script_that_succeeds(self) -> None:
         for value, missed in [("0", 0), ("0.0001", 1), ("nan", 1)]:
             code = f"import harness; harness.figure('losses', float('{value}'), 0)"

@@ -1,4 +1,4 @@
-"""Floods members that have a real memory limit. See memory-flood.sh."""
+"""Floods members that have a real memory limit. See `bin/campaign memory-flood --help`."""
 
 import argparse
 import random
