@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use crate::support::{
-    Cluster, FORM, Protocol, file_at, get, own_address, request, request_with, wait_until, write,
+    Cluster, FORM, Protocol, file_at, get, own_address, repeat_until, request, request_with,
+    wait_until, write,
 };
 
 /// Retries a v2 request through elections, under one idempotency key.
@@ -28,7 +29,7 @@ fn a_follower_reads_the_write_that_it_forwarded() {
     let cluster = Cluster::replicas(json!({}));
     let leader = cluster.leader().unwrap();
     let (mut round, mut checked) = (0, 0);
-    wait_until("enough writes were read back", || {
+    repeat_until("enough writes were read back", 200, || {
         round += 1;
         let (url, value) = (cluster.url((leader + 1 + round % 2) % 3), round.to_string());
         let began = Instant::now();

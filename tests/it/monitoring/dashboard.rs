@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use crate::support::browser::Browser;
 use crate::support::campaign::{is_campaign, judge, rounds};
 use crate::support::{
-    Process, own_address, program, request, request_with, require, start, wait_until,
+    Process, own_address, program, repeat_until, request, request_with, require, start, wait_until,
 };
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
@@ -211,7 +211,7 @@ fn has_focus(page: &Browser, selector: &str) -> bool {
 
 fn tab_to(page: &Browser, selector: &str) {
     wait_until(&format!("{selector} is shown"), || !text(page, selector).is_empty());
-    wait_until(&format!("Tab reaches {selector}"), || {
+    repeat_until(&format!("Tab reaches {selector}"), 500, || {
         has_focus(page, selector) || {
             page.press(TAB);
             false

@@ -72,6 +72,18 @@ pub fn wait_until(what: &str, mut is_met: impl FnMut() -> bool) {
     }
 }
 
+/// Repeats a step that makes progress, such as a write or a key press, until it returns true.
+/// A busy machine slows down every step, so the deadline applies only after `enough_steps`.
+pub fn repeat_until(what: &str, enough_steps: usize, mut step: impl FnMut() -> bool) {
+    let (started, mut steps) = (Instant::now(), 0);
+    while !step() {
+        steps += 1;
+        let may_go_on = steps < enough_steps || started.elapsed() < TIMEOUT;
+        assert!(may_go_on, "took {steps} steps and {:?} in vain until {what}", started.elapsed());
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
 /// A loopback address that no other test uses: from the process id, which is
 /// unique while the test runs, and a counter. Ports on it can be fixed, and
 /// no outgoing connection ever takes one while its node is down.

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::watcher::{Watcher, done, index, metric, send};
 use crate::support::{
-    Cluster, Protocol, file_at, get, own_address, program, request_with, wait_until, write,
+    Cluster, Protocol, file_at, get, own_address, program, repeat_until, request_with, wait_until,
+    write,
 };
 
 on_both_protocols! {
@@ -94,7 +95,7 @@ fn a_slow_watcher_is_dropped(protocol: Protocol) {
     let cluster = Cluster::start(protocol, 1);
     let _slow = Watcher::open(&cluster, "k?stream=true");
     let mut letters = (b'a'..=b'z').cycle();
-    wait_until("it is dropped", || {
+    repeat_until("it is dropped", 32, || {
         write(&format!("{}/k", cluster.url(0)), &vec![letters.next().unwrap(); 1 << 20]);
         // The system disconnects it first if the writes take longer than the send timeout.
         metric(&cluster, "gryadka_watchers_dropped_total") == 1

@@ -7,7 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 
 use super::Site;
-use crate::support::{Process, TIMEOUT, get, program, wait_until};
+use crate::support::{Process, TIMEOUT, get, program, repeat_until, wait_until};
 
 const ETCDCTL: &str = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints HOST:11379";
 const THREE: &str =
@@ -47,7 +47,7 @@ fn a_full_quota_fails_the_health_checks_until_keys_are_deleted() {
     });
 
     let mut keys = 17..;
-    wait_until("the quota is full", || {
+    repeat_until("the quota is full", 200, || {
         !site.puts(keys.next().unwrap(), 4000) && site.probe("/health") == 503
     });
     for path in ["/livez", "/readyz", "/health?exclude=NOSPACE"] {

@@ -58,7 +58,8 @@ fn a_leader_without_self_repair_refills_a_torn_member_that_resumes() {
     };
     let mut round = 0;
     // A tail that the manifest has recorded counts as corrupt, and needs an admission.
-    wait_until("it resumes without an admission, and the leader warns", || {
+    let what = "it resumes without an admission, and the leader warns";
+    crate::support::repeat_until(what, 5, || {
         round += 1;
         let value = format!("round {round} ").repeat(300).into_bytes();
         replicate(&cluster, node, b"before");
