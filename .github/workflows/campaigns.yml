@@ -24,7 +24,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [health, robustness, simulation, upgrade]
+        name: [health, instructions, robustness, simulation, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
