@@ -45,12 +45,12 @@
 //! | [`demo`] | three local nodes under load | |
 //! | [`process`] | arguments, logging, signals and exit codes for all binaries | what a node does |
 //!
-//! `tests/contract/layers.rs` checks imports against this table. Eight more crates lie below
+//! `tests/contract/layers.rs` checks imports against this table. Nine more crates lie below
 //! all of it: `crates/log` (the storage engine), `crates/packed` (compact indexes),
 //! `crates/room` (the account of memory, disk and quota), `crates/system` (all unsafe code),
 //! `crates/health` (whether a member serves), `crates/address` (server addresses),
-//! `crates/node-status` (a node's status) and `crates/etcd-proto` (etcd v3's messages).
-//! `crates/migrate` is a separate tool.
+//! `crates/node-status` (a node's status), `crates/etcd-proto` (etcd v3's messages) and
+//! `crates/util` (the mutex helper and the log throttle). `crates/migrate` is a separate tool.
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 

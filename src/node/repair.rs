@@ -9,13 +9,15 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
+use util::lock;
+
 use super::data_directory::{move_files, read_facts, write_record};
 use super::disk::NodeDisk;
 use super::error::{DISK_STATUS, StartError};
 use crate::actors::damage;
 use crate::identity::start::{Action, Error, Facts, Flags, Mode, Record, Response, Stage, plan};
 use crate::identity::{ClusterId, OwnCluster, ReplicaId};
-use crate::raft::{Replica, lock};
+use crate::raft::Replica;
 use crate::store::{Disk, OpenError, StoppedStore};
 
 const POLL: Duration = Duration::from_millis(250);

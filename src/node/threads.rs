@@ -15,11 +15,11 @@ use requests::context::context;
 use requests::handoff;
 use tokio::runtime::{Builder, Runtime, RuntimeMetrics};
 use tokio::sync::mpsc;
+use util::lock;
 
 pub use self::per_thread::PerThread;
 use super::error::StartError;
 use crate::config::Threads;
-use crate::raft::lock;
 
 /// How often the load of the threads is measured.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);

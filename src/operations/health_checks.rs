@@ -9,10 +9,11 @@ use requests::context::context;
 use requests::raft_loop::Task;
 use requests::v3::V3;
 use tokio::time::sleep;
+use util::lock;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::actors::damage::repair_if_damaged;
-use crate::raft::{Comparison, lock};
+use crate::raft::Comparison;
 use crate::rpc::RepeatedWarning;
 use crate::store::Disk;
 

@@ -9,8 +9,9 @@ use std::time::{Duration, SystemTime};
 use requests::context::context;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
+use util::lock;
 
-use crate::raft::{Replica, lock};
+use crate::raft::Replica;
 use crate::store::{CompleteUntil, Disk};
 
 const READ_INTERVAL: Duration = Duration::from_secs(1);

@@ -121,7 +121,7 @@ mod tests {
     fn every_crate_is_listed_as_guarded_or_not() {
         let unguarded = "address backup chaos charts client config ctl etcd-bootstrap etcd-files \
                          etcd-proto files health identity kv linearizability load migrate \
-                         node-status perseus requests resolver resp room system tls";
+                         node-status perseus requests resolver resp room system tls util";
         let guarded = GUARDED_SOURCES.iter().filter_map(|it| it.strip_prefix("crates/"));
         let guarded = guarded.map(|it| it.trim_end_matches("/src/"));
         let mut listed = Vec::from_iter(guarded.chain(unguarded.split(' ')));

@@ -8,9 +8,9 @@ use requests::clients::audit::{self, Action};
 use requests::clients::{self, Ended, RedisState, Session, slow_log};
 use requests::context::context;
 use resp::{KEY_PREFIX, KeyChange, Observer, Request};
+use util::lock;
 
 use crate::kv::Key;
-use crate::raft::lock;
 use crate::serving::outcome::Outcome;
 
 /// What a command is about. If a write is dropped before it is recorded, its outcome is unknown.

@@ -8,8 +8,7 @@ use requests::clients::slow_log::SlowCommand;
 use requests::clients::{self, Ended, RedisState, Session};
 use requests::context::context;
 use resp::{ClientFilter, Inspection, Reply};
-
-use crate::raft::lock;
+use util::lock;
 
 /// What Redis calls a client that has not logged in.
 const DEFAULT_USER: &str = "default";

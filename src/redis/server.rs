@@ -9,6 +9,7 @@ use requests::Service;
 use requests::redis::RedisQueues;
 use resp::Session;
 use resp::pipeline::Node;
+use util::Throttle;
 
 use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
@@ -16,7 +17,6 @@ use super::peers::Peers;
 use super::scan::Scans;
 use crate::config::{RedisOrder, Users};
 use crate::operations::AcceptorAdmin;
-use crate::raft::Throttle;
 use crate::serving::{ClientState, Metrics};
 
 /// A node's Redis API.

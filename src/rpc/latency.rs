@@ -14,8 +14,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::time::Instant;
-
-use crate::raft::lock;
+use util::lock;
 
 /// A new connection needs one round trip for TCP, up to two for TLS, and one for the batch. One more
 /// is left for the node's work.

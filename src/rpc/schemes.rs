@@ -10,10 +10,10 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio_rustls::rustls::{Error, InvalidMessage};
+use util::lock;
 
 use super::call_error::CallError;
 use crate::client::tls_generation;
-use crate::raft::lock;
 
 /// How a TLS listener responds to plain HTTP. Released peers give no other sign of it.
 const SPEAKS_TLS: &str = "This listener speaks TLS";

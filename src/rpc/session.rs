@@ -8,8 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Mutex;
 
 use tokio::sync::watch;
-
-use crate::raft::lock;
+use util::lock;
 
 /// In a request, asks for a new session; in the response, names it.
 pub const SESSION_HEADER: &str = "gryadka-session";

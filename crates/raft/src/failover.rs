@@ -21,13 +21,13 @@ use crate::planted::ShortcutBug;
 use crate::serving::leader_contact::LeaderContact;
 use crate::settings::Settings;
 use crate::storage::log::SharedLog;
-use crate::support::lock::lock;
 use crate::transport::connections::{Connection, Connections};
 use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
 use crate::transport::reachability::QuorumCheck;
 use crate::types::{TransferRequest, Vote, VoteResponse};
 use identity::ReplicaId;
+use util::lock;
 
 /// The time between the two calls that must fail. Listeners that reopen together do so within it.
 const RECHECK: Duration = Duration::from_millis(8);

@@ -175,8 +175,6 @@ pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
 pub use support::levels::{LEVEL_6, OVERSIZE_LEVEL};
 pub use support::runtime::Runtime;
 #[doc(hidden)]
-pub use support::{lock::lock, throttle::Throttle};
-#[doc(hidden)]
 pub use transport::connections::Connection;
 #[doc(hidden)]
 pub use transport::lag::{ReplicationLag, STALL_TIME};

@@ -23,8 +23,6 @@ use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
 use super::storage::snapshot::Blocking;
-use super::support::lock::lock;
-use super::support::throttle::Throttle;
 use super::support::watch;
 use super::transport::connections::Connection;
 use super::transport::peers::{End, OwnPeers};
@@ -33,6 +31,7 @@ use super::transport::thrifty::Thrifty;
 use super::types::Metrics;
 use identity::ReplicaId;
 use kv::Refusal;
+use util::{Throttle, lock};
 
 /// A replica. Clones are handles to the same one.
 pub struct Replica(pub(super) Arc<Inner>);

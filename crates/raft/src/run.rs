@@ -29,12 +29,12 @@ use super::storage::log::SharedLog;
 use super::storage::log_store::LogStore;
 use super::storage::snapshot::Snapshots;
 use super::storage::store::first_condition;
-use super::support::lock::lock;
 use super::support::runtime::Runtime;
 use super::transport::network::Network;
 use super::transport::peers::{End, OwnPeers, Peers};
 use super::types::{Member, Published};
 use identity::{OwnCluster, ReplicaId};
+use util::lock;
 
 /// How often a replica looks after itself.
 const TICK: Duration = Duration::from_millis(100);

@@ -10,10 +10,11 @@ use std::time::Duration;
 use disk::Ledger;
 use kv::Refusal;
 use node_status::MemoryUse;
-use raft::{ShortcutBug, lock};
+use raft::ShortcutBug;
 use room::{Account, Budget, Cause, Cost, Resource, Restraint, Role, Shortage, Stage, Usage};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use util::lock;
 
 use crate::clients::{self, Allowance, DECAY_INTERVAL, Registry};
 

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use caspaxos::AcceptorId;
-use raft::{ReplicaId, lock};
+use raft::ReplicaId;
+use util::lock;
 
 use crate::environment::Environment;
 

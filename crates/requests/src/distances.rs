@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use raft::{DISTANT, lock};
+use raft::DISTANT;
+use util::lock;
 
 /// The distance is the shortest of this many round trips, so that load hardly shows in it.
 const SAMPLES: usize = 8;

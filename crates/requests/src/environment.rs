@@ -5,10 +5,10 @@
 use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
-use raft::lock;
 use resp::pipeline::Pause;
 use room::Measurement;
 use rustix::time::{ClockId, clock_gettime};
+use util::lock;
 
 use crate::memory::meter::Meter;
 use crate::pauses;

@@ -13,7 +13,7 @@ use std::time::{Instant, SystemTime};
 use bytes::Bytes;
 use kv::Refusal;
 use kv::v2::{Cursor, Event};
-use raft::lock;
+use util::lock;
 
 use crate::clients::Grant;
 use crate::context::Context;

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use raft::Throttle;
+use util::Throttle;
 
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::rpc::warning";

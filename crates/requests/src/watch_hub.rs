@@ -17,7 +17,7 @@ use std::time::SystemTime;
 use actix::{Actor, Addr, AsyncContext, Handler, Message};
 use kv::Refusal;
 use kv::v2::{Error, ErrorCode, Event, Failure, History, Indexed, Since, Watch};
-use raft::lock;
+use util::lock;
 
 use crate::context::Context;
 use crate::subscription::{Notification, Sink};

@@ -9,10 +9,10 @@ use std::time::Duration;
 use requests::clients::{self, Crowd, Session, Traits};
 use requests::context::context;
 use tokio::time::Instant;
+use util::lock;
 
 use super::activity::TIMEOUT;
 use super::idleness::Idleness;
-use crate::raft::lock;
 
 /// For this long after a request, a connection that is used again and again is likely to have another.
 const ACTIVE_TIME: Duration = Duration::from_secs(5);

@@ -18,7 +18,6 @@ use super::hashing::{Capture, StateHash};
 use super::rows::{AFTER_RECORDS, decode_row};
 use super::v3_rows::Viewed;
 use crate::support::clock::Clock;
-use crate::support::lock::lock;
 use crate::support::watch;
 use crate::types::SnapshotMeta;
 use disk::{Disk, DiskView, Pairs, Space, StoreError, decode};
@@ -26,6 +25,7 @@ use identity::{FeatureLevel, RestoreMark};
 use kv::v2::Ttl;
 use kv::{Answer, Command, Key, Listed, Record, Refusal, Scope, Weighed, apply};
 use tree::{Countdown, Kind, Lease, Timers};
+use util::lock;
 
 /// All that is applied besides the records.
 #[derive(Clone, Debug, Default)]

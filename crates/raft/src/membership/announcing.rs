@@ -44,12 +44,12 @@ use crate::repair::history::may_refute;
 use crate::repair::reports::Roster;
 use crate::replica::Replica;
 use crate::storage::job::Job;
-use crate::support::lock::lock;
 use crate::transport::peers::End;
 use crate::transport::reachability::is_quorum;
 use crate::types::{Member, StoredMembership, membership_of};
 use identity::ReplicaId;
 use identity::generation::Generation;
+use util::lock;
 
 /// How long others may be silent before a replica takes part without them.
 const SILENCE: Duration = Duration::from_millis(300);

@@ -39,13 +39,13 @@ use crate::repair::reports::SelfRepair;
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::storage::log::Belonging;
-use crate::support::lock::lock;
 use crate::transport::peers::End;
 use crate::types::{Member, Published};
 use disk::encode_at;
 use identity::signs::{Observation, Obstacle};
 use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, FeatureLevel, Founding, Nonce, ReplicaId, RestoreMark};
+use util::lock;
 
 /// How long another replica may take to tell its cluster, unless the election timeout is longer.
 const TIMEOUT: Duration = Duration::from_millis(300);

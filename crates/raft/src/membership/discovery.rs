@@ -6,10 +6,10 @@ use std::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::repair::reports::Position;
-use crate::support::lock::lock;
 use crate::types::{StoredMembership, position_of};
 use identity::signs::{Observation, Signs};
 use identity::{ClusterId, ReplicaId};
+use util::lock;
 
 /// Bounds the calls that a member list from elsewhere causes.
 pub const MAX_ASKED: usize = 300;

@@ -3,9 +3,8 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::support::lock::lock;
-use crate::support::throttle::Throttle;
 use identity::ReplicaId;
+use util::{Throttle, lock};
 
 /// What a replica tells clients and operators while it cannot serve.
 pub struct Participation {

@@ -8,10 +8,10 @@ use crate::repair::cause::Cause;
 use crate::repair::condition::Event;
 use crate::replica::Replica;
 use crate::storage::log::Belonging;
-use crate::support::lock::lock;
 use crate::types::{Publication, Published, Request, Response};
 use identity::{FeatureLevel, Raise};
 use kv::Refusal;
+use util::lock;
 
 impl Replica {
     /// What this replica has noted in the log about itself.

@@ -19,13 +19,13 @@ use crate::planted::ShortcutBug;
 use crate::settings::Settings;
 use crate::storage::log::SharedLog;
 use crate::support::levels::{LEVEL_5, LEVEL_6};
-use crate::support::lock::lock;
 use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
 use crate::transport::reachability::{QuorumCheck, is_quorum};
 use crate::transport::thrifty::Thrifty;
 use crate::types::{Membership, Metrics};
 use identity::ReplicaId;
+use util::lock;
 
 /// How often a successor that an operator has chosen is asked whether it can lead.
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);

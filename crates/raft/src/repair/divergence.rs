@@ -24,9 +24,9 @@ use super::state::Suspicions;
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::storage::store::write_superseded;
-use crate::support::lock::lock;
 use crate::types::{StoredMembership, position_of};
 use identity::{ClusterId, ReplicaId};
+use util::lock;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a replica whose flags give another URL tries to reach itself at the registered one.

@@ -20,11 +20,11 @@ use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::storage::log::Belonging;
 use crate::storage::store::write_doubt;
-use crate::support::lock::lock;
 use crate::types::{Vote, position_of};
 use identity::generation::Generation;
 use identity::{ClusterId, ReplicaId};
 use kv::LogPosition;
+use util::lock;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How long a member may take to report, unless the election timeout is longer.

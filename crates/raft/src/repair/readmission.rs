@@ -11,11 +11,11 @@ use crate::message::{Call, Lane, NotLeader, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::REPAIR_LEVEL;
-use crate::support::lock::lock;
 use crate::types::{Entry, Payload, Request, Response, position_of};
 use identity::{Nonce, ReplicaId};
 use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
+use util::lock;
 
 type Served = Result<(RepairReply, Option<LogPosition>), Refusal>;
 

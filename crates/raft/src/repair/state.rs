@@ -15,11 +15,11 @@ use super::turns::{Denial, Scrubs, Turn};
 use crate::machine::state::State;
 use crate::membership::participation::Participation;
 use crate::support::levels::REPAIR_LEVEL;
-use crate::support::lock::lock;
 use crate::transport::network::Network;
 use crate::transport::peers::{End, OwnPeers};
 use crate::types::StoredMembership;
 use identity::{ClusterId, ReplicaId};
+use util::lock;
 
 /// A handover that fails delays writes, so it is not tried more often.
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
+use util::lock;
 
 use crate::consensus::Stopped;
 use crate::message::AppendResponse;
 use crate::replica::Replica;
 use crate::storage::log_tail::count_fitting;
-use crate::support::lock::lock;
 use crate::transport::reachability::UNREACHED_ELECTIONS;
 use crate::types::AppendRequest;
 

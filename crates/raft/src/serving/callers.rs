@@ -8,10 +8,10 @@ use crate::message::{Announcement, Call, Reply, SnapshotChunk};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::repair::reports::{Doubt, RepairCall};
 use crate::replica::Replica;
-use crate::support::lock::lock;
 use crate::transport::network::other_cluster;
 use crate::types::{Entry, LogId, Payload, Publication, Request, Vote, elapsed_since, position_of};
 use identity::{ClusterId, ReplicaId};
+use util::lock;
 
 /// The furthest that a term may be above the one that is known: with an election
 /// every 100 ms it takes 13 years to come so far, and a caller that goes on by such

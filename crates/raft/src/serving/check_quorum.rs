@@ -30,10 +30,10 @@ use super::outages::Outages;
 use crate::message::{Call, Lane, Probed, Reply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
-use crate::support::lock::lock;
 use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
 use crate::types::{Metrics, elapsed_since};
 use identity::ReplicaId;
+use util::lock;
 
 /// What the check remembers from one look to the next.
 struct Looks {

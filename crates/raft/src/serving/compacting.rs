@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
+use util::lock;
 
 use crate::replica::Replica;
 use crate::storage::compaction::Standing;
-use crate::support::lock::lock;
 use crate::types::Metrics;
 
 /// How long a request has the log trimmed: some turns of [`Replica::compact`].

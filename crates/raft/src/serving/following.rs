@@ -10,10 +10,10 @@ use tokio::time::{Instant, sleep_until};
 use crate::message::{Call, Lane};
 use crate::planted::{ReplyBug, has_reply_bug};
 use crate::replica::Replica;
-use crate::support::lock::lock;
 use crate::transport::thrifty::WATCHES_LATELY;
 use crate::types::{AppendRequest, LogId, Member};
 use kv::LogPosition;
+use util::lock;
 
 impl Replica {
     /// Asks the leader to delay no entries for this replica, because watchers wait for them.

@@ -16,12 +16,12 @@ use crate::machine::receipts::{Receipts, WriteId};
 use crate::message::NotLeader;
 use crate::replica::Replica;
 use crate::support::levels::{LEVEL_3, LEVEL_5};
-use crate::support::lock::lock;
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{Request, Response};
 use identity::ReplicaId;
 use kv::Refusal;
 use kv::v2::Indexed;
+use util::lock;
 
 /// How long to wait before somebody else is asked who leads.
 pub const PAUSE: Duration = Duration::from_millis(20);

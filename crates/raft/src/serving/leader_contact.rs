@@ -4,9 +4,9 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use util::lock;
 
 use crate::message::AppendResponse;
-use crate::support::lock::lock;
 use crate::types::Vote;
 
 /// When a follower has last heard from a leader, and what it has acknowledged.

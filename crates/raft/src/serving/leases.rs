@@ -6,10 +6,10 @@ use std::time::Duration;
 use futures::future::{LocalBoxFuture, join, join_all};
 use mvcc::{Command, Lease, Lessor};
 use tokio::time::{Instant, sleep};
+use util::lock;
 
 use crate::replica::Replica;
 use crate::support::clock::Clock;
-use crate::support::lock::lock;
 
 /// The longest pause after a round with nothing to do. New leases do not wake the task.
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);

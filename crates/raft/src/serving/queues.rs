@@ -9,8 +9,8 @@ use tokio::time::Instant;
 use super::batch_delay::BatchDelay;
 use super::revocations::Revocations;
 use super::writes::WaitingWrite;
-use crate::support::lock::lock;
 use kv::{LogPosition, Refusal};
+use util::lock;
 
 /// Where a read waits for the index that must have been applied.
 pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;

@@ -5,9 +5,9 @@ use crate::message::{AppendResponse, SnapshotChunk, SnapshotReply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::storage::job::Job;
-use crate::support::lock::lock;
 use crate::types::{AppendRequest, SnapshotMeta, Vote};
 use disk::Received;
+use util::lock;
 
 impl Replica {
     /// Takes a piece of a snapshot, and installs it with the last one.

@@ -11,11 +11,11 @@ use tokio::time::{Instant, timeout_at};
 use crate::machine::command::Command;
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
-use crate::support::lock::lock;
 use crate::types::{AppendRequest, Entry, Payload, Request};
 use kv::v2::Write;
 use kv::{Key, MAX_VALUE_BYTES, Refusal, RequestTable};
 use tree::Kind;
+use util::lock;
 
 /// What the refreshes in flight may write to a full disk together. A larger one goes alone.
 pub const REFRESH_BYTES: u32 = 1 << 20;

@@ -12,13 +12,13 @@ use crate::message::{Announcement, Call, Lane, Reply};
 use crate::placement::preferences::Standing;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_3;
-use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
 use crate::transport::reachability::Contact;
 use crate::types::{Publication, Published};
 use identity::ReplicaId;
 use kv::v2::Indexed;
 use kv::{Answer, Refusal};
+use util::lock;
 
 /// How long a leader that was deposed may take to answer what it has done.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);

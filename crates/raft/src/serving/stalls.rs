@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 
 use crate::replica::Replica;
-use crate::support::lock::lock;
 use crate::transport::lag::{AppendTimes, ReplicationLag, STALL_TIME};
 use crate::types::Metrics;
 use identity::ReplicaId;
+use util::lock;
 
 impl Replica {
     /// The lag of each member, this one's disk included. It is empty unless this replica leads.

@@ -22,8 +22,8 @@ use super::log::SharedLog;
 use super::snapshot::Snapshots;
 use crate::machine::state::State;
 use crate::settings::Settings;
-use crate::support::lock::lock;
 use identity::ReplicaId;
+use util::lock;
 
 /// The limits on a full disk, where the log must not hold on to deleted values. What is kept is
 /// what a member that filled up earlier can still take from its reserve.

@@ -9,12 +9,12 @@ use futures::{Stream, stream};
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use util::lock;
 
 use super::job::{Job, Jobs};
 use super::log::{CHUNK_BYTES, SharedLog};
 use super::log_tail::count_fitting;
 use crate::message::entry_bytes;
-use crate::support::lock::lock;
 use crate::support::watch;
 use crate::types::{Entry, LogId, Types, Vote};
 

@@ -19,7 +19,6 @@ use super::log::CHUNK_BYTES;
 use crate::format;
 use crate::machine::state::{Members, Summary, rows};
 use crate::message::SnapshotChunk;
-use crate::support::lock::lock;
 use crate::types::{LogId, SnapshotMeta};
 use disk::{
     DiskView, Received, SnapshotError, SnapshotFile, SnapshotLock, SnapshotReceiver,
@@ -27,6 +26,7 @@ use disk::{
     remove_snapshot,
 };
 use identity::{ClusterId, FeatureLevel, OwnCluster};
+use util::lock;
 
 /// What stands in front of the rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -51,11 +51,11 @@ use crate::machine::v3_rows::{Current, broken};
 use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
 use crate::planted::{Bug, is_planted};
 use crate::support::clock::Clock;
-use crate::support::lock::lock;
 use crate::types::{Entry, LogId, Vote, level_of};
 use disk::{Disk, DiskView, Durability, Space, StoreError, Writes};
 use identity::{ClusterId, Nonce};
 use kv::{Cache, Record};
+use util::lock;
 
 /// The writer of a replica's disk.
 pub struct Store {

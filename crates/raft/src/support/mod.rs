@@ -2,8 +2,6 @@
 
 pub mod clock;
 pub mod levels;
-pub mod lock;
 pub mod recent;
 pub mod runtime;
-pub mod throttle;
 pub mod watch;

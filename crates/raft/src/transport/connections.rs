@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::support::lock::lock;
 use crate::support::watch;
 use identity::ReplicaId;
+use util::lock;
 
 /// Callers that disconnect within this time count as doing so together.
 const TOGETHER: Duration = Duration::from_millis(100);

@@ -28,14 +28,13 @@ use crate::settings::Settings;
 use crate::storage::compaction::Retention;
 use crate::storage::log_store::LogStore;
 use crate::storage::snapshot::Snapshots;
-use crate::support::lock::lock;
-use crate::support::throttle::Throttle;
 use crate::support::watch;
 use crate::types::{
     AppendRequest, Member, SendError, TransferError, TransferRequest, Types, Vote, VoteResponse,
     unreachable,
 };
 use identity::{ClusterId, ReplicaId};
+use util::{Throttle, lock};
 
 /// Makes the ways to the other replicas.
 #[derive(Clone)]

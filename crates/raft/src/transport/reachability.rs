@@ -15,9 +15,9 @@ use tokio::time::Instant;
 
 use super::lag::AppendTimes;
 use crate::message::Probed;
-use crate::support::lock::lock;
 use crate::types::Membership;
 use identity::ReplicaId;
+use util::lock;
 
 /// A member or a link is distant if its shortest round trip takes this long.
 pub const DISTANT: Duration = Duration::from_millis(10);

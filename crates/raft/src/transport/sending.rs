@@ -23,11 +23,10 @@ use crate::storage::compaction::Retention;
 use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::Snapshots;
 use crate::support::levels::LEVEL_4;
-use crate::support::lock::lock;
-use crate::support::throttle::Throttle;
 use crate::types::{LogId, SendError, SnapshotMeta, Vote, unreachable};
 use disk::{SnapshotSource, Space};
 use identity::ReplicaId;
+use util::{Throttle, lock};
 
 /// A simulated cluster has little data, which must take several pieces too.
 const MIN_PIECES: u64 = 4;

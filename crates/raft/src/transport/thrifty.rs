@@ -24,10 +24,10 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::machine::state::Members;
 use crate::message::AppendResponse;
 use crate::planted::ShortcutBug;
-use crate::support::lock::lock;
 use crate::support::recent::Recent;
 use crate::types::AppendRequest;
 use identity::ReplicaId;
+use util::lock;
 
 /// How long a message is delayed after its follower has become needed, at most.
 const MAX_DELAY: Duration = Duration::from_millis(3);

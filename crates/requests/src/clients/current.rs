@@ -7,8 +7,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft::lock;
 use smallvec::SmallVec;
+use util::lock;
 
 use super::audit;
 use super::crowd::Traits;

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use raft::lock;
 use tokio::sync::oneshot;
+use util::lock;
 
 use super::current::{holder, note_rejection};
 use super::registry::Registry;

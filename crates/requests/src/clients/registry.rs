@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use raft::lock;
 use tokio_util::sync::CancellationToken;
+use util::lock;
 
 use super::crowd::{Traits, hash_key};
 use super::growth::{Added, Growth};

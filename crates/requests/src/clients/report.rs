@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use raft::lock;
 use serde_json::{Value, json};
+use util::lock;
 
 use super::limit::Limit;
 use super::registry::Registry;

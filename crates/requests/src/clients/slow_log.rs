@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
-use raft::lock;
+use util::lock;
 
 use super::current::current_session;
 

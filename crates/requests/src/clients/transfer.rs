@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use raft::lock;
+use util::lock;
 
 use super::current::current_session;
 use super::registry::Session;

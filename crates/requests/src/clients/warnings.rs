@@ -3,7 +3,7 @@
 use std::fmt::Arguments;
 use std::sync::{LazyLock, Mutex};
 
-use raft::lock;
+use util::lock;
 
 use crate::RepeatedWarning;
 

@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kv::Refusal;
-use raft::{ShortcutBug, lock};
+use raft::ShortcutBug;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
+use util::lock;
 
 pub use self::reservation::Reservation;
 use super::queue::Queue;

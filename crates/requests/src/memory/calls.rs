@@ -3,7 +3,7 @@
 
 use std::sync::Mutex;
 
-use raft::lock;
+use util::lock;
 
 use crate::clients::Limit;
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, stream};
-use raft::lock;
 use tokio::time::{Instant, sleep};
+use util::lock;
 
 use super::spool::Spooled;
 use super::{Budget, Reservation};

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use bytes::Bytes;
-use raft::lock;
 use rustix::fs::{FallocateFlags, fallocate};
+use util::lock;
 
 use crate::clients::{Grant, Limit};
 

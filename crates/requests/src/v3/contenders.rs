@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use etcd_proto::{Error, KeyValue};
-use raft::lock;
 use tokio::sync::oneshot;
+use util::lock;
 
 use crate::clients::{self, Grant, Limit};
 

@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 use etcd_proto::{Code, Error};
 use identity::reasons::{Reason, classify};
 use kv::Refusal;
-use raft::{Replica, Throttle};
+use raft::Replica;
+use util::Throttle;
 
 static LOGGED: LazyLock<Throttle> = LazyLock::new(Throttle::default);
 

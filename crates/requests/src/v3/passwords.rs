@@ -8,9 +8,9 @@ use std::time::Duration;
 use bcrypt::{HashParts, Version};
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
-use raft::lock;
 use ring::hmac::{self, HMAC_SHA256, Key};
 use tokio::time::sleep;
+use util::lock;
 
 use super::errors::v3_error;
 use crate::clients::{self, Grant, Holder, Limit};

@@ -16,8 +16,8 @@ use etcd_proto::watch_request::RequestUnion;
 use etcd_proto::{Error, Event};
 use mvcc::Changes;
 use mvcc::watch::{Response, StreamId};
-use raft::lock;
 use tokio::sync::mpsc;
+use util::lock;
 
 use self::fan_out::{Batch, FanOut, Hints, Input, Shared};
 use crate::clients::Requester;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use super::{State, Visible};
 use crate::machine::catch_up_limits::CatchUpLimits;
 use crate::machine::v3_rows::Viewed;
-use crate::support::lock::lock;
 use disk::{SnapshotError, SnapshotSink};
 use kv::Refusal;
+use util::lock;
 
 /// How often the storage thread and blocked readers look for one another.
 pub const POLL: Duration = Duration::from_millis(10);

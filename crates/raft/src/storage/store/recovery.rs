@@ -6,11 +6,11 @@ use super::{Store, fact, put_fact};
 use crate::format::Formatted;
 use crate::machine::command::Command;
 use crate::storage::log::{Belonging, CHUNK_BYTES};
-use crate::support::lock::lock;
 use crate::types::{Entry, LogId, Membership, Payload, Request};
 use disk::{Durability, StoreError, Writes};
 use identity::{ClusterId, FeatureLevel, Raise, ReplicaId};
 use kv::DEFAULT_INDEX_BUMP;
+use util::lock;
 
 impl Store {
     /// Makes replica `id` the only member of a new cluster, durably. That has all that is in

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use super::records::{fact, key_of, put_fact};
 use crate::storage::log::SharedLog;
 use crate::storage::log_tail::LogTail;
-use crate::support::lock::lock;
 use disk::{Disk, Durability, Space, StoreError, Writes};
+use util::lock;
 
 /// Other members may commit an entry long before such a sync ends.
 const VERY_SLOW_SYNC: Duration = Duration::from_millis(10);

@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex};
 
 use kv::Refusal;
-use raft::lock;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
+use util::lock;
 
 use super::{Budget, LARGE_UNITS, UNIT_BYTES, large_units};
 use crate::clients::{Grant, Limit};
