@@ -6,6 +6,7 @@
 
 mod guesses;
 mod register;
+pub mod registers;
 mod scripts;
 
 use std::panic::AssertUnwindSafe;
@@ -21,11 +22,11 @@ use tokio::time::{Instant, timeout_at};
 use self::guesses::Guesses;
 use self::register::KeyRegister;
 use self::scripts::Scripts;
-use crate::admission::MAX_COMMANDS;
-use crate::clients::Requester;
-use crate::context::Context;
-use crate::memory::{Reservation, SMALL_BYTES};
-use crate::registers::Registers;
+use crate::limits::admission::MAX_COMMANDS;
+use crate::limits::clients::Requester;
+use crate::limits::memory::{Reservation, SMALL_BYTES};
+use crate::node::context::Context;
+use crate::redis::registers::Registers;
 
 /// What the waiting replies to reads leave free, so that the replies before them can be sent.
 const SENDING_ROOM_BYTES: usize = 2 * MAX_REPLY_BYTES;

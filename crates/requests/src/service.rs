@@ -24,16 +24,16 @@ use kv::{
 use raft::{ChangeError, Changed, MemberChange};
 use tokio::sync::oneshot;
 
-use crate::admission::{self, Admission, Admitter};
-use crate::context::{self, Context};
-use crate::handoff::Handoff;
-use crate::keyspace::Keyspace;
-use crate::local_view::{LocalView, MemberView};
-use crate::permit::Permit;
-use crate::quorum_monitor::QuorumMonitor;
-use crate::raft_loop::{RaftLoop, Task};
-use crate::registers::{Proposers, Registers};
-use crate::subscription::Subscriptions;
+use crate::consensus::handoff::Handoff;
+use crate::consensus::local_view::{LocalView, MemberView};
+use crate::consensus::raft_loop::{RaftLoop, Task};
+use crate::limits::admission::{self, Admission, Admitter};
+use crate::limits::permit::Permit;
+use crate::node::context::{self, Context};
+use crate::node::quorum_monitor::QuorumMonitor;
+use crate::redis::registers::{Proposers, Registers};
+use crate::v2::keyspace::Keyspace;
+use crate::v2::subscription::Subscriptions;
 use crate::v3::V3;
 
 /// A command for the protocol actor. It carries its way back and the permit it was let in with.

@@ -49,14 +49,14 @@ use self::passwords::Passwords;
 use self::tokens::Tokens;
 pub use self::watches::WatchStream;
 use self::watches::Watches;
-use crate::admission::{Admission, Admitter};
-use crate::clients::Holder;
-use crate::context::Context;
-use crate::failed_proposals::FAILED_PROPOSALS;
-use crate::handoff::{self, Handoff, Inbox};
-use crate::memory::{Encoding, Reserved};
-use crate::permit::Permit;
-use crate::raft_loop::RaftLoop;
+use crate::consensus::failed_proposals::FAILED_PROPOSALS;
+use crate::consensus::handoff::{self, Handoff, Inbox};
+use crate::consensus::raft_loop::RaftLoop;
+use crate::limits::admission::{Admission, Admitter};
+use crate::limits::clients::Holder;
+use crate::limits::memory::{Encoding, Reserved};
+use crate::limits::permit::Permit;
+use crate::node::context::Context;
 
 /// A read that handles more than this starts over on the blocking pool.
 const INLINE_BYTES: usize = 32 << 10;
@@ -315,7 +315,7 @@ impl V3 {
         let explain = |refusal| explain(self.replica(), refusal);
         let (executed, permit) = executed.map_err(explain)?;
         let output = to_v3_output(executed).map_err(explain)??;
-        crate::clients::amend_audit(|entry| entry.revision = Some(output.revision));
+        crate::limits::clients::amend_audit(|entry| entry.revision = Some(output.revision));
         Ok((output, permit))
     }
 

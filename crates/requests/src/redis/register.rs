@@ -5,7 +5,7 @@ use resp::{Batch, Evaluation, Register, State, Swap, Write};
 use tokio::time::Instant;
 
 use super::scripts::Scripts;
-use crate::registers::Registers;
+use crate::redis::registers::Registers;
 
 pub(super) struct KeyRegister<'a> {
     pub registers: &'a Registers,

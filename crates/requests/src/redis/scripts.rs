@@ -12,7 +12,7 @@ use kv::Refusal;
 use resp::{Batch, Budget, Evaluation, Interpreter, ScriptCache, State, TooLong};
 use tokio::sync::oneshot;
 
-use crate::clients::{self, Grant, Limit};
+use crate::limits::clients::{self, Grant, Limit};
 
 const MAX_WAITING_JOBS: usize = 128;
 /// Lua nests up to 200 calls on the C stack, and so does the pattern matcher.

@@ -12,7 +12,7 @@ use raft::{LEVEL_6, MachineOutput, RestoreBatch};
 
 use super::Service;
 use crate::V3;
-use crate::clients::amend_audit;
+use crate::limits::clients::amend_audit;
 
 /// Nested transactions share the default limit with their parent.
 const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;

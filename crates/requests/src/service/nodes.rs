@@ -13,9 +13,9 @@ use room::Cost;
 
 use super::Service;
 use crate::Permit;
-use crate::admission::Admission;
-use crate::keyspace::{Keyspace, TtlCounts};
-use crate::subscription::{Subscription, WatchCounts};
+use crate::limits::admission::Admission;
+use crate::v2::keyspace::{Keyspace, TtlCounts};
+use crate::v2::subscription::{Subscription, WatchCounts};
 
 #[doc(hidden)]
 impl Service {
@@ -219,6 +219,6 @@ fn to_listing(Listed { records, index, position }: Listed) -> Indexed<Listing> {
 /// Only the result of a write shows whether its key is new. An overwrite does not count against its client.
 pub(super) fn settle(cost: Cost, has_existed: bool) {
     if has_existed && cost.live_bytes > 0 {
-        crate::clients::forget_growth(cost.live_bytes);
+        crate::limits::clients::forget_growth(cost.live_bytes);
     }
 }

@@ -7,8 +7,8 @@ use raft::Lag;
 use tokio::time::timeout;
 
 use super::Service;
-use crate::admission::Admission;
-use crate::quorum_monitor::Monitored;
+use crate::limits::admission::Admission;
+use crate::node::quorum_monitor::Monitored;
 
 /// How long a request waits for an outage to turn out to be over.
 const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);

@@ -98,7 +98,7 @@ impl V3 {
         if let Ok(_) | Err(Error::Timeout | Error::Stopped) = result {
             let outcome = if result.is_ok() { "done" } else { "unknown" };
             let target = format!("history before revision {revision}");
-            crate::clients::audit::record_own("Compact", target, outcome);
+            crate::limits::clients::audit::record_own("Compact", target, outcome);
         }
         result.is_ok()
     }

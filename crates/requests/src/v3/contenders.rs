@@ -8,7 +8,7 @@ use etcd_proto::{Error, KeyValue};
 use tokio::sync::oneshot;
 use util::lock;
 
-use crate::clients::{self, Grant, Limit};
+use crate::limits::clients::{self, Grant, Limit};
 
 /// How many contenders there may be. One counts once more for each KiB of its key.
 const MAX_CONTENDERS: usize = 1 << 17;

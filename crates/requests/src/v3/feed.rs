@@ -15,7 +15,7 @@ use super::leases::Leases;
 use super::pages::Pages;
 use super::watches::Watches;
 use super::watches::fan_out::Shared;
-use crate::context::Context;
+use crate::node::context::Context;
 
 /// How long clients have to reconnect after an election. etcd's Go client retries every 500 ms.
 const GRACE: Duration = Duration::from_secs(2);

@@ -2,8 +2,8 @@
 
 use raft::LeaseTimers;
 
-use crate::clients::{Grant, Holder, Limit};
-use crate::memory::Calls;
+use crate::limits::clients::{Grant, Holder, Limit};
+use crate::limits::memory::Calls;
 
 /// How many renewals a member has in flight at most. Other requests do not count.
 const MAX_RENEWALS: usize = 16_384;

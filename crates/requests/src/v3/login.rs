@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use super::password_file::PasswordFile;
 use super::passwords::Passwords;
 use super::tokens::Tokens;
-use crate::clients;
-use crate::clocks::Clocks;
+use crate::limits::clients;
+use crate::node::clocks::Clocks;
 
 static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::default);
 

@@ -13,10 +13,10 @@ use mvcc::watch::{Fetch, Page};
 use raft::State;
 use tokio::time::Instant;
 
-use crate::clients::{Limit, Transfer};
-use crate::context::Context;
-use crate::memory::read_steps::ReadSteps;
-use crate::memory::{Encoding, RESPONSE_TIMEOUT, Reservation};
+use crate::limits::clients::{Limit, Transfer};
+use crate::limits::memory::read_steps::ReadSteps;
+use crate::limits::memory::{Encoding, RESPONSE_TIMEOUT, Reservation};
+use crate::node::context::Context;
 use crate::v3::errors::v3_error;
 
 /// How many small pages are read concurrently.

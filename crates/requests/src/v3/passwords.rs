@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use util::lock;
 
 use super::errors::v3_error;
-use crate::clients::{self, Grant, Holder, Limit};
-use crate::context::Context;
+use crate::limits::clients::{self, Grant, Holder, Limit};
+use crate::node::context::Context;
 
 /// One hash takes seconds at this cost, and each step doubles that.
 const MAX_COST: u32 = 16;
@@ -151,7 +151,7 @@ mod tests {
     async fn wrong_passwords_of_one_user_do_not_keep_another_out() {
         let passwords = Passwords {
             threads: Limit::with_queue(1, 8),
-            ..Passwords::new(crate::context::context(), 4)
+            ..Passwords::new(crate::node::context::context(), 4)
         };
         let agent = passwords.hash("new".into()).await.unwrap();
         let other = passwords.hash("right".into()).await.unwrap();
@@ -171,7 +171,7 @@ mod tests {
     #[tokio::test]
     async fn only_the_right_password_matches_and_costs_are_bounded() {
         let (passwords, longest) =
-            (Passwords::new(crate::context::context(), 4), "x".repeat(MAX_PASSWORD_BYTES));
+            (Passwords::new(crate::node::context::context(), 4), "x".repeat(MAX_PASSWORD_BYTES));
         let hash = passwords.hash(longest.clone()).await.unwrap();
         assert!(hash.starts_with(b"$2a$04$"));
         for _ in 0..2 {

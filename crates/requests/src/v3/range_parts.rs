@@ -4,7 +4,7 @@ use etcd_proto::{Error, RangeResponse};
 use mvcc::{RangeCursor, Reader};
 
 use super::V3;
-use crate::memory::Reserved;
+use crate::limits::memory::Reserved;
 
 impl V3 {
     /// The next part of a range, and the rest unless it is the last.

@@ -11,9 +11,9 @@ use mvcc::{Reader, over_budget};
 use tokio::time::Instant;
 
 use super::{INLINE_BYTES, V3, v3_error};
-use crate::memory::read_steps::ReadSteps;
-use crate::memory::{Budget, RESPONSE_TIMEOUT, Reserved, SMALL_BYTES};
-use crate::permit::Permit;
+use crate::limits::memory::read_steps::ReadSteps;
+use crate::limits::memory::{Budget, RESPONSE_TIMEOUT, Reserved, SMALL_BYTES};
+use crate::limits::permit::Permit;
 
 /// A read that handles more than this also waits for its turn among the listings.
 const LARGE_BYTES: usize = 2 << 20;

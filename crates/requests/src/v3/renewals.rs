@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::{FAILED_PROPOSALS, MAX_TIMED_KEYS, Renew, TIME_PER_KEY, V3, explain};
-use crate::clients::{self, Holder};
-use crate::raft_loop::Task;
+use crate::consensus::raft_loop::Task;
+use crate::limits::clients::{self, Holder};
 
 /// How long one attempt may wait for a quorum at most.
 const TIMEOUT: Duration = Duration::from_secs(3);

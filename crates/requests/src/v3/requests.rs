@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::counters::COUNTERS;
 use super::{V3, v3_error};
-use crate::memory::Reserved;
+use crate::limits::memory::Reserved;
 
 /// How long a physical compaction waits for its versions to be removed, and how often it looks.
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use util::lock;
 
 use self::fan_out::{Batch, FanOut, Hints, Input, Shared};
-use crate::clients::Requester;
+use crate::limits::clients::Requester;
 
 /// The size of the events that may wait for a hub. Beyond that, its watchers read the store.
 const MAX_BACKLOG_BYTES: usize = 32 << 20;
@@ -183,7 +183,7 @@ mod tests {
         let watches = Watches::new(Shared {
             common: Default::default(),
             pages: crate::v3::pages::Pages::new(
-                crate::context::context(),
+                crate::node::context::context(),
                 raft::State::new(disk, Default::default()),
             ),
             limits: Default::default(),

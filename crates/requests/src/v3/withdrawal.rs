@@ -21,7 +21,7 @@ use tokio::time::sleep;
 
 use super::contenders::Registration;
 use super::{V3, explain};
-use crate::clients::{self, Holder};
+use crate::limits::clients::{self, Holder};
 
 /// How long a put of unknown outcome may be delayed in the network, generously.
 const MAX_DELAY: Duration = Duration::from_secs(300);

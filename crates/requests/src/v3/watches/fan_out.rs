@@ -19,7 +19,7 @@ use mvcc::watch::{Common, Counts, Delivery, Fetch, Hub, Limits, Page, Response, 
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::clients::Requester;
+use crate::limits::clients::Requester;
 use crate::v3::counters::COUNTERS;
 use crate::v3::pages::Pages;
 

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use util::lock;
 
-use crate::clients::{self, Allowance, DECAY_INTERVAL, Registry};
+use crate::limits::clients::{self, Allowance, DECAY_INTERVAL, Registry};
 
 /// What a node tells its peers about its memory.
 #[derive(Clone, Copy, Serialize, Deserialize)]

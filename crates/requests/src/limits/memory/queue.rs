@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize};
 use kv::Refusal;
 use tokio::time::{Instant, timeout_at};
 
-use crate::clients::{self, Rejected};
+use crate::limits::clients::{self, Rejected};
 
 /// Counts the waiters of a resource. Its limit keeps their order, and bounds their number.
 pub struct Queue {

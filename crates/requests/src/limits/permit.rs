@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::admission_limit::BytesPermit;
-use crate::clients::Grant;
-use crate::memory::Reservation;
+use crate::limits::admission_limit::BytesPermit;
+use crate::limits::clients::Grant;
+use crate::limits::memory::Reservation;
 
 /// Permission for a command or a listing to be in flight; it ends with its last clone.
 #[derive(Clone)]
@@ -17,11 +17,11 @@ struct Held {
 }
 
 impl Permit {
-    pub(super) fn new(count: Grant, bytes: Option<BytesPermit>) -> Self {
+    pub(crate) fn new(count: Grant, bytes: Option<BytesPermit>) -> Self {
         Permit(Arc::new(Held { _count: count, _bytes: bytes, _memory: None }))
     }
 
-    pub(super) fn with_memory(count: Grant, memory: Reservation) -> Self {
+    pub(crate) fn with_memory(count: Grant, memory: Reservation) -> Self {
         Permit(Arc::new(Held { _count: count, _bytes: None, _memory: Some(memory) }))
     }
 }

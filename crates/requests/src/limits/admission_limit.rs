@@ -17,8 +17,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::clients::{Limit, Rejected};
-use crate::memory::{Calls, SMALL_BYTES};
+use crate::limits::clients::{Limit, Rejected};
+use crate::limits::memory::{Calls, SMALL_BYTES};
 
 /// The bytes of values under way. Clones share it.
 #[derive(Clone, Default)]

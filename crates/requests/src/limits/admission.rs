@@ -9,11 +9,11 @@ use disk::Ledger;
 use kv::Refusal;
 use tokio::time::Instant;
 
-use crate::admission_limit::AdmissionLimit;
-use crate::clients::Limit;
-use crate::context::{Context, MAX_TIMEOUT};
-use crate::memory::Queue;
-use crate::permit::Permit;
+use crate::limits::admission_limit::AdmissionLimit;
+use crate::limits::clients::Limit;
+use crate::limits::memory::Queue;
+use crate::limits::permit::Permit;
+use crate::node::context::{Context, MAX_TIMEOUT};
 
 /// How many commands a node runs at a time.
 pub const MAX_COMMANDS: usize = 4096;
@@ -170,7 +170,7 @@ mod tests {
     use futures::poll;
 
     use super::*;
-    use crate::context::{TIMEOUT, context};
+    use crate::node::context::{TIMEOUT, context};
 
     #[tokio::test(start_paused = true)]
     async fn a_command_waits_for_a_permit_and_that_counts_towards_its_timeout() {

@@ -10,8 +10,8 @@ use room::Measurement;
 use rustix::time::{ClockId, clock_gettime};
 use util::lock;
 
-use crate::memory::meter::Meter;
-use crate::pauses;
+use crate::limits::memory::meter::Meter;
+use crate::node::pauses;
 
 pub trait Environment: Send + Sync {
     /// The time since any fixed moment. It also passes while the node is paused.

@@ -37,7 +37,7 @@ pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
 pub use self::read_steps::Encoding;
 pub use self::spool::Spool;
-use crate::clients::Registry;
+use crate::limits::clients::Registry;
 
 /// Messages up to this size need no reservation, so that large ones cannot keep them out. The
 /// limits on connections and on [`Calls`] bound them.

@@ -7,7 +7,7 @@ use disk::Disk;
 use health::{DiskSpace, Facts};
 use room::Stage;
 
-use crate::context::Context;
+use crate::node::context::Context;
 
 impl Context {
     /// The facts that both protocols have.

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use rustix::fs::{FallocateFlags, fallocate};
 use util::lock;
 
-use crate::clients::{Grant, Limit};
+use crate::limits::clients::{Grant, Limit};
 
 const BLOCK_BYTES: usize = 256 << 10;
 /// The spool takes at most half of the free space beyond this, because the store needs the rest.

@@ -19,11 +19,11 @@ use raft::{
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::admission::Admission;
-use crate::context::Context;
-use crate::failed_proposals::FAILED_PROPOSALS;
-use crate::handoff::{self, Handoff, Inbox};
-use crate::permit::Permit;
+use crate::consensus::failed_proposals::FAILED_PROPOSALS;
+use crate::consensus::handoff::{self, Handoff, Inbox};
+use crate::limits::admission::Admission;
+use crate::limits::permit::Permit;
+use crate::node::context::Context;
 
 /// A handle to the replica actor, for any thread.
 #[derive(Clone)]

@@ -12,12 +12,12 @@ use config::{MemoryBudget, ReportedVersion};
 use kv::Refusal;
 use tokio::sync::oneshot;
 
-use crate::accountant::Accountant;
-use crate::clients::{Limit, Registry, SlowLog};
-use crate::clocks::Clocks;
-use crate::distances::Distances;
-use crate::environment::{Environment, System};
-use crate::memory::{self, Calls, Memory};
+use crate::limits::accountant::Accountant;
+use crate::limits::clients::{Limit, Registry, SlowLog};
+use crate::limits::memory::{self, Calls, Memory};
+use crate::node::clocks::Clocks;
+use crate::node::distances::Distances;
+use crate::node::environment::{Environment, System};
 
 /// How long a command may take by default, and at most.
 pub const TIMEOUT: Duration = Duration::from_secs(3);

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use util::lock;
 
-use crate::clients::Limit;
+use crate::limits::clients::Limit;
 
 /// What a call takes at a follower, which is more than at the leader.
 const CALL_BYTES: u64 = 8 << 10;

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use util::lock;
 
 use super::{Budget, LARGE_UNITS, UNIT_BYTES, large_units};
-use crate::clients::{Grant, Limit};
+use crate::limits::clients::{Grant, Limit};
 
 /// Part of a budget, until it is dropped.
 pub struct Reservation {
@@ -71,7 +71,7 @@ impl Reservation {
     }
 
     /// Frees it, and waits until the deadline at most for these bytes instead.
-    pub(in crate::memory) async fn replace(
+    pub(in crate::limits::memory) async fn replace(
         mut self,
         bytes: usize,
         deadline: Instant,

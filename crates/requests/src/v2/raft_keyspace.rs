@@ -12,14 +12,14 @@ use kv::{Consistency, Key, Refusal};
 use raft::{MachineCommand, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL, to_event};
 use tokio::sync::Notify;
 
-use crate::admission::Admission;
-use crate::context::Context;
-use crate::failed_proposals::FAILED_PROPOSALS;
-use crate::keyspace::{Keyspace, Reply, TtlCounts};
-use crate::permit::Permit;
-use crate::raft_loop::{RaftLoop, name_silent};
-use crate::subscription::Sink;
-use crate::watch_hub::WatchHub;
+use crate::consensus::failed_proposals::FAILED_PROPOSALS;
+use crate::consensus::raft_loop::{RaftLoop, name_silent};
+use crate::limits::admission::Admission;
+use crate::limits::permit::Permit;
+use crate::node::context::Context;
+use crate::v2::keyspace::{Keyspace, Reply, TtlCounts};
+use crate::v2::subscription::Sink;
+use crate::v2::watch_hub::WatchHub;
 
 /// How long events keep their previous node after the last watcher left: a long-polling
 /// client returns for what it missed.

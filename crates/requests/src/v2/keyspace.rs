@@ -5,8 +5,8 @@ use identity::RestoreMark;
 use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
 use kv::{Consistency, Key};
 
-use crate::admission::Admission;
-use crate::subscription::Sink;
+use crate::limits::admission::Admission;
+use crate::v2::subscription::Sink;
 
 /// The eventual result of a request. A write whose future is dropped may still take effect.
 pub type Reply<'a, T> = LocalBoxFuture<'a, Result<Indexed<T>, Failure>>;

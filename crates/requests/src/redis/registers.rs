@@ -15,7 +15,7 @@ use resp::{State, Swap, Write};
 use room::Cost;
 
 use self::translation::Translation;
-use crate::admission::{Admission, Admitter};
+use crate::limits::admission::{Admission, Admitter};
 
 /// Older proposers would restart a countdown at every write that keeps it.
 const NEEDED_LEVEL: FeatureLevel = FeatureLevel::new(3);

@@ -19,8 +19,8 @@ use kv::Refusal;
 use kv::v2::{Error, ErrorCode, Event, Failure, History, Indexed, Since, Watch};
 use util::lock;
 
-use crate::context::Context;
-use crate::subscription::{Notification, Sink};
+use crate::node::context::Context;
+use crate::v2::subscription::{Notification, Sink};
 
 /// How far a thread's actor may be behind the publisher, which never waits for it. Beyond that,
 /// its watchers end.

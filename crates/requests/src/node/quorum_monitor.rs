@@ -29,7 +29,7 @@ const MAX_PATIENCE: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(3);
 
 /// What the monitor observes.
-pub(super) trait Monitored {
+pub(crate) trait Monitored {
     /// Whether anybody depends on the probes.
     fn is_in_use(&self) -> bool;
 
@@ -63,7 +63,7 @@ pub struct QuorumMonitor {
 
 impl QuorumMonitor {
     /// Probes until the node stops.
-    pub(super) async fn run(&self, node: &impl Monitored) {
+    pub(crate) async fn run(&self, node: &impl Monitored) {
         let mut peak = MAX_PATIENCE / 4;
         while !self.is_stopping.load(Relaxed) {
             let mut is_urgent = false;
@@ -105,7 +105,7 @@ impl QuorumMonitor {
     }
 
     /// Records that a linearizable read has succeeded.
-    pub(super) fn note_quorum(&self) {
+    pub(crate) fn note_quorum(&self) {
         *self.passed_at() = Some(Instant::now());
         self.set_outage(None);
     }

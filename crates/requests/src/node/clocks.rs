@@ -11,7 +11,7 @@ use caspaxos::AcceptorId;
 use raft::ReplicaId;
 use util::lock;
 
-use crate::environment::Environment;
+use crate::node::environment::Environment;
 
 /// The sender's wall clock in milliseconds since 1970. A response has it if the request had it.
 pub const HEADER: &str = "gryadka-clock";
@@ -178,7 +178,7 @@ mod tests {
         assert_eq!(reading.reached(reading.received + COUNTS_FOR), None);
 
         let id = AcceptorId::from("stopped");
-        let clocks = Clocks::new(Arc::new(crate::environment::System));
+        let clocks = Clocks::new(Arc::new(crate::node::environment::System));
         clocks.note(acceptor_name(&id), reading);
         clocks.forget_acceptor(&id);
         assert_eq!(clocks.of_acceptor(&id), None);

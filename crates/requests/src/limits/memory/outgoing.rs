@@ -15,8 +15,8 @@ use util::lock;
 
 use super::spool::Spooled;
 use super::{Budget, Reservation};
-use crate::clients::{Holder, Transfer, holder};
-use crate::context::Context;
+use crate::limits::clients::{Holder, Transfer, holder};
+use crate::node::context::Context;
 
 /// What a transport holds of a spooled response.
 const WINDOW_BYTES: usize = 192 << 10;
@@ -205,7 +205,7 @@ mod tests {
     use futures::TryStreamExt;
 
     use super::*;
-    use crate::context::context;
+    use crate::node::context::context;
 
     #[tokio::test(start_paused = true)]
     async fn slow_readers_keep_a_window_if_there_is_a_spool_and_get_their_own_bytes() {

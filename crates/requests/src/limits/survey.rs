@@ -9,8 +9,8 @@ use disk::{Disk, Space};
 use raft::ShortcutBug;
 use room::{Account, Holdings, Stage, Traffic};
 
-use crate::context::Context;
-use crate::memory::meter;
+use crate::limits::memory::meter;
+use crate::node::context::Context;
 
 /// What the buffers of an idle connection take.
 const CONNECTION_BYTES: u64 = 32 << 10;

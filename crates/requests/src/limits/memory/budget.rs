@@ -15,7 +15,7 @@ use util::lock;
 
 pub use self::reservation::Reservation;
 use super::queue::Queue;
-use crate::clients::{Grant, Holder, Limit, Registry, Rejected};
+use crate::limits::clients::{Grant, Holder, Limit, Registry, Rejected};
 
 /// Reservations are multiples of this.
 const UNIT_BYTES: usize = 1 << 10;

@@ -15,9 +15,9 @@ use kv::Refusal;
 use kv::v2::{Cursor, Event};
 use util::lock;
 
-use crate::clients::Grant;
-use crate::context::Context;
-use crate::memory::Budget;
+use crate::limits::clients::Grant;
+use crate::limits::memory::Budget;
+use crate::node::context::Context;
 
 /// The most watchers on a node.
 pub const MAX_WATCHERS: usize = 65_536;

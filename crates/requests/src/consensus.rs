@@ -1,0 +1,14 @@
+//! The way from a connection thread to the consensus loop, and what can be read without taking it.
+//!
+//! | module | job |
+//! |---|---|
+//! | `handoff` | carries messages to the consensus loop of either protocol, in batches |
+//! | `raft_loop`, `failed_proposals` | the messages to the replica actor, and the count of failed writes |
+//! | `local_view` | reads the local replica without a message |
+
+pub(crate) mod failed_proposals;
+#[doc(hidden)]
+pub mod handoff;
+pub(crate) mod local_view;
+#[doc(hidden)]
+pub mod raft_loop;

@@ -1,0 +1,21 @@
+//! Whether a request may start, and what it may hold until it ends.
+//!
+//! | module | job |
+//! |---|---|
+//! | `clients` | knows who sends each request, and shares every limit fairly |
+//! | `admission`, `admission_limit`, `permit` | bound the commands and the bytes in flight |
+//! | `memory` | bounds the memory of requests, responses and events |
+//! | `survey` | fills in the account, from which the crate `room` decides whether stored data fits |
+//! | `accountant` | puts each command to that account, and knows which clients add the most |
+
+#[doc(hidden)]
+pub mod accountant;
+#[doc(hidden)]
+pub mod admission;
+mod admission_limit;
+#[doc(hidden)]
+pub mod clients;
+#[doc(hidden)]
+pub mod memory;
+pub(crate) mod permit;
+mod survey;

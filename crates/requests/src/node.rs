@@ -1,0 +1,24 @@
+//! What a node knows about itself and its peers.
+//!
+//! | module | job |
+//! |---|---|
+//! | `context` | holds all that belongs to one node, including its limits |
+//! | `environment` | supplies clocks, randomness and threads; a simulator has its own |
+//! | `quorum_monitor`, `health_facts` | whether the node has a quorum; what else its health depends on |
+//! | `clocks`, `distances`, `pauses` | what is known of peers' clocks, of their distance, and of pauses |
+//! | `warning` | reports an unreachable peer at a limited rate |
+
+#[doc(hidden)]
+pub mod clocks;
+#[doc(hidden)]
+pub mod context;
+#[doc(hidden)]
+pub mod distances;
+#[doc(hidden)]
+pub mod environment;
+mod health_facts;
+#[doc(hidden)]
+pub mod pauses;
+#[doc(hidden)]
+pub mod quorum_monitor;
+pub(crate) mod warning;

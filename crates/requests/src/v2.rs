@@ -1,0 +1,15 @@
+//! The etcd v2 keys and their watchers, on either protocol.
+//!
+//! | module | job |
+//! |---|---|
+//! | `keyspace` | the interface that each protocol implements |
+//! | `raft_keyspace`, `watch_hub` | Raft's implementation; CASPaxos's is in the server, beside its actors |
+//! | `subscription` | the bounded queue of each watcher |
+
+#[doc(hidden)]
+pub mod keyspace;
+#[doc(hidden)]
+pub mod raft_keyspace;
+#[doc(hidden)]
+pub mod subscription;
+mod watch_hub;
