@@ -2,6 +2,7 @@
 //! to a quiet process.
 
 mod acceptor_repair;
+mod assembly;
 mod caspaxos;
 mod certificate;
 mod data_directory;
@@ -49,24 +50,15 @@ pub use security::{check_security, secure_connections, tls_files};
 #[doc(hidden)]
 pub use systemd::{SystemdReports, notify_systemd, systemd_listens};
 
-use self::caspaxos::{start_own_acceptor, start_proposer};
-use self::disk::NodeDisk;
+use self::assembly::Assembly;
 use self::health::HealthWatch;
-use self::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers, try_addresses_with};
-use self::memory::MemoryWatch;
+use self::listeners::{Listener, try_addresses_with};
 use self::repair::Repair;
-use self::replica::start_replica;
-use self::security::{Security, reload_when_replaced};
 use self::threads::Pool;
-use self::voters::Voters;
 use crate::actors::{end_with_broken_disk, start_load};
-use crate::chaos::Chaos;
-use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
-use crate::http::PeerState;
+use crate::config::{Deployment, NodeOptions};
 use crate::identity::ClusterId;
-use crate::operations::health_checks;
 use crate::raft::{self, Replica};
-use crate::serving::credentials::BOTH_KINDS_OF_USERS;
 
 /// How much longer than a request's timeout a node waits for requests once it is told to stop.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);
@@ -178,154 +170,22 @@ impl Node {
             return Err(StartError::OldData(old));
         }
         try_addresses_with(deployment, options)?;
-        let (mut security, etcd) = match &front {
-            Some(front) => (Security::none(&deployment.node), front.options.clone()),
-            None => (Security::load(deployment, options)?, Default::default()),
-        };
-        let actors = &deployment.actors;
-        let mut disk = NodeDisk::new(&deployment.data_dir);
-        let was_empty = read_facts(&deployment.data_dir).store_id.is_none();
-        safety_copies::review(&deployment.data_dir);
-        actix::spawn(safety_copies::watch(deployment.data_dir.clone()));
-        context().memory().spool.set_directory(&deployment.data_dir);
-        let chaos = match deployment.chaos {
-            ChaosAccess::Nobody => Chaos::default(),
-            ChaosAccess::Loopback => Chaos::allowed(&deployment.node, false),
-            ChaosAccess::Anywhere => Chaos::allowed(&deployment.node, true),
-        };
-        let mut peer_state = PeerState {
-            cluster: deployment.cluster.clone(),
-            node: deployment.node.clone(),
-            acceptor: None,
-            proposers: Vec::new(),
-            replica: None,
-            chaos: chaos.clone(),
-        };
-        let (mut services, mut clients, mut arbiters) = (Vec::new(), None, Vec::new());
-        if let Some(acceptor) = &actors.acceptor {
-            let id = &acceptor.id;
-            let (address, arbiter) = start_own_acceptor(deployment, id, options, &mut disk)?;
-            peer_state.acceptor = Some((id.clone(), address));
-            arbiters.push(arbiter);
-        }
-        let mut acceptors = None;
-        if let Some(proposer) = &actors.proposer {
-            let own = peer_state.acceptor.clone();
-            let running = start_proposer(
-                deployment,
-                proposer,
-                own,
-                options.self_repair,
-                &disk,
-                &chaos,
-                threads,
-            )?;
-            peer_state.proposers = running.proposers;
-            acceptors = Some(running.acceptors);
-            arbiters.extend(running.arbiters);
-            services.push(running.clients.service.clone());
-            if deployment.serving() == Some(Serving::Proposer) {
-                clients = Some(running.clients);
-            }
-        }
-        let (mut replica, mut repair) = (None, None);
-        if let Some(actor) = &actors.raft {
-            let mut running = start_replica(
-                deployment,
-                actor,
-                options,
-                front.as_ref(),
-                &mut disk,
-                &chaos,
-                threads,
-            )
-            .await?;
-            if deployment.users.is_some() && running.replica.state().pin_v3().auth().is_enabled() {
-                return Err(StartError::Security(BOTH_KINDS_OF_USERS.into()));
-            }
-            let members = running.replica.state().members();
-            security.add_nodes(members.profiles.values().map(|profile| profile.name.clone()));
-            security
-                .guard_members(deployment, &running.replica, &mut running.clients.service)
-                .await?;
-            (peer_state.replica, repair) = (Some(running.address), running.repair);
-            services.push(running.clients.service.clone());
-            if deployment.serving() == Some(Serving::Raft) {
-                clients = Some(running.clients);
-            }
-            replica = Some((running.replica, replica::farewell(deployment, actor)));
-        }
-        if options.self_repair && actors.acceptor.is_some() && actors.raft.is_some() {
-            log::warn!("self-repair does not cover a store that an acceptor and a replica share");
-        }
-        let v3 = services.iter().find_map(Service::v3);
-        if let Some(disk) = disk.opened() {
-            if let Some(v3) = v3.clone() {
-                actix::spawn(health_checks::scrub_on_request(disk.clone(), v3));
-            }
-            // A mismatch stops all writes unless the member is repaired, so it is not the default.
-            let compares = repair.is_some() || etcd.scrub_interval.is_some();
-            let interval = etcd.scrub_interval.unwrap_or(health_checks::DAILY);
-            actix::spawn(health_checks::repeat(
-                deployment.node.clone(),
-                interval,
-                disk,
-                v3.clone(),
-                compares,
-            ));
-        }
-        if let Some(v3) = v3 {
-            actix::spawn(health_checks::raise_alarms(v3.clone()));
-            if let Some(interval) = etcd.compaction_check_interval {
-                actix::spawn(health_checks::compare_after_compactions(v3, interval));
-            }
-        }
-        let voters = Voters {
-            deployment: deployment.clone(),
-            services: services.clone(),
-            acceptors: acceptors.clone(),
-        };
-        MemoryWatch { voters: voters.clone(), disk: disk.opened(), chaos }.start();
-        for arbiter in &arbiters {
-            arbiter.spawn(context().keep_releasing());
-        }
-        let pool = match clients {
-            Some(_) => Pool::start(&deployment.node, options.threads, threads)?,
-            None => Pool::local(),
-        };
-        if let Some(state) = clients.as_mut().filter(|_| options.await_restore) {
-            state.await_restore();
-        }
-        clients.iter().for_each(|state| state.require_users());
-        let repairs_itself = options.self_repair;
-        let health =
-            clients.clone().map(|state| HealthWatch { state, voters, was_empty, repairs_itself });
         let replacement = front.as_ref().map(|front| front.replacement.clone());
-        let mut listeners = Vec::new();
-        if let Some(front) = front {
-            let parts = disk.opened().zip(replica.clone()).zip(clients.take());
-            let ((disk, (replica, _)), state) = parts.expect("it runs a replica");
-            state.service.start_monitor();
-            let clients = Clients::new(deployment, &security, &pool, state);
-            listeners = listen_as_etcd(&front, (peer_state, disk, replica), &clients)?;
-            actix::spawn(reload_when_replaced(deployment.node.clone(), front));
-        } else if disk.opened().is_some() || acceptors.is_some() {
-            // Peers call an acceptor or a replica, which open the disk, or ask a proposer.
-            let parts = (disk.opened(), replica.as_ref().map(|(replica, _)| replica.clone()));
-            listeners.extend(listen_for_peers(
-                deployment, &security, &pool, peer_state, parts, acceptors,
-            )?);
-        }
-        if let Some(mut state) = clients {
-            state.service.redis_address = options.redis;
-            state.service.start_monitor();
-            let clients = Clients::new(deployment, &security, &pool, state);
-            let redis = options.redis.map(|at| clients.listen_for_redis(at, options.redis_order));
-            listeners.extend(redis.transpose()?);
-            listeners.extend(clients.listen()?);
-        }
+
+        let mut assembly = Assembly::prepare(deployment, options, front)?;
+        assembly.start_acceptor()?;
+        assembly.start_proposer(threads)?;
+        assembly.start_replica(threads).await?;
+        assembly.start_store_checks();
+        assembly.start_memory_watch();
+        let pool = assembly.start_connection_threads(threads)?;
+        assembly.restrict_clients();
+        let health = assembly.health_watch();
+        let listeners = assembly.listen(&pool)?;
+
+        let Assembly { security, services, replica, repair, arbiters, .. } = assembly;
         actix::spawn(security.reload_at(hangup));
-        let load = actors.load.as_ref().map(start_load);
+        let load = deployment.actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();
         Ok(Node {
             name,
