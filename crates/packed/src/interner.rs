@@ -55,6 +55,11 @@ impl Page {
         let growth = string.len().wrapping_sub(range.len()) as u16;
         self.ends[slot..].iter_mut().for_each(|end| *end = end.wrapping_add(growth));
         resize_range(&mut self.bytes, range, string.len()).copy_from_slice(string);
+        assert_eq!(
+            usize::from(self.ends[PAGE_SLOTS - 1]),
+            self.bytes.len(),
+            "strings fill the page"
+        );
     }
 }
 
@@ -146,6 +151,7 @@ impl Interner {
         self.page_bytes -= self.pages.0[number].as_ref().map_or(0, |page| page.memory_bytes());
         let page = self.pages.0[number].get_or_insert_with(|| Box::new(Page::EMPTY));
         let slot = page.references.iter().position(|it| *it == 0).expect("the page is vacant");
+        assert!(page.range(slot).is_empty(), "a free slot holds no string");
         page.set(slot, string);
         page.references[slot] = 1;
         if !page.references[slot..].contains(&0) {

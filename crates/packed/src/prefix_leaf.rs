@@ -92,7 +92,7 @@ impl Leaf {
 
     /// Writes an entry again. Its key must have the prefix.
     pub fn replace(&mut self, at: usize, key: &[u8], value: &[u8], is_tombstone: bool) {
-        let suffix = &key[self.prefix_bytes..];
+        let suffix = key.strip_prefix(self.prefix()).expect("the key has the leaf's prefix");
         let entry = self.resize(at, suffix.len() + value.len() + 1);
         let (stored_suffix, rest) = entry.split_at_mut(suffix.len());
         stored_suffix.copy_from_slice(suffix);
@@ -108,6 +108,7 @@ impl Leaf {
     }
 
     fn resize(&mut self, at: usize, length: usize) -> &mut [u8] {
+        assert_eq!(self.start(self.len()), self.bytes.len(), "the entries fill the leaf");
         let range = self.start(at)..self.ends[at] as usize;
         assert!(u32::try_from(self.bytes.len() + length).is_ok(), "a leaf has less than 4 GiB");
         let growth = length.wrapping_sub(range.len()) as u32;

@@ -53,8 +53,8 @@ fn note_liveness(
     had_live: bool,
 ) {
     match (had_live, leaf.has_live()) {
-        (false, true) => _ = live_leaves.insert(bound.clone()),
-        (true, false) => _ = live_leaves.remove(bound),
+        (false, true) => assert!(live_leaves.insert(bound.clone()), "the leaf was listed as live"),
+        (true, false) => assert!(live_leaves.remove(bound), "the leaf was not listed as live"),
         (false, false) | (true, true) => {}
     }
 }
@@ -126,8 +126,10 @@ impl PrefixMap {
             return;
         }
         let middle = leaf.len() / 2;
+        let lower = leaf.key(middle - 1);
         let upper = leaf.key(middle);
-        let separator = &upper[..=common_length(&leaf.key(middle - 1), &upper)];
+        assert!(bound[..] <= lower[..] && lower < upper, "the keys ascend from the leaf's bound");
+        let separator = &upper[..=common_length(&lower, &upper)];
         self.store(bound, leaf.part(0..middle));
         self.store(LowerBound::from_slice(separator), leaf.part(middle..leaf.len()));
     }
@@ -151,6 +153,9 @@ impl PrefixMap {
         {
             self.memory_bytes -= entry_bytes(previous_bound, previous) + entry_bytes(bound, leaf);
             let mut joined = std::mem::take(previous);
+            if let Some(last) = joined.len().checked_sub(1) {
+                assert!(joined.key(last)[..] < bound[..], "a leaf ends before the next bound");
+            }
             (0..leaf.len()).for_each(|at| {
                 joined.insert(joined.len(), &leaf.key(at), leaf.entry(at).1, leaf.is_tombstone(at))
             });

@@ -78,6 +78,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
             None => self.leaves.range_mut(..=key).next_back().map(|(_, leaf)| leaf),
         };
         let Some(leaf) = leaf else {
+            assert!(self.leaves.is_empty(), "the first leaf covers the lowest keys");
             self.store([0; K], &[change(None)?]);
             self.count = 1;
             return None;
@@ -121,6 +122,8 @@ impl<const K: usize, const N: usize> Table<K, N> {
             self.store(bound, lower);
             self.store(key_of(&upper[0]), upper);
         } else if !records.is_empty() {
+            assert!(bound <= key_of(&records[0]), "no key lies below the bound of its leaf");
+            assert!(records.is_sorted_by(|one, next| one[..K] < next[..K]), "the keys ascend");
             let leaf = Box::new(Leaf::new(records));
             self.leaf_bytes += leaf.memory_bytes();
             let replaced = self.leaves.insert(bound, leaf);
@@ -161,6 +164,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
             self.remove_leaf(bound);
             self.store(previous_bound, &records);
         }
+        assert_eq!(self.count == 0, self.leaves.is_empty(), "no leaf is empty");
         Some(record)
     }
 

@@ -104,6 +104,7 @@ impl<const N: usize> Leaf<N> {
 
     /// Inserts a record, or with `replaces` overwrites the one that is there.
     pub fn put(&mut self, at: usize, record: &[u64; N], replaces: bool) {
+        assert!(at + usize::from(replaces) <= self.count, "the position is in the leaf");
         if !(0..N).all(|field| self.may_have(field, record[field])) {
             let mut records = self.records();
             records.splice(at..at + usize::from(replaces), [*record]);
@@ -115,12 +116,20 @@ impl<const N: usize> Leaf<N> {
             resize_range(&mut self.rows, start..start, self.row_bytes);
             self.count += 1;
         }
+        self.assert_size();
         self.write(at, record);
     }
 
     pub fn remove(&mut self, at: usize) {
+        assert!(at < self.count, "the position is in the leaf");
         resize_range(&mut self.rows, at * self.row_bytes..(at + 1) * self.row_bytes, 0);
         self.count -= 1;
+        self.assert_size();
+    }
+
+    fn assert_size(&self) {
+        let size_bytes = self.count * self.row_bytes + PADDING_BYTES;
+        assert_eq!(self.rows.len(), size_bytes, "each record has one row");
     }
 
     /// Stores each field as a whole word, and then restores the bytes that follow the row.
