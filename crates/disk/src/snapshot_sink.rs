@@ -74,6 +74,7 @@ impl SnapshotSink {
         while let Some(writes) = self.take_frame().map_err(refused)? {
             self.commit(writes, Durability::Later)?;
         }
+        assert!(!self.has_ended || self.rest.is_empty(), "nothing is kept after the last frame");
         let sync_bytes = self.staged.disk.ledger().buffer_bytes(SYNC_BYTES as usize) as u64;
         let before = self.received_bytes / sync_bytes;
         self.received_bytes += piece.len() as u64;

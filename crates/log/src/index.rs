@@ -187,6 +187,7 @@ impl Index {
         });
         let before = match place {
             Some(place) => {
+                assert!(place.is_present(), "no record is empty");
                 *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
                 self.key_bytes += key.len() as u64;
                 places.update(key, &mut self.names, |old| Place {

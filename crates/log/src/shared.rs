@@ -214,6 +214,7 @@ impl State {
         let body_bytes = frame.size_bytes - HEADER_BYTES;
         let body_sum = crc32c::crc32c(&frame.bytes.read()[HEADER_BYTES..]);
         let FrameBytes { segment, offset, .. } = *frame.bytes;
+        assert_eq!((segment, offset), (self.segment, self.offset), "a frame follows the last one");
         let bytes = &mut *frame.bytes.write();
         frame.size_bytes = frame_bytes(body_bytes);
         bytes.resize(frame.size_bytes, 0);
@@ -368,6 +369,8 @@ impl Shared {
                 state.close_last(self.log_id);
             }
             let frame = state.frames.front().expect("what is not durable is in a frame");
+            assert!(frame.is_closed, "only a complete frame is written");
+            assert_eq!(frame.sequence, state.durable + 1, "frames become durable in order");
             let (sequence, size_bytes, bytes) =
                 (frame.sequence, frame.size_bytes, frame.bytes.clone());
             let FrameBytes { segment, offset, .. } = *bytes;
@@ -390,7 +393,9 @@ impl Shared {
             match written {
                 Ok(()) => {
                     state.frames.pop_front();
-                    self.readable_mut(&state).unwritten.pop_front();
+                    let shown = self.readable_mut(&state).unwritten.pop_front();
+                    let is_same = shown.is_some_and(|shown| Arc::ptr_eq(&shown, &bytes));
+                    assert!(is_same, "readers see each frame until it is written");
                     let max_bytes = MAX_BUFFER_BYTES.max(8 * state.mean_frame_bytes);
                     let buffer = Arc::into_inner(bytes).map(FrameBytes::into_buffer);
                     if let Some(buffer) = buffer.filter(|it| it.capacity() <= max_bytes) {

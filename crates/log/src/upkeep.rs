@@ -371,6 +371,7 @@ impl Upkeep {
         let state = self.shared.lock();
         // One half of it may be lost already: the other one must stay.
         self.shared.check()?;
+        assert!(self.manifest.durable <= state.durable, "a durable frame stays durable");
         self.manifest.durable = state.durable;
         drop(state);
         self.manifest.turn += 1;

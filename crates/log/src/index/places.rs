@@ -135,6 +135,8 @@ impl Places {
     fn count_removals(&mut self, keys: usize, bytes: usize) {
         self.whole_bytes -= bytes;
         self.dense_keys = self.dense_keys.saturating_sub(2 * keys);
+        assert_eq!(self.whole.is_empty(), self.whole_bytes == 0, "each key is counted once");
+        assert!(self.dense_keys <= self.whole.len(), "only present keys count as dense");
     }
 
     /// Adds keys that are in order and cannot be packed.

@@ -76,7 +76,11 @@ impl LogTail {
         let entries = self.entries.iter().skip((start - first) as usize);
         let entries = entries.take((end.saturating_sub(start)) as usize);
         let count = count_fitting(entries.clone(), max_bytes);
-        Some(entries.take(count).cloned().collect())
+        let entries: Vec<Entry> = entries.take(count).cloned().collect();
+        if let Some(last) = entries.last() {
+            assert_eq!(last.log_id.index, start + (count as u64 - 1), "the tail has a gap");
+        }
+        Some(entries)
     }
 }
 
