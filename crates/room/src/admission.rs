@@ -59,9 +59,26 @@ impl Account {
     pub fn admit(&self, role: Role, cost: Cost) -> Result<Source, Shortage> {
         match role {
             Role::Entry { is_heavy } => self.admit_at_entry(is_heavy, cost).map(|()| Source::Free),
-            Role::Leader { is_quorum_full } => self.admit_at_leader(is_quorum_full, cost),
+            Role::Leader { is_quorum_full } => {
+                let decision = self.admit_at_leader(is_quorum_full, cost);
+                match decision {
+                    Ok(source) => assert!(
+                        source == Source::Free || !cost.adds_data(),
+                        "a leader adds no data from its reserve"
+                    ),
+                    Err(_) => assert!(
+                        cost.effect > Effect::Rewrites,
+                        "a leader takes deletes and renewals"
+                    ),
+                }
+                decision
+            }
             Role::Follower { is_quorum_full, is_committed } => {
-                self.admit_at_follower(is_quorum_full, is_committed, cost)
+                let decision = self.admit_at_follower(is_quorum_full, is_committed, cost);
+                if is_quorum_full && !is_committed {
+                    assert!(decision.is_ok(), "a new leader can commit what earlier ones left");
+                }
+                decision
             }
         }
     }

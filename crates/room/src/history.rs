@@ -48,7 +48,9 @@ impl Account {
                 of_majority(reported).zip(present[at]).map(|(theirs, own)| theirs.max(own));
             let budget_bytes = own.into_iter().chain(shared).min();
             if let Some(budget_bytes) = budget_bytes.filter(|bytes| history_bytes > *bytes) {
-                return Some(Excess { resource, bytes: history_bytes - kept_bytes(budget_bytes) });
+                let bytes = history_bytes - kept_bytes(budget_bytes);
+                assert!(history_bytes - bytes <= budget_bytes, "the remaining history fits");
+                return Some(Excess { resource, bytes });
             }
         }
         None

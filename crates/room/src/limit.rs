@@ -6,6 +6,7 @@ const QUOTA_TARGET_PERCENT: u64 = 85;
 /// Compactions leave gaps in the allocator's pages, of up to a third of the history. With those,
 /// the process must stay below the stage that rejects clients.
 const MEMORY_TARGET_PERCENT: u64 = 60;
+const _: () = assert!(MEMORY_TARGET_PERCENT < Stage::Tight.percent());
 /// The garbage between the records needs the rest.
 const DISK_TARGET_PERCENT: u64 = 70;
 /// The most that unpacking a snapshot adds to the two copies of the data.
@@ -70,7 +71,7 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
         target_bytes: percent_of(capacity_bytes, target_percent),
         wall_bytes: percent_of(capacity_bytes, wall_percent),
     };
-    match resource {
+    let limit = match resource {
         Resource::Quota => between(QUOTA_TARGET_PERCENT, 100),
         Resource::Memory => between(MEMORY_TARGET_PERCENT, Stage::Full.percent()),
         Resource::Disk => {
@@ -83,7 +84,10 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
                 between(DISK_TARGET_PERCENT, 100)
             }
         }
-    }
+    };
+    assert!(limit.target_bytes <= limit.wall_bytes, "history goes before writes are rejected");
+    assert!(limit.wall_bytes <= capacity_bytes, "writes are rejected before the resource ends");
+    limit
 }
 
 /// The history that a voter allows for its own sake. If its live data fills its memory, it can still

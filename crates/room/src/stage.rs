@@ -19,12 +19,25 @@ pub enum Stage {
     Exhausted,
 }
 
+// The stages ascend by at least the hysteresis, and the counts begin each before the backstop does.
+const _: () = {
+    let mut at = 1;
+    while at < Stage::ALL.len() {
+        let previous = Stage::ALL[at - 1];
+        let stage = Stage::ALL[at];
+        assert!(previous.percent() + HYSTERESIS_PERCENT <= stage.percent());
+        assert!(previous.backstop_percent() + HYSTERESIS_PERCENT <= stage.backstop_percent());
+        assert!(stage.percent() < stage.backstop_percent() && stage.backstop_percent() < 100);
+        at += 1;
+    }
+};
+
 impl Stage {
     /// All stages, in order.
     pub const ALL: [Self; 5] = [Self::Ample, Self::Low, Self::Tight, Self::Full, Self::Exhausted];
 
     /// The percentage of the limit at which counted data begins it.
-    pub fn percent(self) -> u64 {
+    pub const fn percent(self) -> u64 {
         match self {
             Self::Ample => 0,
             Self::Low => 70,
@@ -35,7 +48,7 @@ impl Stage {
     }
 
     /// The percentage at which the whole process begins it, whatever the counts say.
-    pub(crate) fn backstop_percent(self) -> u64 {
+    pub(crate) const fn backstop_percent(self) -> u64 {
         match self {
             Self::Ample => 0,
             Self::Low => 80,
