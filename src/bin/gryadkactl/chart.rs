@@ -1,5 +1,6 @@
 //! `gryadkactl chart`: what the scripts of the Helm chart run in its pods and jobs.
 
+mod attempts;
 mod backups;
 mod caspaxos_files;
 mod caspaxos_users;
@@ -11,19 +12,14 @@ mod release;
 mod users;
 
 use std::ffi::OsString;
-use std::time::Duration;
 
 use gryadka::ctl::rollout::Ordinal;
 use gryadka::ctl::say;
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
-use tokio::time::{Instant, sleep};
 
+use self::attempts::Result;
 use self::release::Release;
-
-type Result<T = ()> = std::result::Result<T, String>;
-
-const POLL: Duration = Duration::from_secs(1);
 
 /// For the scripts of the Helm chart only
 #[derive(StructOpt)]
@@ -86,17 +82,6 @@ pub fn run(Arguments { release, command }: Arguments) -> ! {
     // The chart's scripts report their errors on standard output.
     let work = async { work.await.map_err(|why| say(&format!("error: {why}"))).map_err(|()| "") };
     super::run(work, |_| 1, "stopped")
-}
-
-/// Repeats an attempt until it succeeds. Returns its last error.
-async fn within<T>(time: Duration, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + time;
-    loop {
-        match attempt().await {
-            Err(_) if Instant::now() < deadline => sleep(POLL).await,
-            result => return result,
-        }
-    }
 }
 
 async fn test(release: &Release) -> Result {

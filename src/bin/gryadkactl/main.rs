@@ -29,6 +29,7 @@ mod undo;
 mod upgrade;
 mod user;
 mod v3;
+mod v3_options;
 
 use std::fmt::Display;
 use std::path::PathBuf;

@@ -7,7 +7,7 @@ use gryadka::ctl::{self, HistoryQuery, KeyError, KeyFormat, Selection, When, box
 use structopt::StructOpt;
 
 use super::keys::Target;
-use super::v3::{Options, READING, bytes};
+use super::v3_options::{Options, READING, bytes};
 
 /// What Ctrl-C prints.
 const REVERTING: &str = "interrupted; some keys may be reverted. To go on, repeat the command with the revision that it was reverting to";

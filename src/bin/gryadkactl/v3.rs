@@ -1,19 +1,19 @@
 //! `gryadkactl v3`: the key commands for the etcd v3 keyspace.
 
-use std::ffi::OsStr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{ClusterHandle, KeyError, KeyFormat, V3Keys, When, boxed};
+use gryadka::ctl::{KeyFormat, When, boxed};
 use gryadka::process::fail;
 use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, ArgMatches};
 
 use super::coordination::{self, Keyspace, parse_ttl};
-use super::keys::{Target, run_with_hint, value_up_to};
+use super::keys::{Target, value_up_to};
 use super::undo;
+use super::v3_options::{Options, READING, WRITING, bytes};
 
 /// Read, write, watch, lock and revert etcd v3 keys (Raft only)
 ///
@@ -120,16 +120,6 @@ fn parse_extent(text: &str) -> Result<Extent, String> {
 }
 
 #[derive(StructOpt)]
-pub struct Options {
-    #[structopt(flatten)]
-    pub target: Target,
-    /// Output format (default: simple)
-    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
-    #[structopt(possible_values = &["simple", "json"])]
-    pub write: Option<KeyFormat>,
-}
-
-#[derive(StructOpt)]
 pub struct ReadOptions {
     #[structopt(flatten)]
     target: Target,
@@ -150,10 +140,6 @@ pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
         _ => return None,
     };
     ["KEY", "PREFIX", "prefix", "pattern"].into_iter().find_map(|name| command.value_of(name))
-}
-
-pub fn bytes(argument: &OsStr) -> Bytes {
-    Bytes::copy_from_slice(argument.as_encoded_bytes())
 }
 
 /// Runs the command, then exits.
@@ -203,41 +189,5 @@ pub fn run(command: Command) -> ! {
         }
         Command::History(arguments) => undo::history(arguments),
         Command::Revert(arguments) => undo::revert(arguments),
-    }
-}
-
-// What Ctrl-C prints.
-pub const READING: &str = "interrupted";
-const WRITING: &str = "interrupted; the outcome is unknown";
-
-impl Options {
-    pub fn run(
-        self,
-        interrupted: &str,
-        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
-    ) -> ! {
-        self.run_as(false, interrupted, command)
-    }
-
-    /// Like [`Options::run`], for a command that replaces or discards data.
-    pub fn run_destructive(
-        self,
-        interrupted: &str,
-        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
-    ) -> ! {
-        self.run_as(true, interrupted, command)
-    }
-
-    fn run_as(
-        self,
-        is_destructive: bool,
-        interrupted: &str,
-        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
-    ) -> ! {
-        let format = self.write.unwrap_or(KeyFormat::Simple);
-        let run =
-            async |cluster: &ClusterHandle| command(boxed::v3_keys(cluster, format).await?).await;
-        let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v2(cluster, key).await;
-        run_with_hint(&self.target, is_destructive, run, hint, interrupted)
     }
 }

@@ -9,8 +9,9 @@ use gryadka::ctl::say;
 use serde_json::Value;
 use structopt::StructOpt;
 
+use super::attempts::{Result, within};
+use super::members;
 use super::release::{Release, TIMEOUT, failed};
-use super::{Result, members, within};
 
 const BACKUP: &str = "backup";
 const CLUSTER_ID: &str = "cluster-id";

@@ -9,8 +9,9 @@ use gryadka::config::{Cluster, write_deployment};
 use gryadka::ctl::rollout::Ordinal;
 use serde_json::json;
 
+use super::attempts::Result;
+use super::caspaxos_users;
 use super::release::{Release, failed};
-use super::{Result, caspaxos_users};
 
 type Ordinals = BTreeSet<Ordinal>;
 

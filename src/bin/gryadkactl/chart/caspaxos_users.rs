@@ -9,9 +9,9 @@ use gryadka::ctl::rollout::{Ordinal, PATIENCE};
 use gryadka::ctl::{say, warn};
 use serde_json::json;
 
+use super::attempts::{Result, within};
 use super::kubernetes::Kubernetes;
 use super::release::{Release, rejects_login};
-use super::{Result, within};
 
 /// No name in `auth.users` begins with an underscore. It may read only the key of the same name.
 const WITNESS: &str = "_chart-witness";

@@ -13,10 +13,11 @@ use serde_json::Value;
 use structopt::StructOpt;
 use tokio::time::{Instant, sleep};
 
+use super::attempts::{POLL, Result, within};
 use super::kubernetes::{self, Kubernetes, StatefulSet};
 use super::members::{self, View};
 use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready, requires_login};
-use super::{POLL, Result, caspaxos_users, users, within};
+use super::{caspaxos_users, users};
 
 /// How long a Service may take to stop sending connections to a pod.
 const SERVICE_DELAY: Duration = Duration::from_secs(3);

@@ -4,7 +4,7 @@ use gryadka::ctl::rollout::{Kind, Ordinal, Pod};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
-use super::Result;
+use super::attempts::Result;
 use super::release::Release;
 
 /// The member's container. An admission webhook may put others before it.

@@ -9,8 +9,9 @@ use gryadka::identity::start::{Listing, Place};
 use gryadka::identity::{ClusterId, ReplicaId};
 use serde_json::{Value, json};
 
+use super::attempts::Result;
+use super::caspaxos_files;
 use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready};
-use super::{Result, caspaxos_files};
 
 /// What one node says.
 pub struct View {

@@ -20,9 +20,10 @@ use rustix::process::{Pid, Signal, getppid, kill_process};
 use tokio::time::sleep;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::attempts::{POLL, Result, within};
 use super::members::{self, View};
 use super::release::{MAX_REPLICAS, Release, failed, is_ready};
-use super::{POLL, Result, caspaxos_files, caspaxos_users, within};
+use super::{caspaxos_files, caspaxos_users};
 
 /// Empty files on the volume.
 const RECOVERS: &str = "recover";

@@ -11,7 +11,7 @@ use gryadka::tls::{Files, Tls};
 use structopt::StructOpt;
 use tokio::process::Command;
 
-use super::Result;
+use super::attempts::Result;
 
 /// The chart allows no more.
 pub const MAX_REPLICAS: Ordinal = 7;

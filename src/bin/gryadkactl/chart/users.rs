@@ -8,7 +8,7 @@ use gryadka::client::v3::prefix_range;
 use gryadka::config::Role;
 use serde_json::{Value, json};
 
-use super::Result;
+use super::attempts::Result;
 use super::members::call;
 use super::release::{Release, User, rejects_login, requires_login};
 

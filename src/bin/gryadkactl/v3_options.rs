@@ -1,0 +1,59 @@
+//! The options that the commands on v3 keys share, and how those commands run.
+
+use std::ffi::OsStr;
+
+use bytes::Bytes;
+use gryadka::ctl::{ClusterHandle, KeyError, KeyFormat, V3Keys, boxed};
+use structopt::StructOpt;
+
+use super::keys::{Target, run_with_hint};
+
+#[derive(StructOpt)]
+pub struct Options {
+    #[structopt(flatten)]
+    pub target: Target,
+    /// Output format (default: simple)
+    #[structopt(short = "w", long, alias = "write-out", value_name = "FORMAT")]
+    #[structopt(possible_values = &["simple", "json"])]
+    pub write: Option<KeyFormat>,
+}
+
+pub fn bytes(argument: &OsStr) -> Bytes {
+    Bytes::copy_from_slice(argument.as_encoded_bytes())
+}
+
+// What Ctrl-C prints.
+pub const READING: &str = "interrupted";
+pub const WRITING: &str = "interrupted; the outcome is unknown";
+
+impl Options {
+    pub fn run(
+        self,
+        interrupted: &str,
+        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
+    ) -> ! {
+        self.run_as(false, interrupted, command)
+    }
+
+    /// Like [`Options::run`], for a command that replaces or discards data.
+    pub fn run_destructive(
+        self,
+        interrupted: &str,
+        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
+    ) -> ! {
+        self.run_as(true, interrupted, command)
+    }
+
+    fn run_as(
+        self,
+        is_destructive: bool,
+        interrupted: &str,
+        command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
+    ) -> ! {
+        let format = self.write.unwrap_or(KeyFormat::Simple);
+        let run =
+            async |cluster: &ClusterHandle| command(boxed::v3_keys(cluster, format).await?).await;
+        let hint = async |cluster: &ClusterHandle, key: &str| boxed::hint_at_v2(cluster, key).await;
+        run_with_hint(&self.target, is_destructive, run, hint, interrupted)
+    }
+}
