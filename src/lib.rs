@@ -31,7 +31,7 @@
 //! | [`chaos`] | fault injection: dropping and delaying messages | message contents |
 //! | [`backup`] | the backup format and its checksums | the source of the keys |
 //! | [`ctl`] | the operator commands of `gryadkactl` | the server's implementation |
-//! | [`requests`] | admission, fair limits, and the logic of v3 and Redis requests | sockets |
+//! | [`requests`] | admission, fair limits, and the logic of v2, v3 and Redis requests | sockets |
 //! | [`rpc`] | batched calls between nodes, and their delivery status | what the calls do |
 //! | `output` | writing logs without blocking | what the lines say |
 //! | [`actors`] | the actors and their threads | HTTP |
@@ -45,12 +45,19 @@
 //! | [`demo`] | three local nodes under load | |
 //! | [`process`] | arguments, logging, signals and exit codes for all binaries | what a node does |
 //!
-//! `tests/contract/layers.rs` checks imports against this table. Nine more crates lie below
-//! all of it: `crates/log` (the storage engine), `crates/packed` (compact indexes),
-//! `crates/room` (the account of memory, disk and quota), `crates/system` (all unsafe code),
-//! `crates/health` (whether a member serves), `crates/address` (server addresses),
-//! `crates/node-status` (a node's status), `crates/etcd-proto` (etcd v3's messages) and
-//! `crates/util` (the mutex helper and the log throttle). `crates/migrate` is a separate tool.
+//! `tests/contract/layers.rs` checks imports against this table. Nine more crates lie below all
+//! of it. Two of them make a member's decisions, without I/O:
+//!
+//! - `crates/room` decides whether a command fits the memory, disk and quota (`admission.rs`), and
+//!   how much history stays (`history.rs`). [`requests`] fills in its account (`limits/survey.rs`),
+//!   and compacts the history (`v3/fitting.rs`).
+//! - `crates/health` decides whether a member serves (`facts.rs`). `src/serving/health.rs` asks it
+//!   for all probes and reports.
+//!
+//! The others are `crates/log` (the storage engine), `crates/packed` (compact indexes),
+//! `crates/system` (all unsafe code), `crates/address` (server addresses), `crates/node-status`
+//! (a node's status), `crates/etcd-proto` (etcd v3's messages) and `crates/util` (the mutex helper
+//! and the log throttle). `crates/migrate` is a separate tool.
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 
