@@ -88,7 +88,8 @@ pub struct ChangeMembers {
 #[derive(Clone)]
 pub struct Service {
     route: Route,
-    list: Recipient<List>,
+    /// `None` in a simulator, which has no actors.
+    list: Option<Recipient<List>>,
     replica: Option<Local>,
     keyspace: Option<Arc<dyn Keyspace>>,
     v3: Option<V3>,
@@ -138,16 +139,24 @@ impl Service {
     /// The service of protocol actors that share the keys, one at least; `list` knows
     /// all of them.
     pub fn new(submit: Vec<Recipient<Submit>>, list: Recipient<List>) -> Self {
+        Service::with_route(
+            Route::Mailboxes(submit.into()),
+            Some(list),
+            Admitter::new(context::context()),
+        )
+    }
+
+    fn with_route(route: Route, list: Option<Recipient<List>>, admitter: Arc<Admitter>) -> Self {
         Service {
-            route: Route::Mailboxes(submit.into()),
+            route,
             list,
             replica: None,
             keyspace: None,
             v3: None,
             etcd: Arc::default(),
-            subscriptions: Subscriptions::new(context::context()),
+            subscriptions: Subscriptions::new(admitter.context.clone()),
             quorum: Arc::default(),
-            admitter: Admitter::new(context::context()),
+            admitter,
             proposers: None,
             awaits_restore: false,
             redis_address: None,
@@ -321,6 +330,11 @@ impl Service {
 
 #[doc(hidden)]
 impl Service {
+    /// Serves a replica in a simulator. Listings of raw keys fail, because they need an actor.
+    pub fn without_actors(raft: RaftLoop, admitter: Arc<Admitter>, v3: Option<V3>) -> Self {
+        Service { v3, ..Service::with_route(Route::Replica(raft), None, admitter) }
+    }
+
     /// Serves CASPaxos's keys. `handoffs` has one for each shard, in their order.
     pub fn with_proposers(
         self,
@@ -456,7 +470,8 @@ impl Service {
     ) -> Result<Listed, Refusal> {
         let (answer, result) = oneshot::channel();
         let timeout = self.context().timeout();
-        self.list.do_send(List { prefix, scope, timeout, answer, permit });
+        let actor = self.list.as_ref().ok_or_else(|| Refusal::Failed(STOPPED.into()))?;
+        actor.do_send(List { prefix, scope, timeout, answer, permit });
         result.await.unwrap_or_else(|_| Err(Refusal::Failed(STOPPED.into())))
     }
 

@@ -6,14 +6,14 @@ use std::time::Duration;
 use config::EtcdOptions;
 use futures::StreamExt;
 use identity::OwnCluster;
+use kv::Refusal;
 use kv::v2::Indexed;
-use kv::{Answer, Key, Refusal, Submission};
 use raft::{Bug, Clock, MachineCommand, MachineOutput, Replica, Store};
-use requests::V3;
 use requests::admission::Admitter;
 use requests::context::Context;
 use requests::raft_loop::{self, RaftLoop};
 use requests::v3::{FeedSettings, V3Feed};
+use requests::{Service, V3};
 use seeds::pick;
 use tokio::task::spawn_local;
 
@@ -26,7 +26,7 @@ pub const TIMEOUT: Duration = Duration::from_millis(200);
 #[derive(Clone)]
 pub struct Api {
     raft: RaftLoop,
-    admitter: Arc<Admitter>,
+    pub service: Service,
     v3: Option<V3>,
 }
 
@@ -69,11 +69,11 @@ impl Api {
             );
             v3
         });
-        Api { raft, admitter, v3 }
+        Api { service: Service::without_actors(raft.clone(), admitter, v3.clone()), raft, v3 }
     }
 
     pub fn context(&self) -> &Arc<Context> {
-        &self.admitter.context
+        &self.service.admitter.context
     }
 
     pub fn v3(&self) -> &V3 {
@@ -85,22 +85,12 @@ impl Api {
         self.v3.as_ref().map(V3::health_facts)
     }
 
-    pub async fn submit(
-        &self,
-        key: Key,
-        submission: Submission,
-        timeout: Duration,
-    ) -> Result<Answer, Refusal> {
-        let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
-        self.raft.submit(key, submission, admission.timeout, admission.permit).await
-    }
-
     pub async fn execute(
         &self,
         command: MachineCommand,
         timeout: Duration,
     ) -> Result<Indexed<MachineOutput>, Refusal> {
-        let admission = self.admitter.admit_within(0, timeout).await?;
+        let admission = self.service.admitter.admit_within(0, timeout).await?;
         Ok(self.raft.execute(command, admission.timeout, admission.permit).await?.0)
     }
 }

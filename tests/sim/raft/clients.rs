@@ -149,7 +149,7 @@ async fn ask_once(
         let (key, submission) = (key.clone(), submission.clone());
         world.note(|| format!("client {client} asks {id}: {submission:?} {key}"));
         life.spawn(async move {
-            let result = api.submit(key, submission, timeout).await;
+            let result = api.service.submit_within(key, submission, timeout).await;
             // A client that is gone changes nothing.
             let _ = answer.send(result);
         });
@@ -158,6 +158,9 @@ async fn ask_once(
     world.note(|| format!("client {client} hears from {id}: {answer:?}"));
     if Instant::now() > deadline + LATE {
         world.fail(format!("replica {id} answers client {client} long after its deadline"));
+    }
+    if let Ok(Err(refusal @ (Refusal::IdReused | Refusal::Superseded))) = &answer {
+        world.fail(format!("replica {id} rejects the request ID of client {client}: {refusal:?}"));
     }
     world.observe(id);
     answer.unwrap_or_else(|_| Err(Refusal::Unknown("it has crashed".into())))

@@ -9,7 +9,6 @@ use etcd_proto::{
 use futures::future::join;
 use kv::Key;
 use mvcc::{AuthChange, Command};
-use raft::MachineCommand;
 use rand::Rng;
 use seeds::pick;
 
@@ -76,6 +75,6 @@ async fn add_users(world: &World) {
 /// A write of another API. With authentication, its member vouches for the login.
 async fn write_without_a_user(world: &World) {
     let key = Key::try_from("unsigned").expect("a valid key");
-    let command = MachineCommand::Submit(key, kv::Command::Add(1).into());
-    ask(world, async move |api| api.execute(command, TIMEOUT).await).await;
+    let command = kv::Command::Add(1);
+    ask(world, async move |api| api.service.submit_within(key, command, TIMEOUT).await).await;
 }
