@@ -33,6 +33,7 @@ use crate::node::context::{self, Context};
 use crate::node::quorum_monitor::QuorumMonitor;
 use crate::redis::registers::{Proposers, Registers};
 use crate::v2::keyspace::Keyspace;
+use crate::v2::raft_keyspace::ReplicaKeyspace;
 use crate::v2::subscription::Subscriptions;
 use crate::v3::V3;
 
@@ -331,8 +332,9 @@ impl Service {
 #[doc(hidden)]
 impl Service {
     /// Serves a replica in a simulator. Listings of raw keys fail, because they need an actor.
-    pub fn without_actors(raft: RaftLoop, admitter: Arc<Admitter>, v3: Option<V3>) -> Self {
-        Service { v3, ..Service::with_route(Route::Replica(raft), None, admitter) }
+    pub fn without_actors(keys: ReplicaKeyspace, admitter: Arc<Admitter>, v3: Option<V3>) -> Self {
+        let service = Service::with_route(Route::Replica(keys.raft.clone()), None, admitter);
+        Service { keyspace: Some(Arc::new(keys)), v3, ..service }
     }
 
     /// Serves CASPaxos's keys. `handoffs` has one for each shard, in their order.

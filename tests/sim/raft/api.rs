@@ -6,11 +6,10 @@ use std::time::Duration;
 use config::EtcdOptions;
 use futures::StreamExt;
 use identity::OwnCluster;
-use kv::Refusal;
-use kv::v2::Indexed;
-use raft::{Bug, Clock, MachineCommand, MachineOutput, Replica, Store};
+use raft::{Bug, Clock, Replica, Store};
 use requests::admission::Admitter;
 use requests::context::Context;
+use requests::raft_keyspace::{Feed, ReplicaKeyspace};
 use requests::raft_loop::{self, RaftLoop};
 use requests::v3::{FeedSettings, V3Feed};
 use requests::{Service, V3};
@@ -25,8 +24,9 @@ pub const TIMEOUT: Duration = Duration::from_millis(200);
 /// What the clients of one replica call. They do so from its tasks, which end with a crash.
 #[derive(Clone)]
 pub struct Api {
-    raft: RaftLoop,
     pub service: Service,
+    /// The same, except that its v2 writes leave their parents implicit.
+    pub implicit_service: Service,
     v3: Option<V3>,
 }
 
@@ -51,6 +51,7 @@ impl Api {
         replica: &Replica,
         cluster: OwnCluster,
         admitter: Arc<Admitter>,
+        v2_feed: Feed,
         feed: Option<V3Feed>,
         options: EtcdOptions,
     ) -> Api {
@@ -69,7 +70,16 @@ impl Api {
             );
             v3
         });
-        Api { service: Service::without_actors(raft.clone(), admitter, v3.clone()), raft, v3 }
+        let service = |implicit_directories| {
+            let keys = ReplicaKeyspace {
+                context: admitter.context.clone(),
+                raft: raft.clone(),
+                feed: v2_feed.clone(),
+                implicit_directories,
+            };
+            Service::without_actors(keys, admitter.clone(), v3.clone())
+        };
+        Api { service: service(false), implicit_service: service(true), v3 }
     }
 
     pub fn context(&self) -> &Arc<Context> {
@@ -83,14 +93,5 @@ impl Api {
     /// `None` unless the seed uses v3, or has a liveness phase.
     pub fn health_facts(&self) -> Option<health::Facts> {
         self.v3.as_ref().map(V3::health_facts)
-    }
-
-    pub async fn execute(
-        &self,
-        command: MachineCommand,
-        timeout: Duration,
-    ) -> Result<Indexed<MachineOutput>, Refusal> {
-        let admission = self.service.admitter.admit_within(0, timeout).await?;
-        Ok(self.raft.execute(command, admission.timeout, admission.permit).await?.0)
     }
 }

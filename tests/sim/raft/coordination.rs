@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kv::v2::{Event, Failure, Operation, Write};
 use kv::{Compare, RequestId};
-use raft::{MachineCommand, ReplicaId, ShortcutBug, to_event};
+use raft::{MachineCommand, ReplicaId, ShortcutBug};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use seeds::pick;
@@ -139,16 +139,18 @@ async fn send(world: &World, mut write: Write) -> Option<Event> {
         if let Some(life) = &world.machines.borrow()[&id].life
             && let Some(replica) = life.replica.get().cloned()
         {
-            let command = match world.random().random_bool(world.parameters.implicit) {
-                true => replica.implicit_write(write.clone()),
-                false => MachineCommand::Write(write.clone()),
-            };
-            let is_implicit = matches!(command, MachineCommand::ImplicitWrite(_));
+            let wants_implicit = world.random().random_bool(world.parameters.implicit);
+            let is_implicit = wants_implicit
+                && matches!(
+                    replica.implicit_write(write.clone()),
+                    MachineCommand::ImplicitWrite(_)
+                );
             world.count(|counts| counts.implicit_writes += u64::from(is_implicit));
             let api = life.api.get()?.clone();
+            let service = if wants_implicit { api.implicit_service } else { api.service };
+            let write = write.clone();
             life.spawn(async move {
-                let executed = api.execute(command, TIMEOUT).await;
-                drop(response.send(executed.map_err(Failure::from).and_then(to_event)));
+                drop(response.send(service.write(write, Some(TIMEOUT)).await));
             });
         } else {
             continue;

@@ -16,6 +16,7 @@ use raft::{
 };
 use rand::Rng;
 use requests::environment::Environment;
+use requests::raft_keyspace::Feed;
 use seeds::volume::Volume;
 use store::{Disk, SimulatedDirectory, StoreError};
 use tokio::sync::{Notify, mpsc};
@@ -189,6 +190,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let record =
         Some(machine.volume.record.clone()).filter(|_| options.doubt.is_some()).unwrap_or_default();
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
+    // The watcher replaces this feed as the observer, because no simulated client watches v2 keys.
+    let v2 = Feed::attach(admitter.context.clone(), &mut store);
     store.observe(watcher.clone());
     let has_leases =
         world.parameters.uses_v3 || world.parameters.lasting_cut.is_some() || is_hosted(world);
@@ -243,7 +246,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                         life.spawn(scrub(world.clone(), id, replica.clone()));
                         let (cluster, options) =
                             (life.cluster.clone(), world.settings.get().options());
-                        let _ = life.api.set(Api::start(&replica, cluster, admitter, v3, options));
+                        let _ =
+                            life.api.set(Api::start(&replica, cluster, admitter, v2, v3, options));
                         hosting::start(&world, id, &life);
                     }
                     match replica.ended().await {

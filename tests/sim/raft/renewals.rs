@@ -8,7 +8,7 @@ use futures::future::{join_all, select_all};
 use kv::Key;
 use kv::v2::{Operation, Write};
 use mvcc::Command;
-use raft::{MachineCommand, Replica, ReplicaId, to_event};
+use raft::{Replica, ReplicaId};
 use tokio::time::{Instant, sleep};
 
 use super::api::Api;
@@ -17,7 +17,6 @@ use super::world::World;
 
 const INTERVAL: Duration = Duration::from_millis(400);
 const STEP: Duration = Duration::from_millis(20);
-const TIMEOUT: Duration = Duration::from_millis(200);
 /// By then, an abandoned lease has ended in a quorum that serves, on the slowest clock too.
 const EXPIRY_DEADLINE: Duration = Duration::from_secs(6);
 
@@ -150,8 +149,7 @@ async fn send(world: &World, id: ReplicaId, lease: Lease, operation: Operation) 
             let mut write = Write::new(name, operation.clone(), "".into());
             write.refresh = operation == Operation::Update;
             write.ttl_seconds = (operation != Operation::Delete).then_some(seconds);
-            let executed = api.execute(MachineCommand::Write(write), TIMEOUT).await;
-            executed.is_ok_and(|it| to_event(it).is_ok())
+            api.service.write(write, None).await.is_ok()
         }
     };
     let is_done = world.within(id, request).await == Some(true);
