@@ -13,8 +13,7 @@ use std::task::{Context, Poll, Waker};
 use futures::FutureExt;
 use openraft::{OptionalSend, OptionalSync};
 use openraft_rt::watch::{self, RecvError, SendError};
-
-use super::lock::lock;
+use util::lock;
 
 /// The kind of channel, for openraft.
 pub struct Watch;
