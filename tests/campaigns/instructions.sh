@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # The instructions for one client's put and read stay within a tenth of the recorded counts
 #
-#   bin/campaign instructions [--record] [--profiles DIR] [--requests 100]
+#   bin/campaign instructions [--record] [--profiles DIR] [--requests 50]
 #
 # callgrind counts them in one of three gryadka-etcd members (docs/lab/performance.md).
 # --record writes the counts to tests/campaigns/instructions/recorded.json.

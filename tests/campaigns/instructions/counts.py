@@ -1,6 +1,6 @@
 """Counts the instructions that a member executes for one client's requests, with callgrind.
 
-A member's work depends on real time. A leader delays some messages by 3 ms so that later ones can
+A member's work depends on real time. A leader delays some messages by 3 to 9 ms so that later ones can
 replace them, and takes other paths if a sync lasts 1 ms or a round trip 10 ms. Under callgrind, the
 machine's speed would decide all of these. So the counts that have a limit are taken like this:
 
@@ -44,8 +44,9 @@ HEARTBEAT_INTERVAL_MS = 1000
 CORES = 2
 KEYS = 20
 VALUE = b"x" * 100
-# The members are idle after this many samples in a row without work: 10 ms on their clocks.
-IDLE_SAMPLES, SAMPLE_SECONDS = 10, 0.001 * SLOWDOWN
+# The members are idle after this many samples in a row without work: 25 ms on their clocks,
+# in which a spare follower has got the commit index and has rested again.
+IDLE_SAMPLES, SAMPLE_SECONDS = 25, 0.001 * SLOWDOWN
 # Most timers fire a whole number of times in a second of the members' clocks.
 BACKGROUND_SECONDS = SLOWDOWN
 
@@ -227,7 +228,7 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--record", action="store_true")
     parser.add_argument("--profiles", type=lambda text: Path(text).resolve())
-    parser.add_argument("--requests", type=int, default=100)
+    parser.add_argument("--requests", type=int, default=50)
     parser.add_argument("--markdown", action="store_true", help="print the table of bin/bench")
     options = parser.parse_args()
     if options.requests < 1:

@@ -87,7 +87,7 @@ impl Network {
         log: &LogStore,
         snapshots: &Snapshots,
     ) -> Network {
-        let members = state.clone();
+        let (members, own_log) = (state.clone(), log.log.clone());
         Network {
             peers,
             state: state.clone(),
@@ -99,7 +99,12 @@ impl Network {
             ),
             quorum: Arc::new(QuorumCheck::new(settings.id, settings.election.1)),
             heartbeat: settings.heartbeat,
-            thrifty: Thrifty::new(settings.id, move || members.members()),
+            thrifty: Thrifty::new(
+                settings.id,
+                settings.heartbeat,
+                move || members.members(),
+                move || lock(&own_log).waiting_since(),
+            ),
             appended: log.appended.clone(),
             told_of_snapshot: Arc::default(),
             sent_snapshots: Arc::default(),

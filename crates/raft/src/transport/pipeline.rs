@@ -109,7 +109,9 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
 
     async fn next_response(&mut self) -> Option<(Sent, Response)> {
         if self.in_flight.is_empty() && !self.is_cut_short {
-            let request = self.thrifty.next_message(self.to, &mut self.requests).await?;
+            let Pipeline { to, thrifty, requests, appended, last_sent, .. } = self;
+            let new_entries = appended.wait_until(|last| *last > *last_sent);
+            let request = thrifty.next_message(*to, requests, new_entries).await?;
             self.send(request);
         }
         while self.has_room() {
@@ -222,8 +224,8 @@ mod tests {
         }
         let (follower, log) =
             (Scripted(is_distant, Mutex::default()), watch::Sender::new(Some(appended)));
-        let pipeline =
-            Pipeline::new(2, &follower, Thrifty::new(1, Arc::default), requests, log.subscribe());
+        let thrifty = Thrifty::new(1, std::time::Duration::MAX, Arc::default, || None);
+        let pipeline = Pipeline::new(2, &follower, thrifty, requests, log.subscribe());
         let mut answers = pin!(pipeline.answers().fuse());
         let _ = poll!(answers.next());
         let received = std::mem::take(&mut *follower.1.lock().unwrap());

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::stream::{FusedStream, StreamExt};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::machine::state::Members;
 use crate::message::AppendResponse;
@@ -32,12 +32,7 @@ use util::lock;
 /// How long a message is delayed after its follower has become needed, at most.
 const MAX_DELAY: Duration = Duration::from_millis(3);
 /// How long a spare follower rests after a message.
-fn rest() -> Duration {
-    static R: std::sync::OnceLock<u64> = std::sync::OnceLock::new();
-    Duration::from_millis(
-        *R.get_or_init(|| std::env::var("REST").map_or(9, |it| it.parse().unwrap())),
-    )
-}
+const REST: Duration = Duration::from_millis(9);
 /// After a message of this many bytes it does not rest, because it may be catching up.
 const LARGE_BYTES: usize = 32 << 10;
 /// A follower that takes longer to answer is not relied on.
@@ -50,7 +45,9 @@ pub const WATCHES_LATELY: Duration = Duration::from_secs(2);
 /// How soon the followers of a replica answer, whenever it leads.
 pub struct Thrifty {
     own: ReplicaId,
+    rest: Duration,
     members: Box<dyn Fn() -> Arc<Members> + Send + Sync>,
+    disk_waits_since: Box<dyn Fn() -> Option<Instant> + Send + Sync>,
     followers: Mutex<BTreeMap<ReplicaId, Follower>>,
     has_queued_commands: AtomicBool,
 }
@@ -110,15 +107,19 @@ impl Append {
 }
 
 impl Thrifty {
-    /// Of the followers of `own`, among these members.
+    /// Of the followers of `own`, among these members. None rests longer than between two heartbeats.
     pub fn new(
         own: ReplicaId,
+        heartbeat: Duration,
         members: impl Fn() -> Arc<Members> + Send + Sync + 'static,
+        disk_waits_since: impl Fn() -> Option<Instant> + Send + Sync + 'static,
     ) -> Arc<Thrifty> {
         let followers = Mutex::default();
         Arc::new(Thrifty {
             own,
+            rest: REST.min(heartbeat),
             members: Box::new(members),
+            disk_waits_since: Box::new(disk_waits_since),
             followers,
             has_queued_commands: false.into(),
         })
@@ -130,18 +131,22 @@ impl Thrifty {
     fn entries_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let is_served = |follower: &Follower| follower.needs_entries > Some(now);
         let (due, committed) = lock(&self.followers).get(&to).filter(|it| !is_served(it))?.rest?;
+        // Two followers can commit an entry while the leader's own disk is still writing it.
+        if now >= due || (self.disk_waits_since)().is_some_and(|since| now >= since + PROMPT) {
+            return None;
+        }
         let is_relied_on = |id, follower: &Follower| {
             (id < to || is_served(follower))
                 && follower.entries.is_prompt(now)
                 && follower.acknowledged >= committed
         };
-        (now < due && self.is_quorum_without(to, is_relied_on)).then(|| due.min(now + MAX_DELAY))
+        self.is_quorum_without(to, is_relied_on).then(|| due.min(now + MAX_DELAY))
     }
 
     /// The same for a heartbeat. Followers with higher ids are relied on, because they get their
     /// entries last, and so are the least likely to be waiting for their disk.
     pub fn heartbeat_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
-        let due = lock(&self.followers).get(&to)?.last_heartbeat? + rest();
+        let due = lock(&self.followers).get(&to)?.last_heartbeat? + self.rest;
         let is_relied_on = |id, follower: &Follower| id > to && follower.heartbeats.is_prompt(now);
         (now < due && self.is_quorum_without(to, is_relied_on)).then(|| due.min(now + MAX_DELAY))
     }
@@ -166,9 +171,10 @@ impl Thrifty {
         lock(&self.followers).get(&id).is_some_and(|it| it.needs_commits > Some(now))
     }
 
-    /// The next message for a follower, once it has rested. One without entries only tells what is committed, and
-    /// the entries behind it would wait for its answer. So it waits for them instead, and
-    /// they go in its place: each message tells what is committed.
+    /// The next message for a follower, once it has rested. One without entries only tells what is
+    /// committed, and the entries behind it would wait for its answer. So it waits for them instead,
+    /// and they go in its place: each message tells what is committed. `new_entries` resolves once the
+    /// log has entries that the follower was not sent.
     ///
     /// It must return the newest message that it has taken. Only that one has everything that the
     /// others had, and openraft continues after its entries.
@@ -176,13 +182,19 @@ impl Thrifty {
         &self,
         to: ReplicaId,
         messages: &mut (impl FusedStream<Item = AppendRequest> + Unpin),
+        new_entries: impl Future,
     ) -> Option<AppendRequest> {
-        let mut has_rested = false;
+        let mut has_waited = false;
         while let Some(due) = self.entries_due(Instant::now(), to) {
             sleep_until(due).await;
-            has_rested = true;
+            has_waited = true;
         }
-        if has_rested && let Some(waiting) = messages.next().now_or_never() {
+        // Asking openraft sooner would have it build a message that is only replaced.
+        if !has_waited && !self.needs_commits(Instant::now(), to) {
+            has_waited = timeout(MAX_DELAY, new_entries).await.is_err();
+        }
+        // A commit index that has waited already goes at once.
+        if has_waited && let Some(waiting) = messages.next().now_or_never() {
             return waiting;
         }
         let mut message = messages.next().await?;
@@ -221,7 +233,7 @@ impl Thrifty {
         let took = answer.map(|_| now.duration_since(append.began));
         follower.entries = Pace { owes_since: None, took };
         let may_rest = matches!(answer, Some(AppendResponse::Success)) && bytes < LARGE_BYTES;
-        follower.rest = may_rest.then(|| (append.began + rest(), append.committed));
+        follower.rest = may_rest.then(|| (append.began + self.rest, append.committed));
         if let (Some(AppendResponse::Success), Some(term)) = (answer, append.entries_term) {
             if follower.append_times.0 != term {
                 follower.append_times = (term, Recent::default());
@@ -286,6 +298,7 @@ impl Thrifty {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::future::{pending, ready};
 
     use super::*;
     use crate::types::{Entry, LogId, Member, Membership, Payload, StoredMembership, Vote};
@@ -300,7 +313,7 @@ mod tests {
         let membership = Membership::new(vec![voters], nodes).unwrap();
         let membership = StoredMembership::new(None, membership);
         let members = Arc::new(Members { membership, ..Members::default() });
-        Thrifty::new(own, move || members.clone())
+        Thrifty::new(own, Duration::MAX, move || members.clone(), || None)
     }
 
     /// Entries up to 9, of which 8 are committed.
@@ -323,7 +336,7 @@ mod tests {
 
     /// Whether a follower rests at this time, if it has just acknowledged entries.
     fn rests(thrifty: &Thrifty, now: Instant, id: ReplicaId) -> bool {
-        lock(&thrifty.followers).entry(id).or_default().rest = Some((now + rest(), Some(8)));
+        lock(&thrifty.followers).entry(id).or_default().rest = Some((now + REST, Some(8)));
         thrifty.entries_due(now, id).is_some()
     }
 
@@ -336,11 +349,12 @@ mod tests {
         let delay = async |bytes| {
             let sent = append(3);
             thrifty.note_end(sent.began, &sent, bytes, Some(&AppendResponse::Success));
-            thrifty.next_message(3, &mut futures::stream::iter([message.clone()]).fuse()).await;
+            let mut messages = futures::stream::iter([message.clone()]).fuse();
+            thrifty.next_message(3, &mut messages, ready(())).await;
             sent.began.elapsed()
         };
         acknowledge(&thrifty, 2, MOMENT);
-        assert_eq!([delay(100).await, delay(LARGE_BYTES).await], [rest(), Duration::ZERO]);
+        assert_eq!([delay(100).await, delay(LARGE_BYTES).await], [REST, Duration::ZERO]);
         thrifty.note_sent(&append(2));
         assert_eq!(delay(100).await, MAX_DELAY, "2 has stalled");
         acknowledge(&thrifty, 2, MOMENT);
@@ -365,7 +379,10 @@ mod tests {
                 sender.unbounded_send(message).unwrap();
             }
             let began = Instant::now();
-            (thrifty.next_message(2, &mut messages).await.unwrap().entries.len(), began.elapsed())
+            (
+                thrifty.next_message(2, &mut messages, ready(())).await.unwrap().entries.len(),
+                began.elapsed(),
+            )
         };
         assert_eq!(next(&[0, 0, 1, 2]).await, (1, Duration::ZERO));
         assert_eq!(next(&[]).await, (2, Duration::ZERO));
@@ -376,6 +393,36 @@ mod tests {
         assert_eq!(next(&[0]).await, (0, Duration::ZERO), "its reads wait for it");
         thrifty.note_queued(true);
         assert_eq!(next(&[0, 1]).await, (1, Duration::ZERO), "the next entry carries it");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_new_entries_a_commit_index_waits_once_unless_it_is_needed() {
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        let delay = async || {
+            let (vote, entries, began) = (Vote::new(1, 1), Vec::new(), Instant::now());
+            let message = AppendRequest { vote, prev_log_id: None, entries, leader_commit: None };
+            let mut messages =
+                futures::stream::iter([message]).chain(futures::stream::pending()).fuse();
+            thrifty.next_message(2, &mut messages, pending::<()>()).await.unwrap();
+            began.elapsed()
+        };
+        assert_eq!(delay().await, MAX_DELAY);
+        thrifty.note_reader(Instant::now(), 2);
+        assert_eq!(delay().await, Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_follower_rests_while_the_leaders_disk_is_slow_or_beyond_a_heartbeat() {
+        let (members, began) = ((thrifty(1, &[1, 2, 3]).members)(), Instant::now());
+        let thrifty = Thrifty::new(1, 5 * MOMENT, move || members.clone(), move || Some(began));
+        [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, Duration::ZERO));
+        assert_eq!(thrifty.entries_due(began, 3), Some(began + MAX_DELAY));
+        assert_eq!(thrifty.entries_due(began + PROMPT, 3), None);
+        for id in [2, 3] {
+            thrifty.note_heartbeat_sent(began, id);
+            thrifty.note_heartbeat_end(began, id, true);
+        }
+        assert_eq!(thrifty.heartbeat_due(began + 4 * MOMENT, 2), Some(began + 5 * MOMENT));
     }
 
     #[test]
@@ -449,7 +496,7 @@ mod tests {
         }
         assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), Some(now + MOMENT + MAX_DELAY));
         assert_eq!(thrifty.heartbeat_due(now + MOMENT, 3), None);
-        assert_eq!(thrifty.heartbeat_due(now + rest(), 2), None);
+        assert_eq!(thrifty.heartbeat_due(now + REST, 2), None);
         thrifty.note_heartbeat_sent(now + MOMENT, 3);
         thrifty.note_heartbeat_end(now + MOMENT, 3, false);
         assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), None, "3 did not answer");
@@ -465,7 +512,8 @@ mod tests {
                 leader_commit: Some(crate::types::LogId::new_term_index(1, index)),
             };
             let mut messages = futures::stream::iter([1, 2, 3].map(message)).fuse();
-            let sent = thrifty(1, &[1, 2, 3]).next_message(2, &mut messages).await.unwrap();
+            let sent =
+                thrifty(1, &[1, 2, 3]).next_message(2, &mut messages, ready(())).await.unwrap();
             sent.leader_commit.unwrap().index == 3 - messages.count().await as u64
         };
         assert!(sends_the_last().await);
