@@ -32,7 +32,8 @@ pub struct Request {
 
 impl Request {
     pub fn new(method: &str, host: &str, path: [&str; 2], body: Bytes) -> Request {
-        let mut head = Vec::with_capacity(256 + body.len().min(MAX_COPIED_BYTES));
+        let copied_bytes = if body.len() <= MAX_COPIED_BYTES { body.len() } else { 0 };
+        let mut head = Vec::with_capacity(256 + copied_bytes);
         for part in [method, " ", path[0], path[1], " HTTP/1.1\r\nhost: ", host, "\r\n"] {
             head.extend_from_slice(part.as_bytes());
         }

@@ -61,6 +61,12 @@ fn at_distance(handshake_timeout: Duration) -> Duration {
     raised(handshake_timeout).max(ROUND_TRIPS * context().distances.farthest())
 }
 
+/// A proxy on a default port may compare the header with the bare name.
+fn host_header(authority: &str) -> &str {
+    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
+    host.strip_suffix(":80").or(host.strip_suffix(":443")).unwrap_or(host)
+}
+
 /// The connections that wait for a request, and since when. They take turns, so that all stay open.
 type Idle = RefCell<VecDeque<(Instant, Box<Connection>)>>;
 
@@ -89,9 +95,12 @@ impl Connection {
         let response = http1::exchange(self.stream.io(), request, max_bytes).await?;
         if response.keeps_connection
             && let Some(idle) = self.pool.upgrade()
-            && idle.borrow().len() < MAX_IDLE_CONNECTIONS
         {
-            idle.borrow_mut().push_back((Instant::now(), self));
+            let mut idle = idle.borrow_mut();
+            idle.push_back((Instant::now(), self));
+            if idle.len() > MAX_IDLE_CONNECTIONS {
+                idle.pop_front();
+            }
         }
         Ok(response)
     }
@@ -200,7 +209,7 @@ impl Pool {
             }
             stream = result.map_err(|_| "timeout during the TLS handshake".to_owned())??;
         }
-        let host = authority.rsplit('@').next().unwrap_or(authority).to_owned();
+        let host = host_header(authority).to_owned();
         let base_path = uri.path().trim_end_matches('/').to_owned();
         Ok(Box::new(Connection { stream, url: url.to_owned(), host, base_path, pool }))
     }
@@ -287,6 +296,12 @@ mod tests {
 
         drop(next().await);
         assert_eq!(get(next().await, "/").await, "4");
+    }
+
+    #[test]
+    fn the_host_header_has_no_user_and_no_default_port() {
+        let headers = ["a:80", "u@a:443", "a:8080", "[::1]:180", "[::80]"].map(host_header);
+        assert_eq!(headers, ["a", "a", "a:8080", "[::1]:180", "[::80]"]);
     }
 
     #[test]
