@@ -58,7 +58,8 @@ impl Service {
             return self.context().accountant.admit(cost);
         }
         // A delete leaves a dead register on CASPaxos, but nothing on Raft.
-        if cost.history_bytes == 0 || self.v3().is_some() {
+        let is_raft = self.v3.is_some() || matches!(self.route, super::Route::Replica(_));
+        if cost.history_bytes == 0 || is_raft {
             return Ok(());
         }
         if self.context().accountant.account().holds_back_deletes() && self.has_ttl(name).await {
