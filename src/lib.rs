@@ -49,10 +49,10 @@
 //! of it. Two of them make a member's decisions, without I/O:
 //!
 //! - `crates/room` decides whether a command fits the memory, disk and quota (`admission.rs`), and
-//!   how much history stays (`history.rs`). [`requests`] fills in its account (`limits/survey.rs`),
-//!   and compacts the history (`v3/fitting.rs`).
+//!   how much history stays in the compaction mode `fit` (`history.rs`). [`requests`] fills in its
+//!   account (`limits/survey.rs`), and compacts the history (`v3/fitting.rs`).
 //! - `crates/health` decides whether a member serves (`facts.rs`). `src/serving/health.rs` asks it
-//!   for all probes and reports.
+//!   for the verdict of all probes and reports.
 //!
 //! The others are `crates/log` (the storage engine), `crates/packed` (compact indexes),
 //! `crates/system` (all unsafe code), `crates/address` (server addresses), `crates/node-status`

@@ -5,6 +5,9 @@ use std::error::Error;
 fn main() -> Result<(), Box<dyn Error>> {
     let directory = "generated";
     let files = protox::compile(["lock.proto", "election.proto"], ["proto"])?;
+    // A package that has left `proto/` must leave no code behind.
+    std::fs::remove_dir_all(directory)?;
+    std::fs::create_dir(directory)?;
     let mut json = pbjson_build::Builder::new();
     for file in &files.file {
         json.register_file_descriptor(file.clone());
