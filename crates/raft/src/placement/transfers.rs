@@ -106,8 +106,7 @@ impl Placement {
 
     /// Transfers leadership to a follower. Returns whether `to` leads by the deadline.
     pub async fn transfer_to(&self, to: ReplicaId, deadline: Instant) -> bool {
-        // Writes will wait until it has all entries, so it must not rest.
-        self.thrifty.note_writer(Instant::now(), to);
+        self.thrifty.note_successor(to, deadline);
         let append_time = self.thrifty.append_time(Instant::now(), to, self.consensus.term());
         let usual = self.quorum.reachability.distance(to).max(append_time.unwrap_or_default());
         let longest = self.election_timeout + self.quorum_round_trip();

@@ -10,7 +10,7 @@
 //! reads or watches, and to all of them while commands are queued for the next entry.
 //!
 //! Each batch of reads takes a round of heartbeats, for which a quorum is enough too. The other
-//! followers get at most one per [`REST`].
+//! followers rest between two of them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -132,7 +132,8 @@ impl Thrifty {
         let is_served = |follower: &Follower| follower.needs_entries > Some(now);
         let (due, committed) = lock(&self.followers).get(&to).filter(|it| !is_served(it))?.rest?;
         // Two followers can commit an entry while the leader's own disk is still writing it.
-        if now >= due || (self.disk_waits_since)().is_some_and(|since| now >= since + PROMPT) {
+        let due = (self.disk_waits_since)().map_or(due, |since| due.min(since + PROMPT));
+        if now >= due {
             return None;
         }
         let is_relied_on = |id, follower: &Follower| {
@@ -171,6 +172,14 @@ impl Thrifty {
         lock(&self.followers).get(&id).is_some_and(|it| it.needs_commits > Some(now))
     }
 
+    /// Entries that just miss the wait must then wait for the answer to a commit index, so that
+    /// answer has to be quick.
+    fn may_await_entries(&self, now: Instant, id: ReplicaId) -> bool {
+        let may_wait = |it: &Follower| it.needs_commits <= Some(now) && it.entries.is_prompt(now);
+        !self.has_queued_commands.load(Ordering::Relaxed)
+            && lock(&self.followers).get(&id).is_some_and(may_wait)
+    }
+
     /// The next message for a follower, once it has rested. One without entries only tells what is
     /// committed, and the entries behind it would wait for its answer. So it waits for them instead,
     /// and they go in its place: each message tells what is committed. `new_entries` resolves once the
@@ -190,10 +199,10 @@ impl Thrifty {
             has_waited = true;
         }
         // Asking openraft sooner would have it build a message that is only replaced.
-        if !has_waited && !self.needs_commits(Instant::now(), to) {
+        if !has_waited && self.may_await_entries(Instant::now(), to) {
             has_waited = timeout(MAX_DELAY, new_entries).await.is_err();
         }
-        // A commit index that has waited already goes at once.
+        // After a wait, a commit index goes at once.
         if has_waited && let Some(waiting) = messages.next().now_or_never() {
             return waiting;
         }
@@ -285,6 +294,11 @@ impl Thrifty {
     /// Its watchers wait for whatever it applies.
     pub fn note_watcher(&self, now: Instant, from: ReplicaId) {
         self.delay_nothing(from, now + WATCHES_LATELY);
+    }
+
+    /// It is to take leadership over by the deadline, and writes will wait until it has all entries.
+    pub fn note_successor(&self, id: ReplicaId, deadline: Instant) {
+        self.delay_nothing(id, deadline);
     }
 
     fn delay_nothing(&self, to: ReplicaId, until: Instant) {
@@ -406,7 +420,11 @@ mod tests {
             thrifty.next_message(2, &mut messages, pending::<()>()).await.unwrap();
             began.elapsed()
         };
+        acknowledge(&thrifty, 2, MOMENT);
         assert_eq!(delay().await, MAX_DELAY);
+        assert!(thrifty.may_await_entries(Instant::now(), 2));
+        acknowledge(&thrifty, 3, PROMPT);
+        assert!(!thrifty.may_await_entries(Instant::now(), 3), "3 is slow");
         thrifty.note_reader(Instant::now(), 2);
         assert_eq!(delay().await, Duration::ZERO);
     }
@@ -416,7 +434,7 @@ mod tests {
         let (members, began) = ((thrifty(1, &[1, 2, 3]).members)(), Instant::now());
         let thrifty = Thrifty::new(1, 5 * MOMENT, move || members.clone(), move || Some(began));
         [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, Duration::ZERO));
-        assert_eq!(thrifty.entries_due(began, 3), Some(began + MAX_DELAY));
+        assert_eq!(thrifty.entries_due(began + MOMENT, 3), Some(began + PROMPT));
         assert_eq!(thrifty.entries_due(began + PROMPT, 3), None);
         for id in [2, 3] {
             thrifty.note_heartbeat_sent(began, id);
