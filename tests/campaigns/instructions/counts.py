@@ -14,6 +14,7 @@ import json
 import os
 import platform
 import re
+import resource
 import shutil
 import subprocess
 import time
@@ -42,6 +43,8 @@ ELECTION_TIMEOUT_MS = 50_000
 HEARTBEAT_INTERVAL_MS = 1000
 # A member's number of threads depends on its cores.
 CORES = 2
+# valgrind does not start if the limit is huge, as it is in some containers.
+MAX_OPEN_FILES = 65_536
 KEYS = 20
 VALUE = b"x" * 100
 # The members are idle after this many samples in a row without work: 25 ms on their clocks,
@@ -241,6 +244,8 @@ def main() -> None:
     grpc_calls.TIMEOUT = ELECTION_TIMEOUT_MS // 1000
     os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:CORES])
     with workspace() as directory:
+        files = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1], MAX_OPEN_FILES)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
         counts = count_isolated(directory, options.requests, options.profiles)
         counts |= count_back_to_back(directory, options.requests, options.profiles)
     if options.record:
@@ -253,4 +258,7 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except KeyboardInterrupt:
+        raise SystemExit(130) from None
