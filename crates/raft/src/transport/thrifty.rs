@@ -7,7 +7,8 @@
 //! that serves clients never rests: they wait for what is committed to be applied there.
 //!
 //! A new commit index waits up to [`MAX_DELAY`] for entries to go with, to any follower that serves no
-//! reads or watches, and to all of them while commands are queued for the next entry.
+//! reads or watches, and to all of them while commands are queued for the next entry. After a probe,
+//! it can wait twice, because openraft then starts a new stream.
 //!
 //! Each batch of reads takes a round of heartbeats, for which a quorum is enough too. The other
 //! followers rest between two of them.

@@ -108,6 +108,9 @@ async fn without_new_entries_a_commit_index_waits_once_unless_it_is_needed() {
     acknowledge(&thrifty, 2, MOMENT);
     assert_eq!(delay().await, MAX_DELAY);
     assert!(thrifty.may_await_entries(Instant::now(), 2));
+    thrifty.note_queued(true);
+    assert!(!thrifty.may_await_entries(Instant::now(), 2), "the next entry is about to come");
+    thrifty.note_queued(false);
     acknowledge(&thrifty, 3, PROMPT);
     assert!(!thrifty.may_await_entries(Instant::now(), 3), "3 is slow");
     thrifty.note_reader(Instant::now(), 2);
@@ -178,6 +181,17 @@ fn entries_for_a_follower_that_serves_reads_do_not_wait() {
     thrifty.note_reader(now, 3);
     assert!(!rests(&thrifty, now + SERVES_LATELY, 3));
     assert!(rests(&thrifty, now + WATCHES_LATELY, 3));
+}
+
+#[test]
+fn nothing_for_a_successor_waits_until_its_deadline() {
+    let now = Instant::now();
+    let thrifty = thrifty(1, &[1, 2, 3]);
+    [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
+    let deadline = now + SERVES_LATELY;
+    thrifty.note_successor(3, deadline);
+    assert!(!rests(&thrifty, now, 3) && !thrifty.may_await_entries(now, 3));
+    assert!(rests(&thrifty, deadline, 3) && thrifty.may_await_entries(deadline, 3));
 }
 
 #[test]
