@@ -134,7 +134,8 @@ pub struct World {
     /// Counts events; also the clock of the history, as it never ties.
     step: u64,
     queue: BinaryHeap<Reverse<(u64, u64)>>,
-    happenings: BTreeMap<u64, Happening>,
+    /// They are boxed, because the map moves its values and these are large.
+    happenings: BTreeMap<u64, Box<Happening>>,
     acceptors: Vec<SimAcceptor>,
     /// Of acceptors whose machines hold the data of an earlier cluster, or older
     /// data of their own.
@@ -369,7 +370,7 @@ impl World {
     fn plan(&mut self, after: u64, happening: Happening) {
         self.step += 1;
         self.queue.push(Reverse((self.now + after, self.step)));
-        self.happenings.insert(self.step, happening);
+        self.happenings.insert(self.step, Box::new(happening));
     }
 
     fn advance(&mut self) -> Result<(), String> {
@@ -379,7 +380,7 @@ impl World {
         self.now = at;
         self.step += 1;
         self.set_redis_clocks();
-        let happening = self.happenings.remove(&number).expect("it was planned");
+        let happening = *self.happenings.remove(&number).expect("it was planned");
         match happening {
             Happening::Request { asker, life, acceptor, token, call } => {
                 self.on_request(asker, life, acceptor, token, call)

@@ -2,10 +2,11 @@
 
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::Once;
 
+use futures::future::{FutureExt, LocalBoxFuture};
 use raft::Bug;
 use tokio::task::LocalSet;
 
@@ -38,7 +39,8 @@ fn record_panics() {
 
 /// Runs one seed.
 pub fn run(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool) -> Run {
-    run_in(seed, focus, bug, is_printed, async |world, directory| world.live(directory).await)
+    let script = boxed(async |world, directory| world.live(directory).await);
+    run_in(seed, focus, bug, is_printed, script)
 }
 
 /// Runs a script, with a directory for snapshots. It fails if any task panics.
@@ -48,16 +50,17 @@ pub fn run_script(
     is_printed: bool,
     script: impl AsyncFnOnce(&Rc<World>, &Path),
 ) -> Run {
-    run_in(seed, Focus::Anything, bug, is_printed, script)
+    run_in(seed, Focus::Anything, bug, is_printed, boxed(script))
 }
 
-fn run_in(
-    seed: u64,
-    focus: Focus,
-    bug: Option<Bug>,
-    is_printed: bool,
-    script: impl AsyncFnOnce(&Rc<World>, &Path),
-) -> Run {
+/// Scripts are boxed, so that the runtime and the world are compiled once for all of them.
+type Script<'a> = Box<dyn FnOnce(Rc<World>, PathBuf) -> LocalBoxFuture<'a, ()> + 'a>;
+
+fn boxed<'a>(script: impl AsyncFnOnce(&Rc<World>, &Path) + 'a) -> Script<'a> {
+    Box::new(|world, directory| async move { script(&world, &directory).await }.boxed_local())
+}
+
+fn run_in(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool, script: Script) -> Run {
     record_panics();
     let in_memory = Path::new(MEMORY).is_dir();
     let directory = if in_memory { tempfile::tempdir_in(MEMORY) } else { tempfile::tempdir() };
@@ -69,7 +72,7 @@ fn run_in(
             .build()
             .expect("a runtime without sockets");
         let tasks = LocalSet::new();
-        let script = async |world: &Rc<World>| script(world, directory.path()).await;
+        let script = async |world: &Rc<World>| script(world.clone(), directory.path().into()).await;
         tasks.block_on(&runtime, world::run(seed, focus, bug, is_printed, script))
     }));
     let mut run = ran.unwrap_or_else(|_| Run {

@@ -70,6 +70,15 @@ pub fn assert_shows<S: Default + AddAssign + Send>(
     signs: &[&str],
     run: impl Fn(u64) -> Run<S> + Sync,
 ) -> u64 {
+    find_witness(&bug, seeds, signs, &run)
+}
+
+fn find_witness<S: Default + AddAssign + Send>(
+    bug: &dyn Debug,
+    seeds: u64,
+    signs: &[&str],
+    run: &(dyn Fn(u64) -> Run<S> + Sync),
+) -> u64 {
     let has_sign = |why: &String| signs.iter().any(|sign| why.contains(sign));
     let show = |seed| {
         // A planted bug may trip a production assertion before it shows its sign.
@@ -101,6 +110,14 @@ pub fn assert_shows<S: Default + AddAssign + Send>(
 pub fn run_many<S: Default + AddAssign + Send>(
     seeds: Range<u64>,
     run: impl Fn(u64) -> Run<S> + Sync,
+) -> (S, Option<(u64, String)>) {
+    run_each(seeds, &run)
+}
+
+/// This is compiled once for each simulator, instead of once for each test.
+fn run_each<S: Default + AddAssign + Send>(
+    seeds: Range<u64>,
+    run: &(dyn Fn(u64) -> Run<S> + Sync),
 ) -> (S, Option<(u64, String)>) {
     let next = AtomicU64::new(seeds.start);
     let many = Mutex::new((S::default(), None::<(u64, String)>));

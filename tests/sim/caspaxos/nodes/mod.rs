@@ -84,7 +84,7 @@ struct World {
     now: Duration,
     serial: u64,
     /// Each with the node at which it happens.
-    queue: BTreeMap<(Duration, u64), (usize, Happening)>,
+    queue: BTreeMap<(Duration, u64), (usize, Box<Happening>)>,
     /// The configuration in the deployment files.
     initial: Configuration,
     /// Whether the nodes run their [`tasks`].
@@ -221,7 +221,7 @@ impl World {
         if self.processes[node].take().is_some() {
             self.trace(format_args!("* {} stops", name(node)));
         }
-        self.queue.retain(|_, (at, happening)| match happening {
+        self.queue.retain(|_, (at, happening)| match &**happening {
             // The caller of a node that has stopped gets an error.
             Happening::Call { from, .. } => *from != node,
             _ => *at != node,
@@ -245,7 +245,7 @@ impl World {
 
     fn plan(&mut self, node: usize, after: Duration, happening: Happening) {
         let serial = self.next_serial();
-        self.queue.insert((self.now + after, serial), (node, happening));
+        self.queue.insert((self.now + after, serial), (node, Box::new(happening)));
     }
 
     fn wait(&mut self, duration: Duration) {
@@ -254,7 +254,7 @@ impl World {
             let ((at, _), (node, happening)) = next.remove_entry();
             self.now = at;
             self.trace(format_args!("{} {happening:?}", NAMES[node]));
-            match happening {
+            match *happening {
                 Happening::Event(Event::Replied { token, from, reply })
                     if token.key.as_str() == tasks::INQUIRY =>
                 {
