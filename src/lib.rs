@@ -56,8 +56,8 @@
 //!
 //! The others are `crates/log` (the storage engine), `crates/packed` (compact indexes),
 //! `crates/system` (all unsafe code), `crates/address` (server addresses), `crates/node-status`
-//! (a node's status), `crates/etcd-proto` (etcd v3's messages) and `crates/util` (the mutex helper
-//! and the log throttle). `crates/migrate` is a separate tool.
+//! (a node's status), `crates/etcd-proto` (etcd v3's messages) and `crates/util` (helpers for
+//! mutexes, logs and tasks). `crates/migrate` is a separate tool.
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 

@@ -34,6 +34,7 @@ use requests::Service;
 use requests::context::context;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
+use util::spawn_background;
 
 #[doc(hidden)]
 pub use self::health::survey_peers;
@@ -104,12 +105,12 @@ pub(crate) fn start_and_run(
     actix::System::with_tokio_rt(|| runtime).block_on(async {
         let mut node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
-            actix::spawn(v3.clone().watch_quota());
-            actix::spawn(v3.clone().watch_untimed_revisions());
-            actix::spawn(v3.compact_automatically(options.auto_compaction));
+            spawn_background(v3.clone().watch_quota());
+            spawn_background(v3.clone().watch_untimed_revisions());
+            spawn_background(v3.compact_automatically(options.auto_compaction));
         }
         match node.health.take() {
-            Some(health) => drop(actix::spawn(health.run())),
+            Some(health) => drop(spawn_background(health.run())),
             None => notify_systemd("READY=1"),
         }
         node.run_until(stop).await
@@ -184,7 +185,7 @@ impl Node {
         let listeners = assembly.listen(&pool)?;
 
         let Assembly { security, services, replica, repair, arbiters, .. } = assembly;
-        actix::spawn(security.reload_at(hangup));
+        spawn_background(security.reload_at(hangup));
         let load = deployment.actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();
         Ok(Node {

@@ -17,6 +17,7 @@ use requests::quorum_monitor::QuorumMonitor;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+use util::spawn_background;
 
 use super::call::Call;
 use super::method::{Access, Method, Shape};
@@ -49,7 +50,7 @@ impl Interrupts {
     pub fn start(v3: V3, quorum: Arc<QuorumMonitor>, stopping: CancellationToken) -> Interrupts {
         let sender = watch::Sender::new(Some(Conditions::default()));
         let interrupts = Interrupts(sender.clone());
-        actix::spawn(async move {
+        spawn_background(async move {
             stopping.run_until_cancelled(monitor(&v3, &quorum, &sender)).await;
             sender.send_replace(None);
         });
@@ -59,7 +60,7 @@ impl Interrupts {
     /// Has the calls check their users again whenever this thread's copy changes.
     pub fn follow_users(&self, users: Rc<RefCell<Users>>, stopping: CancellationToken) {
         let (sender, mut known) = (self.0.clone(), users.borrow().clone());
-        actix::spawn(async move {
+        spawn_background(async move {
             while stopping.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_some() {
                 if known != *users.borrow() {
                     known = users.borrow().clone();

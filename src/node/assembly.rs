@@ -6,6 +6,7 @@ use std::thread::JoinHandle;
 use actix::Arbiter;
 use requests::Service;
 use requests::context::context;
+use util::spawn_background;
 
 use super::caspaxos::{start_own_acceptor, start_proposer};
 use super::data_directory::read_facts;
@@ -65,7 +66,7 @@ impl<'a> Assembly<'a> {
         let disk = NodeDisk::new(&deployment.data_dir);
         let was_empty = read_facts(&deployment.data_dir).store_id.is_none();
         safety_copies::review(&deployment.data_dir);
-        actix::spawn(safety_copies::watch(deployment.data_dir.clone()));
+        spawn_background(safety_copies::watch(deployment.data_dir.clone()));
         context().memory().spool.set_directory(&deployment.data_dir);
         let chaos = match deployment.chaos {
             ChaosAccess::Nobody => Chaos::default(),
@@ -176,18 +177,18 @@ impl<'a> Assembly<'a> {
         let v3 = self.services.iter().find_map(Service::v3);
         if let Some(disk) = self.disk.opened() {
             if let Some(v3) = v3.clone() {
-                actix::spawn(health_checks::scrub_on_request(disk.clone(), v3));
+                spawn_background(health_checks::scrub_on_request(disk.clone(), v3));
             }
             // A mismatch stops all writes unless the member is repaired, so it is not the default.
             let compares = self.repair.is_some() || etcd.scrub_interval.is_some();
             let interval = etcd.scrub_interval.unwrap_or(health_checks::DAILY);
             let node = self.deployment.node.clone();
-            actix::spawn(health_checks::repeat(node, interval, disk, v3.clone(), compares));
+            spawn_background(health_checks::repeat(node, interval, disk, v3.clone(), compares));
         }
         if let Some(v3) = v3 {
-            actix::spawn(health_checks::raise_alarms(v3.clone()));
+            spawn_background(health_checks::raise_alarms(v3.clone()));
             if let Some(interval) = etcd.compaction_check_interval {
-                actix::spawn(health_checks::compare_after_compactions(v3, interval));
+                spawn_background(health_checks::compare_after_compactions(v3, interval));
             }
         }
     }
@@ -268,7 +269,7 @@ impl<'a> Assembly<'a> {
         state.service.start_monitor();
         let clients = Clients::new(self.deployment, &self.security, pool, state);
         let listeners = listen_as_etcd(&front, (self.peer_state.clone(), disk, replica), &clients)?;
-        actix::spawn(reload_when_replaced(self.deployment.node.clone(), front));
+        spawn_background(reload_when_replaced(self.deployment.node.clone(), front));
         Ok(listeners)
     }
 

@@ -10,6 +10,7 @@ use actix::{Addr, Arbiter, ArbiterHandle, Recipient};
 use rand::seq::IndexedRandom;
 use requests::context::context;
 use requests::{Service, clocks};
+use util::spawn_background;
 
 use super::acceptor_repair::{Followed, StandIn};
 use super::disk::NodeDisk;
@@ -68,7 +69,7 @@ pub fn start_own_acceptor(
         Some(opened) => {
             if self_repair && deployment.actors.proposer.is_none() {
                 // It cannot ask the other acceptors.
-                actix::spawn(repair_after_scrubs(async || true));
+                spawn_background(repair_after_scrubs(async || true));
             }
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
             let guard = heeds_callers.then(Default::default);
@@ -159,16 +160,18 @@ pub fn start_proposer(
     let service = service.with_proposers(Arc::new(keyspace), handoffs);
     ask_peers(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
-    actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
+    spawn_background(
+        Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run(),
+    );
     for url in deployment.peers.values() {
-        actix::spawn(resolver::keep_fresh(url.host().to_owned()));
+        spawn_background(resolver::keep_fresh(url.host().to_owned()));
     }
     if self_repair {
-        actix::spawn(acceptors.clone().repair());
+        spawn_background(acceptors.clone().repair());
     }
     if let Some((id, _)) = links.own.filter(|_| self_repair && deployment.actors.raft.is_none()) {
         let acceptors = acceptors.clone();
-        actix::spawn(repair_after_scrubs(async move || acceptors.take_turn(&id).await));
+        spawn_background(repair_after_scrubs(async move || acceptors.take_turn(&id).await));
     }
     let clients = ClientState {
         service,
@@ -203,9 +206,9 @@ fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) 
         Vec::from_iter(urls.iter().map(|url| InquiryClient::new(&cluster, url, chaos.clone())))
     };
     for peer in peers(&acceptors.configuration()) {
-        actix::spawn(Countdowns::of(acceptors.shards()).learn_from(peer));
+        spawn_background(Countdowns::of(acceptors.shards()).learn_from(peer));
     }
-    actix::spawn(acceptors.await_reach(peers));
+    spawn_background(acceptors.await_reach(peers));
 }
 
 /// Starts the proposers that share the keys: the first one on this event loop, with

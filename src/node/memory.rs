@@ -11,6 +11,7 @@ use requests::context::context;
 use system::release_freed_memory;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
+use util::spawn_background;
 
 use super::voters::{Voter, Voters};
 use crate::chaos::Chaos;
@@ -37,10 +38,10 @@ pub struct MemoryWatch {
 impl MemoryWatch {
     /// Starts the tasks on the current event loop.
     pub fn start(self) {
-        actix::spawn(context().keep_releasing());
+        spawn_background(context().keep_releasing());
         if let Some(replica) = self.replica() {
-            actix::spawn(release_promptly(replica.clone()));
-            actix::spawn(async move {
+            spawn_background(release_promptly(replica.clone()));
+            spawn_background(async move {
                 loop {
                     sleep(context().release_interval()).await;
                     replica.run_on_storage_thread(release_freed_memory).await;
@@ -48,8 +49,8 @@ impl MemoryWatch {
             });
         }
         let watch = Rc::new(self);
-        actix::spawn(watch.clone().keep_counting());
-        actix::spawn(watch.run());
+        spawn_background(watch.clone().keep_counting());
+        spawn_background(watch.run());
     }
 
     async fn keep_counting(self: Rc<Self>) {
@@ -164,7 +165,7 @@ impl Peer {
             self.report = finished.now_or_never().and_then(Result::ok).flatten();
         }
         let client = self.client.clone();
-        self.request.get_or_insert_with(|| actix::spawn(async move { client.room().await }));
+        self.request.get_or_insert_with(|| spawn_background(async move { client.room().await }));
         self.report
     }
 

@@ -12,6 +12,7 @@ use requests::raft_loop::RaftLoop;
 use requests::v3::{FeedSettings, V3Feed};
 use requests::{Service, V3};
 use serde_json::json;
+use util::spawn_background;
 
 use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
@@ -115,27 +116,27 @@ pub async fn start_replica(
     let started = Replica::start_with(settings, own, (state, log), jobs, snapshots, others, extra);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     if let Some(repair) = repair.clone() {
-        actix::spawn(repair.follow(id, replica.clone(), cluster.clone()));
+        spawn_background(repair.follow(id, replica.clone(), cluster.clone()));
         let spared = replica.clone();
-        actix::spawn(repair_after_scrubs(async move || spared.can_be_spared().await));
+        spawn_background(repair_after_scrubs(async move || spared.can_be_spared().await));
     }
     let initial = match front {
         Some(front) => InitialMembers::ByUrl(front.initial_urls.clone()),
         None => InitialMembers::ById(actor.members.clone()),
     };
-    actix::spawn(initial.warn_of_unknown(replica.clone(), deployment.node.clone()));
+    spawn_background(initial.warn_of_unknown(replica.clone(), deployment.node.clone()));
     let has_tls = etcd.is_etcd && crate::client::tls_generation().is_some();
-    actix::spawn(keep_connections(replica.clone(), has_tls));
+    spawn_background(keep_connections(replica.clone(), has_tls));
     if let Some(disk) = disk.opened() {
-        actix::spawn(track_learner(replica.clone(), id, disk));
+        spawn_background(track_learner(replica.clone(), id, disk));
     }
     let view = actors::Replica(replica.clone());
     let mailbox = actix::Context::new();
     let address = mailbox.address();
     let (raft, requests) = RaftLoop::new(replica.clone());
     let submit = vec![address.clone().recipient()];
-    actix::spawn(feed.clone().keep_prompt(replica.clone()));
-    actix::spawn(v3_feed.leases.timers.clone().expire(replica.clone()));
+    spawn_background(feed.clone().keep_prompt(replica.clone()));
+    spawn_background(v3_feed.leases.timers.clone().expire(replica.clone()));
     let keyspace = ReplicaKeyspace {
         context: context(),
         raft: raft.clone(),

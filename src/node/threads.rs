@@ -15,7 +15,7 @@ use requests::context::context;
 use requests::handoff;
 use tokio::runtime::{Builder, Runtime, RuntimeMetrics};
 use tokio::sync::mpsc;
-use util::lock;
+use util::{lock, spawn_background};
 
 pub use self::per_thread::PerThread;
 use super::error::StartError;
@@ -87,7 +87,7 @@ impl Pool {
             gauges.push(CONNECTIONS.with_label_values(&[&name]));
             runtimes.push((runtime, BUSY_SECONDS.with_label_values(&[&name])));
         }
-        actix::spawn(measure(runtimes));
+        spawn_background(measure(runtimes));
         Ok(Pool { threads, balancer: Balancer::new(count, gauges) })
     }
 
@@ -110,7 +110,7 @@ impl Pool {
         let serve = Arc::new(serve);
         let start = |index| {
             let (serve, (sender, queue)) = (serve.clone(), mpsc::channel(capacity));
-            let job = move || drop(actix::spawn(serve(queue)));
+            let job = move || drop(spawn_background(serve(queue)));
             match self.threads.get::<usize>(index) {
                 // A thread ends early only by a panic, which ends the process.
                 Some(thread) => drop(thread.send(Box::new(job))),
@@ -145,7 +145,7 @@ fn start_thread(
         drop(report.send(Ok(runtime.metrics())));
         actix::System::with_tokio_rt(|| runtime).block_on(async {
             handoff::attach();
-            actix::spawn(releasing);
+            spawn_background(releasing);
             while let Some(job) = jobs.recv().await {
                 job();
             }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::{mpsc, oneshot};
+use util::spawn_background;
 
 use crate::config::Users;
 
@@ -35,7 +36,7 @@ impl SharedUsers {
         state.copies.push(sender);
         let copy = Rc::new(RefCell::new(state.current.clone()));
         let target = copy.clone();
-        actix::spawn(async move {
+        spawn_background(async move {
             while let Some((users, _applied)) = updates.recv().await {
                 target.replace(users);
             }

@@ -14,6 +14,7 @@ use requests::handoff::Handoff;
 use requests::keyspace::{Keyspace, Reply, TtlCounts};
 use requests::registers::{self, Proposers};
 use requests::subscription::Sink;
+use util::spawn_background;
 
 use crate::actors::proposer::messages::{
     ListNodes, Published, StartObserving, StartWatch, SubmitTimed,
@@ -138,7 +139,7 @@ impl Keyspace for ProposerKeyspace {
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event> {
         if write.recursive && write.operation == Operation::Delete {
             // It continues if the client disconnects.
-            let task = actix::spawn(self.clone().delete_tree(write, admission));
+            let task = spawn_background(self.clone().delete_tree(write, admission));
             return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
         }
         Box::pin(async move { self.shards().write(&write, None, &admission).await })

@@ -13,6 +13,7 @@ use resolver::Responder;
 use serde::Deserialize;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
+use util::spawn_background;
 
 use crate::client::{Bounds, Destination, http_client_to, tls_generation};
 use crate::config::HttpUrl;
@@ -66,10 +67,10 @@ impl Peers {
             announcements: broadcast::Sender::new(MAX_UNREAD_ANNOUNCEMENTS),
         });
         for (name, url) in nodes {
-            actix::spawn(peers.clone().follow(name, url, service.clone()));
+            spawn_background(peers.clone().follow(name, url, service.clone()));
         }
         let (announcements, quorum) = (peers.announcements.clone(), service.quorum.clone());
-        actix::spawn(async move {
+        spawn_background(async move {
             loop {
                 quorum.lost().await;
                 let _ = announcements.send(Announcement::SelfDown);

@@ -17,6 +17,7 @@ use requests::context::context;
 use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+use util::spawn_background;
 
 use crate::actors;
 use crate::backup::{Entry, EtcdHeading, Format, Writer};
@@ -100,7 +101,7 @@ pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), Ap
         drop(out.into_parts());
         written
     };
-    actix_web::rt::spawn(async move {
+    spawn_background(async move {
         if let Err(why) = spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
             log::warn!("snapshot aborted: {why}");
             let _ = lines.send(Err(why)).await;
@@ -174,7 +175,7 @@ pub(crate) async fn stream(state: ClientState, local: Option<Local>) -> Result<P
     let (writer, heading) =
         Writer::begin_at(&state.cluster, cluster_id.to_string(), protocol, Some(index), format);
     let (mut lines, body) = mpsc::channel(MAX_PARTS);
-    actix_web::rt::spawn(async move {
+    spawn_background(async move {
         let written = match (lines.send(Ok(heading.into())).await, local) {
             (Ok(()), None) => write(&state, writer, lines.clone()).await,
             (Ok(()), Some(local)) => of_local(local.replica, writer, lines.clone()).await,

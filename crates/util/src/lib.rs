@@ -1,7 +1,8 @@
-//! The mutex helper and the log throttle that several crates share. They are internal to gryadka.
+//! The helpers for mutexes, logs and tasks that several crates share. They are internal to gryadka.
 
+mod background;
 mod lock;
 mod throttle;
 
 #[doc(hidden)]
-pub use {lock::lock, throttle::Throttle};
+pub use {background::spawn_background, lock::lock, throttle::Throttle};

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use requests::V3;
+use util::spawn_background;
 
 use super::restore::is_empty;
 use crate::caspaxos::ListKind;
@@ -21,7 +22,7 @@ impl ClientState {
     pub(crate) fn await_restore(&mut self) {
         self.service.awaits_restore = true;
         let state = self.clone();
-        actix::spawn(async move {
+        spawn_background(async move {
             while state.hold_cluster().await.is_err() {
                 tokio::time::sleep(RETRY_AFTER).await;
             }

@@ -7,6 +7,7 @@ use actix_web::{HttpResponse, web};
 use requests::context::context;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use util::spawn_background;
 
 use crate::caspaxos::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
@@ -237,7 +238,7 @@ async fn make_step(
     }
     let acceptors = acceptors.clone();
     // A client that goes away stops nothing: it may ask again.
-    let made = actix_web::rt::spawn(async move {
+    let made = spawn_background(async move {
         let step = match says_nothing && needs_rescan(&known, &step) {
             true => {
                 let _only = context().rescans.try_take(1).ok_or(ReconfigurationError::Busy)?;

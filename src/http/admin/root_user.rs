@@ -7,6 +7,7 @@ use std::time::Duration;
 use etcd_proto::{AuthUserGrantRoleRequest, Error, User};
 use mvcc::AuthChange;
 use requests::V3;
+use util::spawn_background;
 
 use crate::http::ClientState;
 use crate::raft::AUTH_LEVEL;
@@ -24,7 +25,7 @@ impl ClientState {
         };
         let (state, mut changes, mut warning) =
             (self.clone(), v3.auth_changes(), RepeatedWarning::default());
-        actix::spawn(async move {
+        spawn_background(async move {
             loop {
                 while v3.awaits_users() {
                     if let Err(why) = state.obtain_users(&v3).await {

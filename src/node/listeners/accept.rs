@@ -14,6 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+use util::spawn_background;
 
 use super::caps::{Cap, CountedSocket};
 use super::dispatch::{Entrance, Server};
@@ -89,7 +90,7 @@ pub fn start(
     let (balancer, is_local) = (pool.balancer(), pool.size() == 0);
     let (closing, closed) = (CancellationToken::new(), CancellationToken::new());
     let (told, is_open, cap) = (closing.clone(), closed.clone().drop_guard(), entrance.cap.clone());
-    let task = actix::spawn(async move {
+    let task = spawn_background(async move {
         let mut handshakes = Handshakes::for_cap(entrance.cap.connections.cap());
         let mut counted_at = Instant::now();
         let mut accept = async || {

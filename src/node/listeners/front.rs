@@ -12,6 +12,7 @@ use socket2::SockRef;
 use tokio::net::TcpSocket;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
+use util::spawn_background;
 
 use super::caps::{Cap, Descriptors};
 use super::dispatch::Entrance;
@@ -130,7 +131,7 @@ pub fn listen_while_founding(
 /// the replica is alone with its data, so that an operator can ask for its status or a snapshot.
 fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> {
     let (sender, has_joined) = watch::channel(false);
-    actix::spawn(async move {
+    spawn_background(async move {
         let catch_up = async {
             while replica.catch_up(Instant::now() + JOIN_TIMEOUT).await.is_err() {
                 sleep(JOIN_PAUSE).await;
