@@ -15,8 +15,20 @@
 #   wipe, corrupt                 a member restarts without its data or with a corrupt store, and
 #                                 must repair itself
 #
-# etcd's validators then check linearizability, watches and reads of past revisions. A round is
-# inconclusive if a wait or the search times out, or if the order of writes cannot be established.
+# The cluster must take 60 writes before each fault, and after the last one. The traffic is etcd's
+# puts; its puts, deletes and leases; Kubernetes' updates; or Kubernetes' creations and deletions.
+# Each kind includes watches and compactions, and follows etcd's profile of 100 requests per second.
+# In a mixed cluster, one or two members have been upgraded. With TLS, the members authenticate each
+# other. Clients only verify the server, because etcd's recording client cannot present a certificate.
+#
+# The driver derives the order of writes from revisions and watch events (robustness/order.go), and
+# narrows the search with it (robustness/narrow.go). It is a violation if two writes report the same
+# revision, or if no request explains an event. The order is unknown if no client saw some revision,
+# or if both a delete and a revocation could have taken it. Linearizability is still checked then.
+#
+# etcd's validators check linearizability, watches and reads of past revisions. A round is
+# inconclusive if the order is unknown, if the search takes over 30 s, or if a wait for the cluster
+# takes over a minute. A slow machine therefore cannot cause a violation.
 # In every fifth round, a lost watch event and a stale read are then planted in the history.
 #
 # The campaign fails if:
@@ -31,7 +43,7 @@
 # A round that does not pass leaves its history, logs and data in a temporary directory.
 #
 # It needs Go 1.26, and root or sudo. It builds the previous release from git, unless GRYADKA_BEFORE
-# names a directory with its programs. docs/lab/robustness.md explains the method.
+# names a directory with its programs. docs/lab/robustness.md says what a pass shows.
 #
 # Examples:
 #

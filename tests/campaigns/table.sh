@@ -419,7 +419,12 @@ campaign_v3-differential() {
 #   bin/campaign year [locks] [etcd] [--weeks N] [--daily N] [--batch N] [--day-seconds S]
 #                     [--disk-mib N] [--leaked-keys N]
 #
-# docs/lab/year.md has the method and the options. Plots, samples and journals go to target/year.
+# By default, the part `etcd` has 52 weeks, whose days have 82,500 writes and take at least 6 s. A
+# much shorter run ends before the leak's effects do. It batches 125 writes in each transaction, and
+# tries to leak 700,000 keys. The part `locks` has 13 weeks, with 3,000 locks in a day of 2 s. The
+# shortened periods scale with the day. Each disk has 1,024 MiB. GRYADKA_DEB names a package to use.
+#
+# tests/campaigns/year/main.py has the method. Plots, samples and journals go to target/year.
 # It needs what `bin/campaign real-hosts` needs, five loop devices and Go 1.26.
 #
 # Examples:

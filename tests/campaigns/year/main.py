@@ -1,4 +1,82 @@
-"""Runs `bin/campaign year`, which docs/lab/year.md describes."""
+"""Runs `bin/campaign year`. docs/lab/year.md has the results, and what they do not show.
+
+The numbers below hold for the default options, which `bin/campaign year --help` lists.
+
+The installation
+----------------
+The campaign types the commands of docs/run/etcd-three-hosts.md. Each member and the archive has a
+host with 512 MiB of memory and a 1 GiB ext4 disk. The memory also holds systemd and the page cache.
+The disk is /var, so it also holds the audit log and the journal.
+
+A day is 82,500 writes. It takes at least 6 s, and ends once they are all acknowledged, so a busy
+machine only makes the year longer. The shipped settings stay, apart from these periods:
+
+- The archive keeps 84 s instead of 72 hours.
+- The members are scrubbed and compared every 168 s instead of daily.
+- logrotate runs on each day of the campaign.
+- Certificates last 240 s instead of two years, and the guide's commands renew them every 180 s.
+
+The load
+--------
+The application uses etcd's Go client, with a certificate.
+
+- Eight writers put 125 keys in each transaction, over 10,000 keys with values of 64 bytes. So the
+  year has 30 million versions, but only about 300,000 revisions.
+- One more writer puts single keys, and gives the latency. A watch follows those keys all year.
+- Each day, a new connection takes 24 leases, each with a key and a watch. Half are revoked, and
+  half expire.
+
+The weeks
+---------
+1 to 9     One of the four services restarts each week. Every third time, its whole host is killed.
+6          Also, another program fills m2's disk for 30 s.
+9          Also, another program takes all but 36 MiB of the free memory of m1's host for 30 s.
+from 10    Only m1 and m2 restart. Restarts of m3 and the archive would hide a slow leak.
+22 and 23  Instead, m1 is stopped, so that it needs a snapshot in week 24.
+25         Instead, m2's host is killed, and boots with an empty disk.
+26 to 29   Another host leaks connections, watches and leases, and tries to add 700,000 keys with
+           names of 192 bytes. It then exits, and its leases expire.
+
+A member is taken away only once `gryadkactl status --wait` has succeeded.
+
+The checks
+----------
+- Each transaction compares a version, so a loss shows before it is overwritten. In the end, each
+  key's version on each member equals the number of its acknowledged writes, and its value is the
+  last one. No single write takes over 30 s, including retries.
+- No watch event is repeated, or skipped without a notice of compaction. At least 99% arrive.
+- No lease ends early or remains. At least 95% are seen to end.
+- From the incidents of weeks 6 and 9 until a week after each, the number of kept revisions stays
+  above nine tenths of the previous week's lowest. The member must have reported a full disk, or
+  more history than its remaining memory allows.
+- The cluster rejects the leak, and the application never gets "database space exceeded". If the
+  leak holds up a day by 60 s, the campaign ends it, and fails.
+- A member rejects at least twelve old client certificates as expired.
+- No host runs out of memory, and no service exits unless it is stopped.
+- The archive has no gap. After the data of all members is deleted, it restores every key with its
+  value, version and revisions.
+- The late levels of memory, disk and descriptors exceed the early ones by at most 15%, plus 8 MiB,
+  64 MiB or 4 descriptors.
+- The late levels of CPU time, median latency and p99 latency are at most 1.5 times the early ones.
+
+A level is the median of the daily samples in the second or the last fifth of the run. Members are
+compared by rank, the largest with the largest, because the leader needs more and may change.
+
+After each single write, the client times a TCP round trip and a synced write of its own. If those
+have become slower, the latency may rise by the same factor. This accounts for only a part of a
+shortage of CPU, so keep the machine's other load even.
+
+Redis locks
+-----------
+This part follows docs/run/three-hosts.md for CASPaxos, with `collection.retain_ms` shortened to
+6 s. It has 13 weeks with the same restarts, outage and lost disk, and renews the certificates every
+60 s. It has no leak and no archive.
+
+96 connections take 3,000 locks a day with `SET NX PX`, release them with a script, and abandon a
+tenth. Six of them contend for two locks. All other locks have new names of 187 bytes, which fill
+the nodes' caches in the first weeks. No two holds of a lock may overlap, no lock may remain, and a
+counter must keep every acknowledged INCR. Processes and levels are checked as above.
+"""
 
 import argparse
 import copy
