@@ -18,7 +18,7 @@ use crate::environment::Simulated;
 
 const BASE_BYTES: u64 = 32 << 10;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Client {
     Flooder,
     Modest,

@@ -337,6 +337,11 @@ impl Service {
         Service { keyspace: Some(Arc::new(keys)), v3, ..service }
     }
 
+    /// Serves a proposer in a simulator. Listings, TTLs and watches fail, because they need an actor.
+    pub fn for_handoff(proposer: Handoff<Submit>, admitter: Arc<Admitter>) -> Self {
+        Service::with_route(Route::Proposers([proposer].into()), None, admitter)
+    }
+
     /// Serves CASPaxos's keys. `handoffs` has one for each shard, in their order.
     pub fn with_proposers(
         self,

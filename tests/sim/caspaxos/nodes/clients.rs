@@ -6,6 +6,7 @@ use caspaxos::{Event, Lifetime};
 use kv::{Command, Outcome};
 
 use super::{SECOND, World, key};
+use crate::hosts::Client;
 
 /// The keys that scenarios write and delete.
 pub const KEYS: [&str; 4] = ["k", "l", "m", "n"];
@@ -13,8 +14,23 @@ pub const KEYS: [&str; 4] = ["k", "l", "m", "n"];
 pub const COUNTER: &str = "counter";
 
 impl World {
-    /// Submits a command, and returns the ID of its answer.
+    /// Submits a client's command, and returns the ID of its answer.
     pub(super) fn submit(
+        &mut self,
+        node: usize,
+        name: &str,
+        command: Command,
+        lifetime: Lifetime,
+    ) -> u64 {
+        match lifetime {
+            Lifetime::Permanent => self.submit_as(Client::Modest, node, name, command),
+            // `Service` leaves TTLs to the proposer actor.
+            _ => self.propose(node, name, command, lifetime),
+        }
+    }
+
+    /// Gives a command to the proposer without admission, and returns the ID of its answer.
+    pub(super) fn propose(
         &mut self,
         node: usize,
         name: &str,

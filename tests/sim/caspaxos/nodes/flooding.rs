@@ -8,12 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caspaxos::{Event, Lifetime, TombstoneFloor};
-use futures::FutureExt;
 use kv::{Command, Outcome};
 use raft::ShortcutBug;
 use rand::Rng;
 use rand::seq::SliceRandom;
-use requests::clients;
 use requests::context::Context;
 use requests::memory::Reservation;
 
@@ -86,10 +84,10 @@ impl Flood {
     }
 
     fn start(world: &mut World, at: usize, host: Rc<Host>) -> Node {
-        let environment = Simulated::new(0, || Duration::ZERO);
-        let context = environment.admitter(SECOND).context.clone();
-        world.ledgers[at] = context.accountant.ledger.clone();
         world.start(at);
+        let api = &world.process(at).api;
+        let environment = api.environment.clone();
+        let context = api.context().clone();
         Node { host, environment, context, responses: Vec::new() }
     }
 
@@ -97,23 +95,15 @@ impl Flood {
         self.world.random.random_range(self.world.nodes())
     }
 
-    /// Submits a command through a node, unless its account rejects that.
-    fn submit(&mut self, at: usize, client: Client, name: &str, command: Command) -> Option<u64> {
-        let context = &self.nodes[at].context;
-        let admit = async { context.accountant.admit(command.cost(name.len())) };
-        clients::scope(Some(client.connect(context)), admit).now_or_never()?.ok()?;
-        Some(self.world.submit(at, name, command, Lifetime::Permanent))
-    }
-
-    fn outcome(&mut self, id: Option<u64>) -> Option<Outcome> {
-        self.world.answers.remove(&id?).flatten()
+    fn outcome(&mut self, id: u64) -> Option<Outcome> {
+        self.world.answers.remove(&id).flatten()
     }
 
     /// Lets the other clients and the faults act, and then surveys all nodes.
     fn step(&mut self) -> Result<(), String> {
         self.steps += 1;
         let at = self.any_node();
-        let write = self.submit(at, Client::Modest, "modest", Command::Update("v".into()));
+        let write = self.world.submit_as(Client::Modest, at, "modest", Command::Update("v".into()));
         let refresh =
             self.world.submit(at, "lock", Command::Update("".into()), Lifetime::Refresh(TTL));
         if self.has_slow_readers {
@@ -124,9 +114,7 @@ impl Flood {
             self.world.nodes().for_each(|at| self.world.give(at, Event::MarkDue));
         }
         self.world.wait(STEP);
-        for (at, (what, id)) in
-            [("write", write), ("refresh", Some(refresh))].into_iter().enumerate()
-        {
+        for (at, (what, id)) in [("write", write), ("refresh", refresh)].into_iter().enumerate() {
             if self.outcome(id).is_some() {
                 self.served_at[at] = self.steps;
             } else if self.steps > self.served_at[at] + PATIENCE_STEPS {
@@ -177,7 +165,9 @@ impl Flood {
     fn batch(&mut self, names: Vec<String>, command: &Command) -> Result<Vec<String>, String> {
         let at = self.any_node();
         let ids = Vec::from_iter(
-            names.iter().map(|name| self.submit(at, Client::Flooder, name, command.clone())),
+            names
+                .iter()
+                .map(|name| self.world.submit_as(Client::Flooder, at, name, command.clone())),
         );
         self.step()?;
         let mut left = Vec::new();

@@ -3,6 +3,7 @@
 //! The other [world](super::world) searches the protocol's interleavings. This one searches the rules
 //! around the protocol: starts, self-repair and readiness.
 
+mod api;
 mod clients;
 mod flooding;
 mod health;
@@ -18,7 +19,6 @@ mod volume;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::ops::AddAssign;
-use std::sync::Arc;
 use std::time::Duration;
 
 use caspaxos::bootstrap_guard::BootstrapGuard;
@@ -28,13 +28,13 @@ use caspaxos::{
     AcceptorId, Bug, Call, Configuration, Effect, Epoch, Event, Membership, ObserverSettings,
     Planted, Proposer, Reply, Settings, Token,
 };
-use disk::Ledger;
 use identity::ClusterId;
 use kv::{Key, Outcome};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use store::{AcceptorStore, EmbeddedStore};
 
+use api::Api;
 use links::Link;
 use tasks::{Task, Tasks};
 use volume::{Store, Volume};
@@ -54,6 +54,7 @@ enum Flaw {
 }
 
 struct Process {
+    api: Api,
     store: Store,
     guard: BootstrapGuard,
     proposer: Proposer,
@@ -90,8 +91,6 @@ struct World {
     /// Whether the nodes run their [`tasks`].
     has_tasks: bool,
     volumes: Vec<Volume>,
-    /// The account of room with which each node starts next.
-    ledgers: Vec<Arc<Ledger>>,
     processes: Vec<Option<Process>>,
     /// The faulty links, by caller and callee.
     links: BTreeMap<(usize, usize), Link>,
@@ -133,7 +132,6 @@ impl World {
             initial: Configuration::uniform(Epoch::FOUNDING, &names, quorum, quorum),
             has_tasks: false,
             volumes: (0..nodes).map(|_| Volume::default()).collect(),
-            ledgers: (0..nodes).map(|_| Arc::default()).collect(),
             processes: (0..nodes).map(|_| None).collect(),
             links: BTreeMap::new(),
             clusters: Vec::new(),
@@ -176,13 +174,15 @@ impl World {
         }
         self.trace(format_args!("* {} starts", name(node)));
         EmbeddedStore::plant_trust_in_directories(self.flaw == Some(Flaw::AcceptorTrustsDirectory));
-        let ledger = self.ledgers[node].clone();
+        let api = Api::new();
+        let ledger = api.context().accountant.ledger.clone();
         let Some(mut store) = self.volumes[node].open(name(node), self.random.random(), ledger)
         else {
             return;
         };
         store.planted = self.planted;
         self.processes[node] = Some(Process {
+            api,
             store,
             guard: BootstrapGuard::default(),
             proposer: self.new_proposer(node),
@@ -322,7 +322,7 @@ impl World {
                 }
                 Effect::Answer { id, result } => {
                     self.on_rescanned(node, id, result.is_ok());
-                    self.answers.insert(id, result.ok());
+                    self.on_answer(node, id, result);
                 }
                 _ => {}
             }

@@ -215,10 +215,10 @@ impl World {
         }
         let keys = KEYS.into_iter().chain([COUNTER]);
         let mut commands = BTreeSet::from_iter(
-            keys.map(|it| self.submit(node, it, rewrite(), Lifetime::Permanent)),
+            keys.map(|it| self.propose(node, it, rewrite(), Lifetime::Permanent)),
         );
         let own = kv::Key::configuration();
-        commands.insert(self.submit(node, own.as_str(), Command::Get, Lifetime::Permanent));
+        commands.insert(self.propose(node, own.as_str(), Command::Get, Lifetime::Permanent));
         self.process(node).tasks.rescan = Some((step, commands));
     }
 

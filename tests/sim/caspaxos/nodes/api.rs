@@ -1,0 +1,129 @@
+//! Puts the server's request layer in front of a simulated proposer.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Weak};
+use std::time::Duration;
+
+use caspaxos::{Event, Failure};
+use futures::future::LocalBoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use kv::{Answer, Command, Outcome};
+use requests::clients::{self, Session};
+use requests::context::Context;
+use requests::handoff::{self, Inbox};
+use requests::{Service, Submit};
+use tokio::runtime::{Builder, Runtime};
+
+use super::{SECOND, World, key};
+use crate::environment::Simulated;
+use crate::hosts::Client;
+
+/// Permits read its clock, which stands still so that a seed repeats itself. The proposer enforces
+/// the deadlines, on the world's clock.
+static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
+    Builder::new_current_thread().enable_time().start_paused(true).build().unwrap()
+});
+
+/// What the clients of one node call. Their requests end with its process.
+pub struct Api {
+    pub environment: Arc<Simulated>,
+    service: Service,
+    /// Takes the place of the proposer actor's mailbox.
+    inbox: Inbox<Submit>,
+    /// Each client has one connection, for as long as it has a request in flight.
+    connections: BTreeMap<Client, Weak<Session>>,
+    /// The requests in flight. Each ends with the ID of its answer, and its outcome.
+    requests: FuturesUnordered<LocalBoxFuture<'static, (u64, Option<Outcome>)>>,
+    /// The commands that the proposer has yet to answer.
+    proposed: BTreeMap<u64, Submit>,
+}
+
+impl Api {
+    pub fn new() -> Api {
+        let environment = Simulated::new(0, || Duration::ZERO);
+        let (proposer, inbox) = handoff::channel();
+        Api {
+            service: Service::for_handoff(proposer, environment.admitter(SECOND)),
+            environment,
+            inbox,
+            connections: BTreeMap::new(),
+            requests: FuturesUnordered::new(),
+            proposed: BTreeMap::new(),
+        }
+    }
+
+    pub fn context(&self) -> &Arc<Context> {
+        &self.service.admitter.context
+    }
+
+    fn connect(&mut self, client: Client) -> Arc<Session> {
+        let open = self.connections.get(&client).and_then(Weak::upgrade);
+        let session = open.unwrap_or_else(|| client.connect(self.context()));
+        self.connections.insert(client, Arc::downgrade(&session));
+        session
+    }
+}
+
+impl World {
+    /// Sends a client's command to a node's `Service`, and returns the ID of its answer.
+    pub(super) fn submit_as(
+        &mut self,
+        client: Client,
+        node: usize,
+        name: &str,
+        command: Command,
+    ) -> u64 {
+        let id = self.next_serial();
+        let Some(process) = &mut self.processes[node] else { return id };
+        let session = process.api.connect(client);
+        let service = process.api.service.clone();
+        let key = key(name);
+        let request = async move {
+            let answer = service.submit_within(key, command, SECOND).await;
+            (id, answer.ok().map(|answer| answer.outcome))
+        };
+        process.api.requests.push(clients::scope(Some(session), request).boxed_local());
+        self.run_requests(node);
+        id
+    }
+
+    /// Passes a proposer's answer to the `Service`, or records it if the command did not come from there.
+    pub(super) fn on_answer(&mut self, node: usize, id: u64, result: Result<Outcome, Failure>) {
+        let _clock = RUNTIME.enter();
+        let Some(Submit { answer, permit, .. }) = self.process(node).api.proposed.remove(&id)
+        else {
+            self.answers.insert(id, result.ok());
+            return;
+        };
+        drop(permit);
+        let result = result.map_err(Into::into).map(|outcome| Answer {
+            index: outcome.after.modified_index,
+            outcome,
+            position: None,
+        });
+        answer.send(result).expect("its request is waiting");
+        self.run_requests(node);
+    }
+
+    /// Runs a node's requests until they wait, and gives their commands to its proposer.
+    fn run_requests(&mut self, node: usize) {
+        let _clock = RUNTIME.enter();
+        while let Some(Some((id, outcome))) = self.process(node).api.requests.next().now_or_never()
+        {
+            self.answers.insert(id, outcome);
+        }
+        let commands = self.process(node).api.inbox.next().now_or_never().flatten();
+        for command in commands.unwrap_or_default() {
+            let id = self.next_serial();
+            let event = Event::Submitted {
+                id,
+                key: command.key.clone(),
+                submission: command.submission.clone(),
+                deadline: self.now + command.timeout,
+            };
+            self.process(node).api.proposed.insert(id, command);
+            self.give(node, event);
+        }
+    }
+}
