@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use caspaxos::{Event, Lifetime, TombstoneFloor};
-use kv::{Command, Outcome};
+use disk::{Disk, Space};
+use kv::{Command, Key, Outcome};
 use raft::ShortcutBug;
 use rand::Rng;
 use rand::seq::SliceRandom;
@@ -53,8 +54,7 @@ struct Flood {
     has_slow_readers: bool,
     /// The steps at which the modest client has last written, and last refreshed its lock.
     served_at: [u64; 2],
-    /// The keys that await garbage collection, and the highest index among them.
-    deleted: Vec<String>,
+    /// The highest index that the flooder has seen.
     index: u64,
     seen: Statistics,
 }
@@ -77,7 +77,6 @@ impl Flood {
             nodes,
             steps: 0,
             served_at: [0; 2],
-            deleted: Vec::new(),
             index: 0,
             seen: Statistics::default(),
         }
@@ -194,15 +193,26 @@ impl Flood {
         Ok((0..count + BATCH_KEYS).map(job).collect())
     }
 
+    fn disks(&self) -> impl Iterator<Item = &Disk> {
+        self.world.processes.iter().flatten().map(|process| process.store.inner().disk())
+    }
+
+    /// The deleted keys of the acceptor that has the most, which are those that a server sweeps.
+    fn tombstones(&self) -> Vec<Key> {
+        let disk = self.disks().max_by_key(|disk| disk.key_count(Space::Dead)).expect("nodes run");
+        let names = disk.view().keys(Space::Dead, b"", &[0xff], usize::MAX);
+        names.iter().map(|name| key(str::from_utf8(name).expect("names are text"))).collect()
+    }
+
     /// Collects the deleted keys, with no retention.
     fn collect(&mut self) -> Result<(), String> {
-        let (index, keys) =
-            (self.index + 100, Vec::from_iter(self.deleted.iter().map(|it| key(it))));
+        let index = self.index + 100;
         self.world.drive(0, |proposer, now, effects| {
             let floor = TombstoneFloor { counter: proposer.last_ballot().counter, index };
             proposer.raise_watermark(now, 0, floor, Duration::ZERO, SECOND, effects);
         });
         (0..3).try_for_each(|_| self.step())?;
+        let keys = self.tombstones();
         self.world.drive(0, |proposer, now, effects| proposer.sweep(now, 0, keys, SECOND, effects));
         (0..3).try_for_each(|_| self.step())
     }
@@ -210,7 +220,6 @@ impl Flood {
     fn empty(&mut self, mut names: Vec<String>) -> Result<(), String> {
         names.shuffle(&mut self.world.random);
         for batch in names.chunks(BATCH_KEYS) {
-            self.deleted.extend_from_slice(batch);
             let (mut left, deadline) = (batch.to_vec(), self.steps + PATIENCE_STEPS);
             while {
                 left = self.batch(left, &Command::Delete)?;
