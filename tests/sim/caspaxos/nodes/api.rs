@@ -31,8 +31,8 @@ pub struct Api {
     service: Service,
     /// Takes the place of the proposer actor's mailbox.
     inbox: Inbox<Submit>,
-    /// Each client has one connection, for as long as it has a request in flight.
-    connections: BTreeMap<Client, Weak<Session>>,
+    /// Each client's latest connection, and when it was opened. It closes with its last request.
+    connections: BTreeMap<Client, (Duration, Weak<Session>)>,
     /// The requests in flight. Each ends with the ID of its answer, and its outcome.
     requests: FuturesUnordered<LocalBoxFuture<'static, (u64, Option<Outcome>)>>,
     /// The commands that the proposer has yet to answer.
@@ -57,10 +57,16 @@ impl Api {
         &self.service.admitter.context
     }
 
-    fn connect(&mut self, client: Client) -> Arc<Session> {
-        let open = self.connections.get(&client).and_then(Weak::upgrade);
-        let session = open.unwrap_or_else(|| client.connect(self.context()));
-        self.connections.insert(client, Arc::downgrade(&session));
+    /// Only the requests of one moment share a connection, because its allowance grows in real time.
+    fn connect(&mut self, client: Client, now: Duration) -> Arc<Session> {
+        if let Some((opened_at, session)) = self.connections.get(&client)
+            && *opened_at == now
+            && let Some(session) = session.upgrade()
+        {
+            return session;
+        }
+        let session = client.connect(self.context());
+        self.connections.insert(client, (now, Arc::downgrade(&session)));
         session
     }
 }
@@ -76,7 +82,7 @@ impl World {
     ) -> u64 {
         let id = self.next_serial();
         let Some(process) = &mut self.processes[node] else { return id };
-        let session = process.api.connect(client);
+        let session = process.api.connect(client, self.now);
         let service = process.api.service.clone();
         let key = key(name);
         let request = async move {
