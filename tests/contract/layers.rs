@@ -25,7 +25,7 @@ fn read(directory: &Path, module: &ItemPath, modules: &mut Modules) {
         let (path, name) = (entry.path(), entry.file_name().into_string().expect("UTF-8"));
         let stem = name.trim_end_matches(".rs");
         let mut inner = module.clone();
-        if !["lib", "mod"].contains(&stem) {
+        if !["lib", "main", "mod"].contains(&stem) {
             inner.push(stem.into());
         }
         if stem == "bin" || stem.ends_with("tests") {
@@ -149,6 +149,13 @@ fn modules_import_from_below_and_never_in_a_circle() {
     for entry in fs::read_dir(root.join("crates")).expect("crates").flatten() {
         let name = entry.file_name().into_string().expect("UTF-8").replace('-', "_");
         read(&entry.path().join("src"), &vec![name], &mut modules);
+    }
+    for entry in fs::read_dir(root.join("src/bin")).expect("programs").flatten() {
+        if entry.path().is_dir() {
+            // The prefix tells a program from the library of the same name.
+            let name = format!("bin/{}", entry.file_name().display());
+            read(&entry.path(), &vec![name], &mut modules);
+        }
     }
     let text = fs::read_to_string(root.join("src/lib.rs")).expect("the table");
     let rows = text.lines().filter_map(|line| line.strip_prefix("//! | "));

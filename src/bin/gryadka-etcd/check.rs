@@ -1,6 +1,7 @@
 //! `--check`: all that would stop a switch from etcd, or behave differently. It changes nothing.
 
 mod peers;
+mod report;
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -10,6 +11,7 @@ use gryadka::node::{self, StartError};
 use gryadka::tls::Tls;
 use rustix::fs::{Access, access, statvfs};
 
+use self::report::Report;
 use crate::certificates::{Authorities, Certificates};
 use crate::conversion::{Source, discard};
 use crate::given::Given;
@@ -23,13 +25,6 @@ const FIXED_BYTES: u64 = 160 << 20;
 const MAX_LISTED_KEYS: usize = 20;
 /// A running etcd may compact or cut its WAL while it is read.
 const ATTEMPTS: usize = 3;
-
-/// The findings.
-#[derive(Default)]
-pub struct Report {
-    problems: Vec<String>,
-    notes: Vec<String>,
-}
 
 /// Returns the text to print, and whether the switch will work.
 pub fn check(given: Given) -> (String, bool) {

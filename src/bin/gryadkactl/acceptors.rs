@@ -7,9 +7,10 @@ use gryadka::ctl::single::SingleStep;
 use gryadka::ctl::{AcceptorControl, At, ControlError, Format, Layout, Pace, boxed};
 use structopt::StructOpt;
 
-use super::ClusterFile;
+use super::cluster_file::ClusterFile;
 use super::credentials::path_variable;
 use super::destructive::announce;
+use super::runtime;
 
 /// Show or change the membership of a running CASPaxos cluster
 ///
@@ -172,7 +173,7 @@ fn rate(text: &str) -> Result<u32, String> {
 /// Runs a command, and ends the process.
 pub fn run(command: Acceptors) -> ! {
     let interrupted = "interrupted; no step is half done: run the same command again to resume";
-    super::run(perform(command), ControlError::exit_status, interrupted)
+    runtime::run(perform(command), ControlError::exit_status, interrupted)
 }
 
 async fn perform(command: Acceptors) -> Result<(), ControlError> {

@@ -11,6 +11,7 @@ use structopt::StructOpt;
 use super::address::Address;
 use super::follow;
 use super::nodes::{Nodes, Prefer};
+use super::runtime;
 use super::settings::{Chosen, Settings, admin_urls};
 
 /// Back up all keys of a running cluster to a file
@@ -165,8 +166,8 @@ pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> !
         follow::run(&nodes.settings(Prefer::ClusterFile), &file, following);
     }
     if verify && file.is_dir() {
-        let verified = super::in_background(move || verify_archive(&file));
-        super::run(verified, ControlError::exit_status, "interrupted");
+        let verified = runtime::in_background(move || verify_archive(&file));
+        runtime::run(verified, ControlError::exit_status, "interrupted");
     }
     let settings = (!verify).then(|| nodes.settings(Prefer::ClusterFile));
     let done = async {
@@ -184,7 +185,7 @@ pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> !
         report(&file, &format!("{} keys", FileKind::Backup.save(&file, save).await?));
         Ok(())
     };
-    super::run(done, ControlError::exit_status, "interrupted; nothing was saved")
+    runtime::run(done, ControlError::exit_status, "interrupted; nothing was saved")
 }
 
 /// The listeners that may provide a backup, admin listeners first.
@@ -211,7 +212,7 @@ pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
         report(&file, &format!("saved revision {revision}"));
         Ok(())
     };
-    super::run(done, ControlError::exit_status, "interrupted; nothing was saved")
+    runtime::run(done, ControlError::exit_status, "interrupted; nothing was saved")
 }
 
 /// Writes all keys back, and ends the process.
@@ -242,7 +243,7 @@ pub fn run_restore(restore: Restore) -> ! {
     };
     let state = if dry_run { "nothing was written" } else { how_to_go_on(merge) };
     let interrupted = format!("interrupted; {state}");
-    super::run(done, ControlError::exit_status, &interrupted)
+    runtime::run(done, ControlError::exit_status, &interrupted)
 }
 
 /// Ends an unfinished restore, and exits.
@@ -250,7 +251,7 @@ pub fn run_abort(AbortRestore { nodes, etcd }: AbortRestore) -> ! {
     let nodes = nodes.or_only("--etcd", etcd);
     nodes.require_named();
     let settings = nodes.settings(Prefer::ClusterFile);
-    super::run(
+    runtime::run(
         async { boxed::abort_restore(&settings.open_destructive().await?).await },
         ControlError::exit_status,
         "interrupted; run it again",

@@ -10,6 +10,8 @@ use gryadka::process::{fail, input_path};
 use gryadka::tls::{Authority, Holder, TlsError};
 use structopt::StructOpt;
 
+use super::runtime;
+
 /// Generate TLS certificates for nodes and users
 ///
 /// Certificates are written to the directory set in the cluster file ("tls": {"directory":
@@ -72,7 +74,7 @@ pub fn run(arguments: Certificates) -> ! {
     }
     let life = Duration::from_secs(86_400) * arguments.days.unwrap_or(365).into();
     match make(&arguments, &cluster, first, life) {
-        Ok(()) => super::end(),
+        Ok(()) => runtime::end(),
         Err(error) => fail(1, error),
     }
 }

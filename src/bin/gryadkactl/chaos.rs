@@ -9,7 +9,8 @@ use gryadka::ctl::{ChaosControl, ControlError, say};
 use gryadka::process::input_path;
 use structopt::StructOpt;
 
-use super::ClusterFile;
+use super::cluster_file::ClusterFile;
+use super::runtime;
 
 /// Inject faults: message loss, delays, partitions and crashes
 ///
@@ -121,7 +122,7 @@ pub enum Chaos {
 pub fn run(command: Chaos) -> ! {
     let interrupted = "interrupted; the change may have reached only some nodes";
     let told = async { perform(command).await.map(|done| say(&done)) };
-    super::run(told, ControlError::exit_status, interrupted)
+    runtime::run(told, ControlError::exit_status, interrupted)
 }
 
 async fn perform(command: Chaos) -> Result<String, ControlError> {

@@ -21,6 +21,8 @@ use structopt::clap::AppSettings;
 use self::attempts::Result;
 use self::release::Release;
 
+use super::runtime;
+
 /// For the scripts of the Helm chart only
 #[derive(StructOpt)]
 #[structopt(setting = AppSettings::Hidden)]
@@ -81,7 +83,7 @@ pub fn run(Arguments { release, command }: Arguments) -> ! {
     };
     // The chart's scripts report their errors on standard output.
     let work = async { work.await.map_err(|why| say(&format!("error: {why}"))).map_err(|()| "") };
-    super::run(work, |_| 1, "stopped")
+    runtime::run(work, |_| 1, "stopped")
 }
 
 async fn test(release: &Release) -> Result {

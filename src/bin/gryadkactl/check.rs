@@ -13,6 +13,8 @@ use gryadka::process::{fail, input_path};
 use gryadka::store::RedisStore;
 use structopt::StructOpt;
 
+use super::runtime;
+
 /// Validate cluster and deployment files without changing anything
 ///
 /// Also checks the certificates and users files that they name, compares the deployment files
@@ -56,7 +58,7 @@ pub fn run(Arguments { files }: Arguments) -> ! {
     errors.extend(check_together(&nodes).err().map(|error: ConfigError| error.to_string()));
     if errors.is_empty() {
         say("all is well");
-        super::end()
+        runtime::end()
     }
     fail(EXIT_BAD_CONFIG, errors.join("\n"))
 }

@@ -6,6 +6,7 @@ use gryadka::ctl::{ControlError, Format, boxed};
 use structopt::StructOpt;
 
 use super::nodes::{Nodes, Prefer};
+use super::runtime;
 
 #[derive(StructOpt)]
 #[structopt(
@@ -49,5 +50,5 @@ pub fn run(arguments: Arguments) -> ! {
             (user, address) => boxed::disconnect_clients(&cluster, user, address).await,
         }
     };
-    super::run(work, ControlError::exit_status, "interrupted")
+    runtime::run(work, ControlError::exit_status, "interrupted")
 }

@@ -12,6 +12,7 @@ use structopt::StructOpt;
 
 use super::hints::with_hints;
 use super::keys::Target;
+use super::runtime;
 use super::settings::Settings;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
@@ -158,7 +159,7 @@ pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> 
         };
         boxed::show_changes(watcher, initial, count, write.unwrap_or(KeyFormat::Simple)).await
     };
-    super::run(shown, KeyError::exit_status, "interrupted")
+    runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
 /// A connection that fails over between the nodes.
@@ -201,7 +202,7 @@ pub fn elect(Elect { contender, value, observe, .. }: Elect, keyspace: Keyspace)
         let keys = boxed::v3_keys(&settings.handle().await, KeyFormat::Simple).await?;
         boxed::v3_observe(keys, key).await
     };
-    super::run(shown, KeyError::exit_status, "interrupted")
+    runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
 fn contend(
@@ -221,7 +222,7 @@ fn contend(
         }
     };
     match held {
-        Ok(0) => super::end(),
+        Ok(0) => runtime::end(),
         Ok(code) => std::process::exit(code),
         Err(error) => {
             let (status, system) = (error.exit_status(), actix::System::new());

@@ -6,7 +6,7 @@ use gryadka::config::{Cluster, DeployError, Deployment, EXIT_BAD_CONFIG, write_d
 use gryadka::ctl::{FileKind, say};
 use gryadka::process::fail;
 
-use super::end;
+use super::runtime::end;
 
 /// The deployment files in a directory that have the name of a node of this cluster and
 /// are of another one, with its name.

@@ -9,6 +9,7 @@ use gryadka::ctl::{ArchiveHealth, ControlError, Retention, boxed, is_stream};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
+use super::runtime;
 use super::settings::Settings;
 
 const KEEP: Duration = Duration::from_hours(24);
@@ -45,7 +46,7 @@ pub fn run(settings: &Settings, path: &Path, options: Options) -> ! {
         }
         boxed::follow(&settings.open().await?, path, Retention { keep, full_every }, &health).await
     };
-    super::run(
+    runtime::run(
         follow,
         ControlError::exit_status,
         "stopped; run the command again to continue the archive",

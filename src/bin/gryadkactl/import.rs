@@ -8,6 +8,7 @@ use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
 use super::nodes::{Nodes, Prefer};
+use super::runtime;
 
 /// Import keys from the JavaScript Gryadka into a running cluster
 ///
@@ -60,5 +61,5 @@ pub fn run(arguments: Arguments) -> ! {
             if dry_run { settings.open().await } else { settings.open_destructive().await };
         boxed::import(import, &cluster?, timeout).await
     };
-    super::run(perform, ControlError::exit_status, interrupted)
+    runtime::run(perform, ControlError::exit_status, interrupted)
 }

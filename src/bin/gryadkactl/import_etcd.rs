@@ -12,6 +12,7 @@ use structopt::StructOpt;
 use super::address::{Address, needs_tls};
 use super::credentials::{Certificates, ask_for_password, variable};
 use super::nodes::{Nodes, Prefer, may_be_etcdctls};
+use super::runtime;
 
 /// Import the v3 keys and leases of a running etcd into a Raft cluster
 ///
@@ -144,5 +145,5 @@ pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Argumen
         say(&format!("{written} keys written"));
         Ok(())
     };
-    super::run(done, ControlError::exit_status, "interrupted; run the same command again")
+    runtime::run(done, ControlError::exit_status, "interrupted; run the same command again")
 }

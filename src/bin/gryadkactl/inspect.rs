@@ -7,6 +7,7 @@ use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
 use super::nodes::{Nodes, Prefer};
+use super::runtime;
 use super::settings::{Chosen, admin_urls};
 
 /// Show node status and health
@@ -86,7 +87,7 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
             }
         }
     };
-    super::run(shown, ControlError::exit_status, "interrupted")
+    runtime::run(shown, ControlError::exit_status, "interrupted")
 }
 
 /// Shows the samples, and exits.
@@ -102,5 +103,5 @@ pub fn top(Top { nodes, every, count }: Top) -> ! {
             }
         }
     };
-    super::run(shown, ControlError::exit_status, "interrupted")
+    runtime::run(shown, ControlError::exit_status, "interrupted")
 }

@@ -22,6 +22,7 @@ use structopt::StructOpt;
 use super::credentials::variable;
 use super::hints;
 use super::nodes::{Nodes, Prefer};
+use super::runtime;
 use super::settings::{Settings, admin_urls};
 
 #[derive(StructOpt)]
@@ -164,7 +165,7 @@ pub fn run_with_hint(
         };
         Err((error.exit_status(), format!("{error}{}", hint.unwrap_or_default())))
     };
-    super::run_boxed(Box::pin(explained), interrupted)
+    runtime::run_boxed(Box::pin(explained), interrupted)
 }
 
 /// Boxed, so that it is not compiled again for each command.
@@ -222,7 +223,7 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
         say(&serde_json::to_string_pretty(&answer).expect("a value"));
         Ok(())
     };
-    super::run(shown, KeyError::exit_status, "interrupted")
+    runtime::run(shown, KeyError::exit_status, "interrupted")
 }
 
 /// `HOST:PORT`, with an IPv6 address in brackets.

@@ -8,6 +8,8 @@ use gryadka::process::fail;
 use gryadka::store::{Contents, OpenError, StoppedStore, TornTail};
 use structopt::StructOpt;
 
+use super::runtime;
+
 /// Verify or dump a stopped node's store (read-only)
 ///
 /// The store is the `store` subdirectory of the node's data directory.
@@ -61,7 +63,7 @@ pub fn run(command: Log) -> ! {
             Err(error) => unreadable(&error),
         },
     }
-    super::end()
+    runtime::end()
 }
 
 fn missing(directory: &Path) -> ! {

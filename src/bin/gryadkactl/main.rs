@@ -8,6 +8,7 @@ mod chaos;
 mod chart;
 mod check;
 mod clients;
+mod cluster_file;
 mod coordination;
 mod credentials;
 mod deploy;
@@ -23,6 +24,7 @@ mod legacy;
 mod log;
 mod nodes;
 mod recover;
+mod runtime;
 mod scrub;
 mod settings;
 mod undo;
@@ -31,14 +33,11 @@ mod user;
 mod v3;
 mod v3_options;
 
-use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
-use futures::{FutureExt, TryFutureExt};
 use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{KeyCommand, is_stream, output_failure, say};
+use gryadka::ctl::{KeyCommand, is_stream, say};
 use gryadka::process::{self, fail, input_path, named_path};
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, Shell};
@@ -265,23 +264,6 @@ impl Command {
     }
 }
 
-// Which cluster, wherever a command needs its file. What begins with three slashes here
-// would replace what the commands say of themselves.
-#[derive(StructOpt)]
-struct ClusterFile {
-    /// The cluster file
-    #[structopt(
-        long = "cluster",
-        env = "GRYADKA_CLUSTER",
-        value_name = "CLUSTER.json",
-        parse(from_os_str = input_path)
-    )]
-    path: PathBuf,
-}
-
-/// The status of a program that Ctrl-C has ended.
-const INTERRUPTED: i32 = 130;
-
 fn main() {
     gryadka::process::end_on_panic();
     gryadka::ctl::run_if_lock_guard();
@@ -358,60 +340,7 @@ fn main() {
             let mut script = Vec::new();
             Command::clap().gen_completions_to("gryadkactl", shell, &mut script);
             say(String::from_utf8_lossy(&script).trim_end());
-            end()
-        }
-    }
-}
-
-/// Runs a command until Ctrl-C, and ends the process.
-fn run<E: Display>(
-    command: impl Future<Output = Result<(), E>>,
-    exit_status: fn(&E) -> i32,
-    interrupted: &str,
-) -> ! {
-    let command = command.map_err(|error| (exit_status(&error), error.to_string()));
-    run_boxed(command.boxed_local(), interrupted)
-}
-
-/// Runs work that blocks, so that Ctrl-C is still noticed.
-async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    tokio::task::spawn_blocking(work).await.expect("a panic ends the process")
-}
-
-/// Not generic, so that the runtime is compiled once for all commands.
-fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted: &str) -> ! {
-    // It is not dropped: that would wait for a name that is still being resolved.
-    let system = actix::System::new();
-    let command = command
-        .or_else(async |(status, error)| Err((status, hints::with_hints(status, error).await)));
-    let result = system.block_on(async {
-        actix::spawn(gryadka::ctl::reload_certificates());
-        tokio::select! {
-            biased;
-            Ok(()) = tokio::signal::ctrl_c() => Err(true),
-            _ = process::told_to_stop(false) => Err(false),
-            result = command => Ok(result),
-        }
-    });
-    match result {
-        Ok(Ok(())) => end(),
-        Ok(Err((status, error))) => fail(status, error),
-        Err(is_sigint) => {
-            gryadka::ctl::warn(interrupted);
-            if is_sigint {
-                gryadka::ctl::pass_on_ctrl_c();
-            }
-            std::process::exit(INTERRUPTED)
-        }
-    }
-}
-
-/// Ends the process when all is done.
-fn end() -> ! {
-    match output_failure() {
-        None => std::process::exit(0),
-        Some(error) => {
-            fail(1, format!("the command succeeded, but the output cannot be written: {error}"))
+            runtime::end()
         }
     }
 }

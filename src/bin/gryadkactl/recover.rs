@@ -9,6 +9,8 @@ use gryadka::node::preflight;
 use gryadka::process::{fail, input_path};
 use structopt::StructOpt;
 
+use super::runtime;
+
 /// Force a new cluster from one node after permanent quorum loss
 ///
 /// Disaster recovery: stop the node first. Writes that reached only other nodes are lost.
@@ -57,7 +59,7 @@ pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) ->
             say(&format!("{name} is the only node of the new cluster {cluster}"));
             say(&format!("left behind: {}", left_behind.join(", ")));
             loss.iter().for_each(|loss| say(loss));
-            super::end()
+            runtime::end()
         }
         Err(error) => fail(1, format!("{}: {error}", file.display())),
     }

@@ -4,6 +4,7 @@ use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;
 
 use super::nodes::{Nodes, Prefer};
+use super::runtime;
 
 #[derive(StructOpt)]
 #[structopt(
@@ -26,5 +27,5 @@ pub struct Arguments {
 pub fn run(Arguments { nodes }: Arguments) -> ! {
     let settings = nodes.settings(Prefer::Endpoints);
     let done = async { boxed::scrub(&settings.open().await?).await };
-    super::run(done, ControlError::exit_status, "interrupted; the nodes go on")
+    runtime::run(done, ControlError::exit_status, "interrupted; the nodes go on")
 }

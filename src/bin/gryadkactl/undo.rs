@@ -7,6 +7,7 @@ use gryadka::ctl::{self, HistoryQuery, KeyError, KeyFormat, Selection, When, box
 use structopt::StructOpt;
 
 use super::keys::Target;
+use super::runtime;
 use super::v3_options::{Options, READING, bytes};
 
 /// What Ctrl-C prints.
@@ -97,8 +98,8 @@ pub fn history(arguments: History) -> ! {
     let query = HistoryQuery { key, is_prefix, since, until, count };
     let Some(path) = from else { options.run(READING, |keys| boxed::v3_history(keys, query)) };
     let format = options.write.unwrap_or(KeyFormat::Simple);
-    let list = super::in_background(move || query.of_archive(&path, format));
-    super::run(list, KeyError::exit_status, READING)
+    let list = runtime::in_background(move || query.of_archive(&path, format));
+    runtime::run(list, KeyError::exit_status, READING)
 }
 
 /// Shows or makes the changes, then exits.

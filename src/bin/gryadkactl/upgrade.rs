@@ -4,6 +4,7 @@ use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;
 
 use super::nodes::{Nodes, Prefer};
+use super::runtime;
 
 /// Show or raise the cluster's feature level after a rolling upgrade
 ///
@@ -38,5 +39,5 @@ pub fn run(command: Command) -> ! {
             Command::Finish(_) => boxed::finish_upgrade(&settings.open_destructive().await?).await,
         }
     };
-    super::run(done, ControlError::exit_status, "interrupted; see gryadkactl upgrade status")
+    runtime::run(done, ControlError::exit_status, "interrupted; see gryadkactl upgrade status")
 }

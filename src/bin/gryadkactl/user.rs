@@ -9,6 +9,8 @@ use gryadka::ctl::say;
 use gryadka::process::{fail, named_path};
 use structopt::StructOpt;
 
+use super::runtime;
+
 /// Add, update or remove a user
 ///
 /// Prints the user's new token. It is shown only once, because the users file stores only its
@@ -84,5 +86,5 @@ pub fn run(Arguments { name, file, role, keys, keep_token, remove }: Arguments) 
         fail(1, error);
     }
     token.iter().for_each(|token| say(token));
-    super::end()
+    runtime::end()
 }

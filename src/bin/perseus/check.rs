@@ -9,6 +9,8 @@ use std::process::ExitCode;
 use gryadka::linearizability::{CheckError, End, History, IndexOrder, check_numbered};
 use gryadka::perseus::jepsen;
 
+use super::errors::bad_arguments;
+
 const MAX_FILE_BYTES: u64 = 1 << 30;
 
 fn read(file: &Path) -> Result<History, Box<dyn Error>> {
@@ -32,7 +34,7 @@ fn read(file: &Path) -> Result<History, Box<dyn Error>> {
 pub fn run(file: &Path) -> ExitCode {
     let history = match read(file) {
         Ok(history) => history,
-        Err(error) => return super::bad_arguments(&format!("error: {}: {error}", file.display())),
+        Err(error) => return bad_arguments(&format!("error: {}: {error}", file.display())),
     };
     match check_numbered(&history, IndexOrder::Global) {
         Ok(()) => {

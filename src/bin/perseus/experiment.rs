@@ -13,7 +13,7 @@ use gryadka::process::{named_path, parse_duration, told_to_stop};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
-use super::{count, failed};
+use super::errors::{bad_arguments, count, failed};
 
 const EXAMPLES: &str = "EXAMPLES:
     perseus experiment --target caspaxos --target raft --fault kill \\
@@ -122,7 +122,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     }
     let directory = arguments.directory.unwrap_or_else(|| PathBuf::from("data/lab"));
     if let Err(error) = FileKind::Results.check(&directory.join("results.json")) {
-        return super::bad_arguments(&format!("error: {error}"));
+        return bad_arguments(&format!("error: {error}"));
     }
     if let Some(code) = go_inside() {
         return code;

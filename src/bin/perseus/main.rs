@@ -1,25 +1,29 @@
 //! Puts load on a cluster and tells how it fares.
 
 mod check;
+mod errors;
 mod experiment;
 mod playground;
+mod plot;
 mod regions;
 mod suite;
 
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use gryadka::client::Endpoint;
 use gryadka::config::{Cluster, LoadFormat};
-use gryadka::ctl::{FileKind, is_stream};
 use gryadka::perseus::driver::Api;
 use gryadka::perseus::load::{LoadGenerator, LoadPlan, LoadReport};
 use gryadka::process;
 use gryadka::process::{input_path, parse_duration};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
+
+use errors::{bad_arguments, count, failed};
+use plot::{Plot, draw, open_plot, report_output};
 
 #[global_allocator]
 static ALLOCATOR: system::Allocator = system::Allocator;
@@ -147,13 +151,6 @@ struct Run {
     plot: Option<PathBuf>,
 }
 
-fn count<const MAX: usize>(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(count) if (1..=MAX).contains(&count) => Ok(count),
-        _ => Err(format!("\"{text}\" is not a count; give a number from 1 to {MAX}")),
-    }
-}
-
 /// The nodes to put load on.
 fn endpoints(run: &Run) -> Result<Vec<Endpoint>, String> {
     if let Some(file) = &run.cluster {
@@ -220,34 +217,6 @@ fn main() -> ExitCode {
         Ok((plan, plot)) => actix::System::new().block_on(run_plan(plan, plot)),
         Err(message) => bad_arguments(&format!("error: {message}")),
     }
-}
-
-/// Where a plot is written.
-type Plot = Box<dyn Write>;
-
-/// Opens the plot before the run, so that the run is not in vain.
-fn open_plot(path: Option<&Path>) -> Result<Option<Plot>, String> {
-    let plot = path.map(|path| FileKind::Plot.create(path));
-    plot.transpose().map_err(|error| format!("--plot {error}"))
-}
-
-fn draw(plot: &mut Plot, svg: &str) -> io::Result<()> {
-    plot.write_all(svg.as_bytes()).and_then(|()| plot.flush())
-}
-
-/// Standard output, unless the plot goes there.
-fn report_output(plot: Option<&Path>) -> Box<dyn Write + Send> {
-    if plot.is_some_and(is_stream) { Box::new(io::stderr()) } else { Box::new(io::stdout()) }
-}
-
-fn failed(why: &str) -> ExitCode {
-    eprintln!("error: {why}");
-    ExitCode::FAILURE
-}
-
-fn bad_arguments(message: &str) -> ExitCode {
-    eprintln!("{message}");
-    ExitCode::from(2)
 }
 
 /// Runs until the plan is done, the output is closed or a signal comes.

@@ -9,8 +9,8 @@ use gryadka::perseus::lab::{LabError, Playground, Target, tell};
 use gryadka::process::told_to_stop;
 use structopt::StructOpt;
 
+use super::errors::failed;
 use super::experiment::go_inside;
-use super::failed;
 
 const EXAMPLES: &str = "EXAMPLES:
     perseus up raft

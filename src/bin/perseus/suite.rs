@@ -15,7 +15,8 @@ use structopt::StructOpt;
 use structopt::clap::AppSettings;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{Plot, count, draw, failed, open_plot, report_output};
+use super::errors::{bad_arguments, count, failed};
+use super::plot::{Plot, draw, open_plot, report_output};
 
 /// The most keys.
 const MAX_KEYS: usize = 1024;
@@ -137,7 +138,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
             let output = report_output(arguments.plot.as_deref());
             actix::System::new().block_on(perform(plan, layout, form, plot, output))
         }
-        Err(message) => super::bad_arguments(&format!("error: {message}")),
+        Err(message) => bad_arguments(&format!("error: {message}")),
     }
 }
 

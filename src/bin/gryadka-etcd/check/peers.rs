@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::{TlsAcceptor, TlsConnector, rustls};
 
-use super::Report;
+use super::report::Report;
 use crate::conversion::Source;
 use crate::plan::Plan;
 

@@ -1,0 +1,66 @@
+//! Runs a command, and ends the process with its status.
+
+use std::fmt::Display;
+
+use futures::future::LocalBoxFuture;
+use futures::{FutureExt, TryFutureExt};
+use gryadka::ctl::output_failure;
+use gryadka::process::{self, fail};
+
+use super::hints;
+
+/// The status of a program that Ctrl-C has ended.
+const INTERRUPTED: i32 = 130;
+
+/// Runs a command until Ctrl-C, and ends the process.
+pub fn run<E: Display>(
+    command: impl Future<Output = Result<(), E>>,
+    exit_status: fn(&E) -> i32,
+    interrupted: &str,
+) -> ! {
+    let command = command.map_err(|error| (exit_status(&error), error.to_string()));
+    run_boxed(command.boxed_local(), interrupted)
+}
+
+/// Runs work that blocks, so that Ctrl-C is still noticed.
+pub async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.expect("a panic ends the process")
+}
+
+/// Not generic, so that the runtime is compiled once for all commands.
+pub fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted: &str) -> ! {
+    // It is not dropped: that would wait for a name that is still being resolved.
+    let system = actix::System::new();
+    let command = command
+        .or_else(async |(status, error)| Err((status, hints::with_hints(status, error).await)));
+    let result = system.block_on(async {
+        actix::spawn(gryadka::ctl::reload_certificates());
+        tokio::select! {
+            biased;
+            Ok(()) = tokio::signal::ctrl_c() => Err(true),
+            _ = process::told_to_stop(false) => Err(false),
+            result = command => Ok(result),
+        }
+    });
+    match result {
+        Ok(Ok(())) => end(),
+        Ok(Err((status, error))) => fail(status, error),
+        Err(is_sigint) => {
+            gryadka::ctl::warn(interrupted);
+            if is_sigint {
+                gryadka::ctl::pass_on_ctrl_c();
+            }
+            std::process::exit(INTERRUPTED)
+        }
+    }
+}
+
+/// Ends the process when all is done.
+pub fn end() -> ! {
+    match output_failure() {
+        None => std::process::exit(0),
+        Some(error) => {
+            fail(1, format!("the command succeeded, but the output cannot be written: {error}"))
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! The file that `--plot` names.
+
+use std::io::{self, Write};
+use std::path::Path;
+
+use gryadka::ctl::{FileKind, is_stream};
+
+/// Where a plot is written.
+pub type Plot = Box<dyn Write>;
+
+/// Opens the plot before the run, so that the run is not in vain.
+pub fn open_plot(path: Option<&Path>) -> Result<Option<Plot>, String> {
+    let plot = path.map(|path| FileKind::Plot.create(path));
+    plot.transpose().map_err(|error| format!("--plot {error}"))
+}
+
+pub fn draw(plot: &mut Plot, svg: &str) -> io::Result<()> {
+    plot.write_all(svg.as_bytes()).and_then(|()| plot.flush())
+}
+
+/// Standard output, unless the plot goes there.
+pub fn report_output(plot: Option<&Path>) -> Box<dyn Write + Send> {
+    if plot.is_some_and(is_stream) { Box::new(io::stderr()) } else { Box::new(io::stdout()) }
+}
