@@ -7,7 +7,7 @@ use std::time::Duration;
 use gryadka::perseus::cluster::ends_with_stdin;
 use gryadka::tls::{Authority, Holder};
 
-use crate::etcd::site::Site;
+use crate::support::site::Site;
 use crate::support::{own_address, program, request, require, start, wait_for_end, wait_until};
 
 /// Runs the unit's command as systemd would.

@@ -3,4 +3,3 @@
 mod command;
 mod data;
 mod parity;
-mod site;

@@ -16,6 +16,7 @@ pub mod load;
 pub mod recorded;
 pub mod redis_server;
 mod requirements;
+pub mod site;
 mod threads;
 
 use std::path::{Path, PathBuf};

@@ -6,15 +6,15 @@ use etcd_proto::{
     AlarmRequest, AlarmType, Error, MemberListRequest, RangeRequest, RangeStreamResponse,
     StatusRequest, WatchCreateRequest,
 };
-use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::json;
 
 use super::error;
-use crate::support::{Cluster, Protocol, get, own_address, program, request, start, wait_until};
+use crate::support::site::Site;
+use crate::support::{Cluster, Protocol, get, own_address, request, wait_until};
 
 #[tokio::test]
 async fn advertised_urls_limits_probes_and_metrics_follow_etcds_settings() {
-    let (dir, host) = (crate::support::directory(), own_address());
+    let host = own_address();
     let [url, other, peer, probes] =
         [2379, 2378, 2380, 2381].map(|it| format!("http://{host}:{it}"));
     let flags = format!(
@@ -23,9 +23,8 @@ async fn advertised_urls_limits_probes_and_metrics_follow_etcds_settings() {
          --listen-metrics-urls={probes} --metrics=extensive --quota-backend-bytes=1000000 \
          --max-request-bytes=100 --watch-progress-notify-interval=1ns"
     );
-    let mut command = ends_with_stdin(program("gryadka-etcd"));
-    command.args(flags.split_whitespace()).current_dir(dir.path());
-    let _member = start(command, &dir.path().join("log"));
+    let site = Site::with_flags(host, &flags);
+    let _member = site.start(1, "");
     wait_until("it is ready", || {
         request("GET", &format!("{probes}/readyz"), None).is_ok_and(|it| it.status == 200)
     });

@@ -1,7 +1,7 @@
 //! Clusters that switch under faults. No member is started twice for that.
 
 use super::servers::{ETCD, GRYADKA};
-use crate::etcd::site::Site;
+use crate::support::site::Site;
 use crate::support::{request, wait_for_end, wait_until};
 
 fn add_learner(site: &Site) -> String {

@@ -1,7 +1,7 @@
 //! A kill between any two changes of the directory loses nothing.
 
 use super::servers::{ETCD, GRYADKA};
-use crate::etcd::site::Site;
+use crate::support::site::Site;
 use crate::support::{wait_for_end, wait_until};
 
 fn site_with_a_key(server: &str) -> Site {

@@ -1,7 +1,7 @@
 //! Neither etcd nor its tools find old data, or none, in a directory of `gryadka-etcd`.
 
 use super::servers::{ETCD, GRYADKA};
-use crate::etcd::site::Site;
+use crate::support::site::Site;
 
 const CONFLICT: &str = "each may hold writes that the other lacks";
 

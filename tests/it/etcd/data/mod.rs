@@ -11,8 +11,8 @@ mod way_back;
 use std::fs;
 
 use self::servers::{ETCD, GRYADKA};
-use crate::etcd::site::Site;
 use crate::support::request;
+use crate::support::site::Site;
 
 /// History with a compaction at a deletion, a large value, leases and users. It ends with
 /// entries that etcd 3.4 does not record in its database.

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::Value;
 
-use crate::etcd::site::{PLAIN_URLS, Site};
+use crate::support::site::{PLAIN_URLS, Site};
 use crate::support::{
     Process, own_address, program, request, require, start, wait_for_end, wait_until,
 };

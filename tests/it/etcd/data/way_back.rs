@@ -1,8 +1,8 @@
 //! `gryadka-etcd snapshot save` and `snapshot restore`.
 
 use super::servers::{ETCD, GRYADKA};
-use crate::etcd::site::Site;
 use crate::support::hosts::with_hosts;
+use crate::support::site::Site;
 use crate::support::wait_until;
 
 #[test]

@@ -15,7 +15,7 @@ mod rescues;
 mod root_password;
 mod settings;
 
-use crate::etcd::site::Site;
+use crate::support::site::Site;
 use crate::support::{Process, wait_until};
 
 fn wait_until_ready(member: &Process) {

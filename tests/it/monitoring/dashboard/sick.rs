@@ -1,6 +1,7 @@
 //! What the dashboard and `gryadkactl status` say of a cluster that does not serve.
 
 use super::*;
+use crate::support::site::Site;
 
 const ETCD: &str = "--listen-client-urls=http://HOST:12379 --advertise-client-urls=http://HOST:12379 \
     --listen-peer-urls=http://HOST:12380 --initial-advertise-peer-urls=http://HOST:12380 \
@@ -82,7 +83,7 @@ fn full_members_still_form_a_quorum(page: &Browser) {
 fn root_sees_the_members_by_name_without_a_quorum() {
     let directory = tempfile::tempdir().unwrap();
     let first = Node::start(directory.path(), "gryadka-etcd", ETCD);
-    let (host, other) = (&first.host, tempfile::tempdir().unwrap());
+    let host = &first.host;
     let peer = format!("http://{host}:22380");
     first.v3("", "cluster/member/add", json!({ "peerURLs": [peer] }));
     let flags = format!(
@@ -91,9 +92,8 @@ fn root_sees_the_members_by_name_without_a_quorum() {
          --initial-advertise-peer-urls={peer} --initial-cluster-state=existing \
          --initial-cluster=first=http://{host}:12380,second={peer}"
     );
-    let mut command = Command::new(program("gryadka-etcd"));
-    command.current_dir(other.path()).args(flags.split(' '));
-    let second = start(command, &other.path().join("log"));
+    let site = Site::with_flags(host.clone(), &flags);
+    let second = site.start(2, "");
     wait_until("the second has published its name", || {
         first.v3("", "cluster/member/list", json!({})).to_string().contains("second")
     });

@@ -164,7 +164,7 @@ fn every_command_passes_a_hung_node_and_rejects_a_wrong_login_and_a_second_clust
     // The groups spend their time waiting for the hung node.
     thread::scope(|scope| {
         for group in GROUPS {
-            scope.spawn(|| Site::start(group, users.path(), token, &other).check());
+            scope.spawn(|| Target::start(group, users.path(), token, &other).check());
         }
     });
 }
@@ -176,7 +176,7 @@ struct Other {
     redis: String,
 }
 
-struct Site<'a> {
+struct Target<'a> {
     group: &'a Group,
     cluster: Cluster,
     file: Value,
@@ -184,8 +184,8 @@ struct Site<'a> {
     other: &'a Other,
 }
 
-impl<'a> Site<'a> {
-    fn start(group: &'a Group, users: &Path, token: &'a str, other: &'a Other) -> Site<'a> {
+impl<'a> Target<'a> {
+    fn start(group: &'a Group, users: &Path, token: &'a str, other: &'a Other) -> Target<'a> {
         let address = own_address();
         let mut file = file_at(&address, group.protocol, if group.has_file { 3 } else { 1 });
         file["users"] = users.join("users.json").to_str().into();
@@ -194,7 +194,7 @@ impl<'a> Site<'a> {
         }
         let cluster = Cluster::of_file(group.protocol, &file, address);
         fs::write(cluster.dir.path().join("matrix"), "0 0 0\n0 0 0\n0 0 0\n").unwrap();
-        Site { group, cluster, file, token, other }
+        Target { group, cluster, file, token, other }
     }
 
     /// `first` is the client and admin address that the command takes for its first node.

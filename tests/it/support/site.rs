@@ -7,7 +7,7 @@ use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{
+use super::{
     Process, deadlines, directory, own_address, program, request, require_for_script, start,
     wait_until,
 };
