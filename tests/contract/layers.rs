@@ -150,13 +150,6 @@ fn modules_import_from_below_and_never_in_a_circle() {
         let name = entry.file_name().into_string().expect("UTF-8").replace('-', "_");
         read(&entry.path().join("src"), &vec![name], &mut modules);
     }
-    for entry in fs::read_dir(root.join("src/bin")).expect("programs").flatten() {
-        if entry.path().is_dir() {
-            // The prefix tells a program from the library of the same name.
-            let name = format!("bin/{}", entry.file_name().display());
-            read(&entry.path(), &vec![name], &mut modules);
-        }
-    }
     let text = fs::read_to_string(root.join("src/lib.rs")).expect("the table");
     let rows = text.lines().filter_map(|line| line.strip_prefix("//! | "));
     let names = |(rank, row): (usize, &str)| -> Vec<(String, usize)> {
@@ -165,6 +158,14 @@ fn modules_import_from_below_and_never_in_a_circle() {
     };
     let mut ranks: BTreeMap<String, usize> = rows.enumerate().flat_map(names).collect();
     ranks.insert("aliases".into(), usize::MAX);
+    for entry in fs::read_dir(root.join("src/bin")).expect("programs").flatten() {
+        if entry.path().is_dir() {
+            // The prefix tells a program from the library of the same name.
+            let name = format!("bin/{}", entry.file_name().display());
+            read(&entry.path(), &vec![name.clone()], &mut modules);
+            ranks.insert(name, usize::MAX);
+        }
+    }
     assert!(ranks["node"].max(ranks["http"]) < ranks["perseus"], "a node needs no laboratory");
 
     let mut wrong = BTreeSet::new();
