@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use health::{Facts, Health};
-use node_status::{ProposerStatus, Redundancy, read};
+use node_status::{Obstacles, Redundancy};
 use requests::context::context;
 
 use super::{ClientState, Configurations};
@@ -44,8 +44,9 @@ impl ClientState {
             None => context().health_facts(self.disk.as_ref()),
         };
         if let Some(acceptors) = self.acceptors() {
-            let first: ProposerStatus = read(&acceptors.describe().await.unwrap_or_default());
-            for shard in first.shards.iter().chain([&first]) {
+            let first = acceptors.describe().await.unwrap_or_default();
+            let shards = first["shards"].as_array().into_iter().flatten().chain([&first]);
+            for shard in shards.map(Obstacles::of) {
                 facts.is_cluster_full |= shard.is_quorum_full;
                 facts.is_stalled |= shard.is_stalled;
             }

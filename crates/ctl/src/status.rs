@@ -273,13 +273,14 @@ async fn complete(
         Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
     };
     let status: NodeStatus = read(&told);
+    let own_health = status.health();
     let has_responded = !matches!(health, Err(OperatorError::Silent { .. }));
     let alarms = match told.is_null() && has_responded {
         true => alarm_of_probe(client, timeout).await,
         false => told["v3"]["alarms"].clone(),
     };
     // A node that rejects writes for an alarm or for lack of room is still ready if it serves reads.
-    let is_read_only = status.health.as_ref().map_or(told.is_null() && !alarms.is_null(), |it| {
+    let is_read_only = own_health.as_ref().map_or(told.is_null() && !alarms.is_null(), |it| {
         it.serves_reads && (it.lack_of_space().is_some() || it.has(Cause::CorruptAlarm))
     });
     let health = match health {
@@ -333,7 +334,7 @@ async fn complete(
             matches!(cause, Cause::Quota | Cause::OthersFull | Cause::QuotaLow | Cause::SafetyCopy)
         }
     };
-    let findings = status.health.iter().flat_map(Health::findings);
+    let findings = own_health.iter().flat_map(Health::findings);
     troubles.extend(findings.filter(|it| is_shown(it.cause)).map(|it| it.message.clone()));
     troubles.extend(status.is_disk_full().then(|| "its disk is full".to_owned()));
     let keeps_history = status.v3.as_ref().is_some_and(|v3| !v3.fits_history);

@@ -5,6 +5,8 @@
 //! member's trouble counts only as far as it stops requests through this one. How many members may
 //! still fail is a separate value, `node_status::Redundancy`.
 
+#![doc(hidden)]
+
 mod cause;
 mod facts;
 mod start;

@@ -2,9 +2,13 @@
 //!
 //! Write these types through [`Value`], which sorts the keys as all releases do. Parts that are
 //! only displayed stay plain JSON.
+//!
+//! Release 0.7.0 let programs build these structs with literals, so they cannot gain fields.
+//! A new field goes into [`NodeStatus::other`], with hidden functions to read and write it.
 
 #![allow(missing_docs)]
 
+mod obstacles;
 mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +18,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 
+#[doc(hidden)]
+pub use self::obstacles::Obstacles;
 pub use self::room::{MemoryUse, Room};
+
+const HEALTH: &str = "health";
 
 /// Reads what any release wrote. A field that is absent or has another type gets its default, and
 /// does not hide the others.
@@ -45,8 +53,6 @@ pub struct NodeStatus {
     pub memory: Value,
     pub configuration: Value,
     pub repair: Repair,
-    #[serde(skip_serializing_if = "is_default")]
-    pub health: Option<Health>,
     pub redundancy: Option<Redundancy>,
     /// For how long each member, such as `replica 2`, has owed this node a response.
     pub silent_seconds: BTreeMap<String, f64>,
@@ -66,12 +72,23 @@ pub struct NodeStatus {
     pub replica: ReplicaStatus,
     #[serde(flatten, skip_serializing_if = "is_default")]
     pub proposer: ProposerStatus,
-    /// Aliases, the collector, the fault matrix, and the fields of newer releases.
+    /// Aliases, the collector, the fault matrix, and the fields that are newer than release 0.7.0.
     #[serde(flatten)]
     pub other: Map<String, Value>,
 }
 
 impl NodeStatus {
+    /// `None` if the node's release does not report it.
+    #[doc(hidden)]
+    pub fn health(&self) -> Option<Health> {
+        Health::deserialize(self.other.get(HEALTH)?).ok()
+    }
+
+    #[doc(hidden)]
+    pub fn set_health(&mut self, health: Health) {
+        self.other.insert(HEALTH.into(), json!(health));
+    }
+
     pub fn member_name(&self, id: &str) -> Option<&str> {
         self.member_names.as_ref()?.get(id).map(String::as_str)
     }
@@ -156,6 +173,7 @@ pub struct Redundancy {
 
 impl Redundancy {
     /// Whether too few members serve reads. A full member still does.
+    #[doc(hidden)]
     pub fn lacks_quorum(&self) -> bool {
         let full = self.members.values().filter(|member| member.is_full).count() as i64;
         self.fault_tolerance.is_some_and(|spare| spare + full < 0)
@@ -275,12 +293,6 @@ pub struct ProposerStatus {
     pub counts: Value,
     pub round_trip_ms: f64,
     pub acceptors: BTreeMap<String, AcceptorLink>,
-    /// Whether every quorum includes an acceptor that has rejected a write for lack of room.
-    #[serde(skip_serializing_if = "is_default")]
-    pub is_quorum_full: bool,
-    /// Whether writes keep failing although a quorum answers reads.
-    #[serde(skip_serializing_if = "is_default")]
-    pub is_stalled: bool,
     /// All shards, if there are several. The other fields are those of the first.
     #[serde(skip_serializing_if = "is_default")]
     pub shards: Vec<ProposerStatus>,
@@ -295,8 +307,6 @@ pub struct AcceptorLink {
     pub problem: Option<String>,
     pub silent_ms: f64,
     pub blocks_writes: bool,
-    #[serde(skip_serializing_if = "is_default")]
-    pub is_full: bool,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -322,6 +332,16 @@ mod tests {
             assert_eq!(status.replica.voters.len() + status.proposer.acceptors.len(), 3);
             assert_eq!(json!(status), told);
         }
+    }
+
+    #[test]
+    fn the_health_is_a_field_of_the_response() {
+        let health = Health::from_iter([health::Cause::CorruptAlarm.into()]);
+        let mut status = NodeStatus::default();
+        assert_eq!(status.health(), None);
+        status.set_health(health.clone());
+        assert_eq!(json!(status)["health"], json!(health));
+        assert_eq!(read::<NodeStatus>(&json!(status)).health(), Some(health));
     }
 
     #[test]

@@ -31,12 +31,16 @@ pub struct MemoryUse {
 
 impl MemoryUse {
     /// Old versions and deleted keys.
+    #[doc(hidden)]
     pub const HISTORY: &str = "history";
     /// Connections, and their requests and responses.
+    #[doc(hidden)]
     pub const CLIENTS: &str = "clients";
     /// Other processes under the same limit.
+    #[doc(hidden)]
     pub const OTHER_PROCESSES: &str = "other processes";
     /// Memory that the process holds, but no count explains.
+    #[doc(hidden)]
     pub const UNCOUNTED: &str = "uncounted";
 
     /// The line for the log and for `status`. `keeps_history` says that the node has v3 history,

@@ -1,7 +1,7 @@
 //! What operators ask of a proposer.
 
 use actix::{Context, Handler};
-use node_status::{AcceptorLink, ProposerStatus};
+use node_status::{AcceptorLink, Obstacles, ProposerStatus};
 use serde_json::json;
 
 use super::super::admin::{Collect, Describe, Follow, Inquire, Reconfigure, Siblings};
@@ -238,7 +238,6 @@ impl Handler<Describe> for Proposer {
     fn handle(&mut self, Describe { answer }: Describe, _: &mut Context<Self>) {
         let links = self.links.iter().filter(|(id, _)| self.is_member(id));
         let blocking = self.blocking_acceptors(self.now());
-        let full_own = self.view.store_problems.own_if_full();
         let acceptors = links.map(|(id, link)| {
             let load = link.load();
             let shown = AcceptorLink {
@@ -248,7 +247,6 @@ impl Handler<Describe> for Proposer {
                 problem: self.view.store_problems.current(id),
                 silent_ms: load.silence.as_secs_f64() * 1000.0,
                 blocks_writes: blocking.contains(id),
-                is_full: self.core.full_acceptors().contains(id) || full_own.as_ref() == Some(id),
             };
             (id.to_string(), shown)
         });
@@ -263,8 +261,6 @@ impl Handler<Describe> for Proposer {
             queues: json!({ "keys": load.keys, "commands": load.commands, "backingOff": load.backing_off }),
             round_trip_ms: load.round_trip.as_secs_f64() * 1000.0,
             acceptors: acceptors.collect(),
-            is_quorum_full: self.core.is_quorum_full(),
-            is_stalled: self.stalls.stops_only_writes(self.now(), self.core.configuration()),
             counts: json!({
                 "phases": counts.phases,
                 "reads": counts.reads,
@@ -275,7 +271,16 @@ impl Handler<Describe> for Proposer {
             }),
             ..ProposerStatus::default()
         };
+        let full_own = self.view.store_problems.own_if_full();
+        let full = self.core.full_acceptors().iter().chain(&full_own);
+        let obstacles = Obstacles {
+            full_acceptors: full.map(ToString::to_string).collect(),
+            is_quorum_full: self.core.is_quorum_full(),
+            is_stalled: self.stalls.stops_only_writes(self.now(), self.core.configuration()),
+        };
+        let mut description = json!(status);
+        obstacles.add_to(&mut description);
         // Who asked may have gone.
-        let _ = answer.send(json!(status));
+        let _ = answer.send(description);
     }
 }

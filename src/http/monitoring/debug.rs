@@ -48,7 +48,7 @@ pub async fn one(
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
     if *variable == HEALTH {
-        return Ok(HttpResponse::Ok().json(with_redundancy(&state).await.health));
+        return Ok(HttpResponse::Ok().json(with_redundancy(&state).await.health()));
     }
     if *variable == REDUNDANCY {
         return Ok(HttpResponse::Ok().json(redundancy::measure(&state).await));
@@ -119,12 +119,12 @@ async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStat
         disk: describe_disk(state),
         memory_use: context().accountant.describe(),
         room: describe_room(state),
-        health: Some(state.observe_health(redundancy.as_ref()).await),
         redundancy,
         repair: health_checks::describe(state.service.v3().as_ref()),
         v3: state.service.v3().map(|v3| describe_v3(&v3, state)),
         ..NodeStatus::default()
     };
+    all.set_health(state.observe_health(all.redundancy.as_ref()).await);
     if let Ok(Some((matrix, _))) = state.chaos.matrix() {
         all.other.insert("conn_mat".into(), json!(matrix.drop));
         all.other.insert("delay_mat".into(), json!(matrix.delay));

@@ -73,15 +73,15 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     if status.proposer != ProposerStatus::default() && status.proposer.shards.is_empty() {
         all["shards"] = json!([status.proposer]);
     }
-    let protocol = status.protocol.as_str().unwrap_or_default();
-    all["build"] = json!({ status.node: { status.release: { protocol: 1 } } });
-    all["addressProblemCount"] = status.address_problems.len().into();
-    if let Some(health) = &status.health {
+    if let Some(health) = status.health() {
         for (kind, causes) in [("fault", &Cause::FAULTS[..]), ("warning", &Cause::WARNINGS)] {
             let shown = causes.iter().map(|cause| (cause.name(), health.has(*cause)));
             all["health"][kind] = Value::from_iter(shown);
         }
     }
+    let protocol = status.protocol.as_str().unwrap_or_default();
+    all["build"] = json!({ status.node: { status.release: { protocol: 1 } } });
+    all["addressProblemCount"] = status.address_problems.len().into();
     all["repair"]["isWaiting"] = status.repair.waits_for.is_some().into();
     all["account"] = context().accountant.figures();
     if let Some(start_ms) = status.v3.and_then(|v3| v3.history_start_ms) {

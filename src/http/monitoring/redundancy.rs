@@ -6,7 +6,9 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use node_status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatus, read};
+use node_status::{
+    AcceptorLink, Member, Obstacles, ProposerStatus, Redundancy, ReplicaStatus, read,
+};
 use requests::context::context;
 use tokio::time::timeout;
 
@@ -35,10 +37,12 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
         (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
     });
     let statuses = join_all(probes).await;
-    let proposer: ProposerStatus = read(&admin.describe().await?);
+    let description = admin.describe().await?;
+    let proposer: ProposerStatus = read(&description);
+    let full = Obstacles::of(&description).full_acceptors;
     let members = statuses.into_iter().map(|(id, status)| {
         let link = proposer.acceptors.get(&id).cloned().unwrap_or_default();
-        let problem = acceptor_problem(status, link, cluster);
+        let problem = acceptor_problem(status, link, full.contains(&id), cluster);
         let is_repaired = configuration.patient().is_some_and(|it| it.id.to_string() == id);
         let problem = problem.or(is_repaired.then(|| failed("it is being repaired")));
         (id, problem.unwrap_or_else(serving))
@@ -72,10 +76,11 @@ fn rate(
 fn acceptor_problem(
     status: Option<AcceptorStatus>,
     link: AcceptorLink,
+    is_full: bool,
     ours: Option<ClusterId>,
 ) -> Option<Member> {
     if let Some(problem) = link.problem {
-        return Some(Member { is_full: link.is_full, ..failed(problem) });
+        return Some(Member { is_full, ..failed(problem) });
     }
     let Some(status) = status else { return silence(link.silent_ms).or(Some(failed(UNREACHABLE))) };
     match (status.cluster, ours) {
@@ -84,7 +89,7 @@ fn acceptor_problem(
         (Some(held), Some(ours)) if held != ours => {
             Some(failed(format!("it belongs to cluster {held}")))
         }
-        (Some(_), _) if link.is_full => Some(full()),
+        (Some(_), _) if is_full => Some(full()),
         (Some(_), _) => (!status.is_confirmed).then(|| failed(UNCONFIRMED)),
     }
 }

@@ -85,4 +85,5 @@ mod paths_900dea8;
 mod paths_ac5bc9ee;
 mod paths_f643916;
 mod types_ac5bc9ee;
+mod types_ee46409e;
 mod types_f643916;

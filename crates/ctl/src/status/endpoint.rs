@@ -82,15 +82,6 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
             watchers: count("gryadka_v3_watchers"),
             ..V3Status::default()
         }),
-        health: get("gryadka_serves_writes").map(|_| {
-            let kinds = [("fault", &Cause::FAULTS[..]), ("warning", &Cause::WARNINGS)];
-            let causes =
-                kinds.into_iter().flat_map(|(kind, all)| all.iter().map(move |it| (kind, it)));
-            let causes = causes.filter(|(kind, cause)| {
-                is_set_for(&format!("gryadka_health_{kind}"), "cause", cause.name())
-            });
-            causes.map(|(_, cause)| Finding::from(*cause)).collect()
-        }),
         memory_use: memory_use(metrics, count),
         room: Room {
             memory_bytes: count("gryadka_memory_room_bytes"),
@@ -102,6 +93,14 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
         },
         ..NodeStatus::default()
     };
+    if get("gryadka_serves_writes").is_some() {
+        let kinds = [("fault", &Cause::FAULTS[..]), ("warning", &Cause::WARNINGS)];
+        let causes = kinds.into_iter().flat_map(|(kind, all)| all.iter().map(move |it| (kind, it)));
+        let causes = causes.filter(|(kind, cause)| {
+            is_set_for(&format!("gryadka_health_{kind}"), "cause", cause.name())
+        });
+        status.set_health(causes.map(|(_, cause)| Finding::from(*cause)).collect());
+    }
     let NodeStatus { replica, proposer, disk, repair, .. } = &mut status;
     let measured =
         term.map(|_| if is_set("etcd_server_is_leader") { "leader" } else { "follower" });
