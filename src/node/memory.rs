@@ -1,6 +1,6 @@
 //! The tasks that watch a node's memory: they count its data, warn, and ask the other members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -120,14 +120,17 @@ impl MemoryWatch {
         };
         let now = Instant::now();
         let severity = if memory.is_full { 2 } else { u8::from(memory.limits_clients) };
-        match warned {
-            Some(it) if severity <= it.severity && now < it.logged_at + REMINDER_INTERVAL => {
-                it.seen_at = now
-            }
-            _ => {
-                log::warn!("{node}: {warning}");
-                *warned = Some(Warned { severity, logged_at: now, seen_at: now });
-            }
+        warned.take_if(|it| severity > it.severity || now >= it.logged_at + REMINDER_INTERVAL);
+        let warned = warned.get_or_insert_with(|| Warned {
+            severity,
+            causes: BTreeSet::new(),
+            logged_at: now,
+            seen_at: now,
+        });
+        warned.seen_at = now;
+        // Each cause has its own remedy.
+        if warned.causes.insert(memory.growing) {
+            log::warn!("{node}: {warning}");
         }
     }
 }
@@ -145,9 +148,10 @@ async fn release_promptly(replica: Replica) {
     }
 }
 
-/// The latest warning in the log.
+/// What the log has said since the latest reminder, or since the shortage last became worse.
 struct Warned {
     severity: u8,
+    causes: BTreeSet<Option<String>>,
     logged_at: Instant,
     seen_at: Instant,
 }

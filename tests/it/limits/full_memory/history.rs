@@ -68,7 +68,13 @@ async fn another_program_on_one_host_costs_no_history() {
 async fn idle_connections_cost_no_history_and_the_warning_names_them() {
     let cluster = with_history(1).await;
     let mut clients = Vec::new();
-    while memory(&cluster, 0)["isLow"] == false {
+    let has_warned = || cluster.log(0).contains("clients hold the most");
+    loop {
+        // The shortage can end before the warning, when the node returns freed memory to the system.
+        wait_until("the warning", || has_warned() || memory(&cluster, 0)["growing"] != "clients");
+        if has_warned() {
+            break;
+        }
         assert!(clients.len() < 4000, "{}", memory(&cluster, 0));
         for _ in 0..50 {
             let client = connect(&cluster).await;
@@ -76,7 +82,6 @@ async fn idle_connections_cost_no_history_and_the_warning_names_them() {
             clients.push((client.watch(watch).await.unwrap(), client));
         }
     }
-    wait_until("the warning", || cluster.log(0).contains("clients hold the most"));
     let_it_judge().await;
     assert_eq!(compacted(&cluster), 0);
 }

@@ -301,6 +301,28 @@ fn a_warning_names_another_process_as_the_cause() {
 }
 
 #[test]
+fn the_log_names_each_cause_of_a_shortage_once() {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    let others = "other processes hold the most";
+    // The memory is full throughout, so only the cause changes.
+    let count = |cluster: &Cluster, names_others| {
+        let log = cluster.log(0);
+        let warnings = log.lines().filter(|line| line.contains("so it takes no new data: "));
+        warnings.filter(|line| line.contains(others) == names_others).count()
+    };
+    write_meminfo(&mut cluster, 0, AMPLE_KIB, 0);
+    wait_until("other processes are named", || count(&cluster, true) > 0);
+    set_limit(&mut cluster, 0, 1024);
+    wait_until("the next cause is named", || count(&cluster, false) > 0);
+
+    write_meminfo(&mut cluster, 0, AMPLE_KIB, 0);
+    wait_until("the first cause is back", || status(&cluster).contains(others));
+    // The node looks at its account twice a second.
+    std::thread::sleep(Duration::from_secs(2));
+    assert_eq!(count(&cluster, true), 1, "{}", cluster.log(0));
+}
+
+#[test]
 fn a_node_turns_huge_pages_off() {
     let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
     assert_eq!(process_status(&mut cluster, "THP_enabled"), 0);
