@@ -66,6 +66,7 @@ fn job(number: usize) -> String {
 impl Flood {
     fn new(seed: u64) -> Flood {
         let mut world = World::stopped(seed, None, 3, 3);
+        world.volumes.iter_mut().for_each(|volume| volume.has_large_segments = true);
         let nodes = Vec::from_iter(world.nodes().map(|at| {
             let host = Host::draw(&mut world.random, LEAST_BYTES);
             Flood::start(&mut world, at, host)

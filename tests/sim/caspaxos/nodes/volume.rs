@@ -11,6 +11,7 @@ use identity::start::Flags;
 use store::{AcceptorIdentity, Disk, EmbeddedStore, Protected, SaveCopy, SimulatedDirectory};
 
 const SEGMENT_BYTES: u32 = 16 << 10;
+const LARGE_SEGMENT_BYTES: u32 = 512 << 10;
 
 pub type Store = Protected<EmbeddedStore, SafetyCopies>;
 
@@ -20,6 +21,8 @@ pub struct Volume {
     /// The proposer's file.
     pub kept: Option<(ClusterId, Configuration)>,
     pub safety_copies: SafetyCopies,
+    /// For a long run. Nothing cleans the log here, and the store often visits all its segments.
+    pub has_large_segments: bool,
     pub is_being_scrubbed: bool,
     /// Whether a scrub has found corruption.
     pub is_corrupt: bool,
@@ -69,7 +72,8 @@ impl Volume {
     /// Opens the store as a server does. `None` if it belongs to another acceptor.
     pub fn open(&self, acceptor: AcceptorId, drawn: u64, ledger: Arc<Ledger>) -> Option<Store> {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: acceptor.clone() };
-        let disk = Disk::simulated(&self.files, SEGMENT_BYTES).with_ledger(ledger);
+        let bytes = if self.has_large_segments { LARGE_SEGMENT_BYTES } else { SEGMENT_BYTES };
+        let disk = Disk::simulated(&self.files, bytes).with_ledger(ledger);
         let store = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn).ok()?;
         let mode = seeds::volume::Volume::default()
             .start(Flags::default(), |_| store.membership().cluster.is_some());
