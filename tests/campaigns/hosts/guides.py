@@ -64,7 +64,7 @@ def start_nodes(lab: Lab, cluster_file: str, steps: str, before: str = "") -> st
 
 
 def restore_from_archive(lab: Lab) -> None:
-    """Deletes the data of all members of gryadka-etcd, and restores it as archive.md says."""
+    """Deletes the data of all members of gryadka-etcd, and restores it as backup.md says."""
     lab.run(
         OPERATOR,
         ETCD_SHELL

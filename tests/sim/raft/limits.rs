@@ -9,10 +9,10 @@ use super::world::World;
 #[derive(Clone, Copy, Debug)]
 pub enum Limit {
     /// A peer has recorded the generation of a copy, and rejects the newest store, which has the
-    /// same count (`docs/run/data-copies.md`).
+    /// same count (`docs/internals/repair.md`).
     AmbiguousCopy,
     /// Copies have served without being detected, and their leader has overwritten the log of the
-    /// right store (`docs/run/data-copies.md`).
+    /// right store (`docs/internals/repair.md`).
     UndetectedCopy,
     /// A member with a torn tail needs a quorum of the others (`docs/run/self-repair.md`).
     TornTail,

@@ -26,7 +26,7 @@ seeds::statistics! {
     safety_copies_used,
     /// The cluster has waited for its operator beside a node that kept running.
     refusals,
-    /// A limit that `docs/run/data-copies.md` states: a copy has passed as current, because no node
+    /// A limit that `docs/internals/repair.md` states: a copy has passed as current, because no node
     /// that responded knew better, and the property has then failed.
     failures_after_undetected_copies,
 }

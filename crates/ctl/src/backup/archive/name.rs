@@ -68,7 +68,7 @@ impl Link {
     }
 }
 
-/// `docs/run/archive.md` shows how it is written.
+/// `docs/reference/backups.md` shows how it is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileName {
     pub timeline: u32,
