@@ -44,12 +44,9 @@ impl ClientState {
             None => context().health_facts(self.disk.as_ref()),
         };
         if let Some(acceptors) = self.acceptors() {
-            let first = acceptors.describe().await.unwrap_or_default();
-            let shards = first["shards"].as_array().into_iter().flatten().chain([&first]);
-            for shard in shards.map(Obstacles::of) {
-                facts.is_cluster_full |= shard.is_quorum_full;
-                facts.is_stalled |= shard.is_stalled;
-            }
+            let obstacles = Obstacles::of(&acceptors.describe().await.unwrap_or_default());
+            facts.is_cluster_full |= obstacles.is_quorum_full;
+            facts.is_stalled |= obstacles.is_stalled;
         }
         Facts { closure: self.check_open().err().map(|why| why.to_string()), ..facts }
     }

@@ -19,13 +19,45 @@ pub struct Obstacles {
 }
 
 impl Obstacles {
-    /// Reads them from the description of a proposer or of one shard.
+    /// Reads them from a proposer's description. Each shard knows only of its own writes, so this
+    /// combines what they have found.
     pub fn of(description: &Value) -> Obstacles {
-        Obstacles::deserialize(&description[FIELD]).unwrap_or_default()
+        let mut all = Obstacles::deserialize(&description[FIELD]).unwrap_or_default();
+        for shard in description["shards"].as_array().into_iter().flatten().map(Obstacles::of) {
+            all.full_acceptors.extend(shard.full_acceptors);
+            all.is_quorum_full |= shard.is_quorum_full;
+            all.is_stalled |= shard.is_stalled;
+        }
+        all
     }
 
-    /// Adds them to such a description.
+    /// Adds them to the description of one shard.
     pub fn add_to(&self, description: &mut Value) {
         description[FIELD] = json!(self);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_shard_counts() {
+        let shard = |full: &str, is_quorum_full, is_stalled| {
+            let mut description = json!({});
+            let full_acceptors = BTreeSet::from([full.to_owned()]);
+            Obstacles { full_acceptors, is_quorum_full, is_stalled }.add_to(&mut description);
+            description
+        };
+        let mut description = shard("a1", false, false);
+        let alone = Obstacles::of(&description);
+        assert!(!alone.is_quorum_full && !alone.is_stalled);
+        assert_eq!(Vec::from_iter(alone.full_acceptors), ["a1"]);
+
+        description["shards"] =
+            json!([description, shard("a2", true, false), shard("a3", false, true)]);
+        let all = Obstacles::of(&description);
+        assert!(all.is_quorum_full && all.is_stalled);
+        assert_eq!(Vec::from_iter(all.full_acceptors), ["a1", "a2", "a3"]);
     }
 }

@@ -301,6 +301,29 @@ fn a_warning_names_another_process_as_the_cause() {
 }
 
 #[test]
+fn a_proposer_with_shards_reports_that_the_other_acceptors_are_full() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Caspaxos, 3, AMPLE_KIB, None);
+    let write = |cluster: &Cluster, key: usize| put(&format!("{}/k{key}", cluster.url(1)), b"v");
+    let debug = |cluster: &Cluster| cluster.ask(1, "/debug").unwrap();
+    // The keys belong to different shards.
+    for key in 0..4 {
+        [0, 2].into_iter().for_each(|node| set_limit(&mut cluster, node, AMPLE_KIB));
+        wait_until("the cluster has room", || {
+            write(&cluster, key + 4).status == 204
+                && debug(&cluster)["redundancy"]["faultTolerance"] == 1
+                && debug(&cluster)["health"]["servesWrites"] == true
+        });
+        [0, 2].into_iter().for_each(|node| set_limit(&mut cluster, node, 1024));
+        wait_until("the node reports why it rejects writes", || {
+            write(&cluster, key).status == 507
+                && debug(&cluster)["redundancy"]["faultTolerance"] == -1
+                && debug(&cluster)["health"]["faults"].to_string().contains("others_full")
+        });
+    }
+}
+
+#[test]
 fn the_log_names_each_cause_of_a_shortage_once() {
     let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
     let others = "other processes hold the most";
