@@ -187,7 +187,11 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
 fn cluster_view(statuses: &[Report]) -> Option<&Redundancy> {
     let views = statuses.iter().flat_map(|it| &it.status.redundancy);
     let rated = views.filter_map(|view| Some((view.fault_tolerance?, view)));
-    rated.min_by_key(|(spare, _)| (*spare < 0, spare.unsigned_abs())).map(|(_, view)| view)
+    let rank = |&(spare, view): &(i64, &Redundancy)| match view.lacks_quorum() {
+        false => (false, spare),
+        true => (true, spare.saturating_neg()),
+    };
+    rated.min_by_key(rank).map(|(_, view)| view)
 }
 
 #[cfg(test)]
@@ -272,6 +276,15 @@ mod tests {
             let view = json!({ "kind": "replica", "faultTolerance": -2, "members": members });
             assert!(lines(&[read(&json!({ "redundancy": view }))])[3].ends_with(verdict));
         }
+    }
+
+    #[test]
+    fn a_node_that_knows_of_a_full_majority_speaks_for_the_cluster() {
+        let full = json!({ "problem": "full", "isFull": true });
+        let unaware = json!({ "faultTolerance": 0, "members": { "1": {}, "2": full, "3": {} } });
+        let aware = json!({ "faultTolerance": -1, "members": { "1": {}, "2": full, "3": full } });
+        let statuses = [unaware, aware].map(|view| read(&json!({ "redundancy": view })));
+        assert_eq!(cluster_view(&statuses).unwrap().fault_tolerance, Some(-1));
     }
 
     #[test]
