@@ -32,7 +32,8 @@ fn start(protocol: Protocol, budget_mib: usize) -> Cluster {
     file["memory_budget_mib"] = json!(budget_mib);
     let cluster = Cluster::of_file(protocol, &file, address);
     assert_eq!(metric(&cluster, "gryadka_memory_budget_bytes"), budget_mib * MIB);
-    assert!(cluster.log(0).contains(&format!("{budget_mib} MiB (configured)")));
+    let line = format!("{budget_mib} MiB (configured)");
+    wait_until("the log says so", || cluster.log(0).contains(&line));
     cluster
 }
 
