@@ -1,4 +1,4 @@
-//! The status of a node, as the server writes it and the tools read it. This is not a public API.
+//! The status of a node, as the server writes it and the tools read it.
 //!
 //! Write these types through [`Value`], which sorts the keys as all releases do. Parts that are
 //! only displayed stay plain JSON.

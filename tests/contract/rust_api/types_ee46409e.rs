@@ -1,4 +1,4 @@
-//! The fields of a node's status in release ee46409e. New features are likely to add to these.
+//! The structs of a node's status in release ee46409e. They must not gain fields.
 
 structs! {
     node_status::AcceptorLink { queued batches_under_way round_trip_ms problem silent_ms
