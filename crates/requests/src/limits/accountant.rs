@@ -11,7 +11,9 @@ use disk::Ledger;
 use kv::Refusal;
 use node_status::MemoryUse;
 use raft::ShortcutBug;
-use room::{Account, Budget, Cause, Cost, Resource, Restraint, Role, Shortage, Stage, Usage};
+use room::{
+    Account, Budget, Cause, Cost, Effect, Resource, Restraint, Role, Shortage, Stage, Usage,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use util::lock;
@@ -51,6 +53,8 @@ pub struct Accountant {
     top_bytes: AtomicU64,
     peers_top_bytes: AtomicU64,
     has_additions: AtomicBool,
+    /// A full acceptor takes every delete, so their node must ask whether to hold them back.
+    has_deletes: AtomicBool,
     ranking: Mutex<Ranking>,
     /// The present budget of each voter.
     budgets: Mutex<Vec<Option<Budget>>>,
@@ -85,6 +89,9 @@ impl Accountant {
             && (account.limits_clients() || account.holds_back_deletes())
             && !clients::may_grow(self.allowance(&account), bytes);
         self.count(bytes);
+        if bytes > 0 && cost.effect == Effect::Frees {
+            self.has_deletes.store(true, Relaxed);
+        }
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
             Ok(_) => return Ok(()),
             Err(Shortage::History) if ShortcutBug::DeletesAreFree.is_planted() => return Ok(()),
@@ -153,7 +160,9 @@ impl Accountant {
         let account = self.account();
         let has_flood = self.has_additions.swap(false, Relaxed)
             && self.top_bytes.load(Relaxed) >= clients::MODEST_BYTES;
+        let has_deletes = self.has_deletes.swap(false, Relaxed);
         has_flood
+            || has_deletes
             || account.holds_back_deletes()
             || account.stage > Stage::Ample
             || account.limits_clients()
@@ -233,5 +242,23 @@ fn name_of(cause: Cause) -> &'static str {
         Cause::Clients => MemoryUse::CLIENTS,
         Cause::OtherProcesses => MemoryUse::OTHER_PROCESSES,
         Cause::Uncounted => MemoryUse::UNCOUNTED,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_delete_makes_a_node_ask_only_if_members_cannot_lag() {
+        for may_lag in [false, true] {
+            let accountant = Accountant::default();
+            accountant.ledger.update(|account| account.may_lag = may_lag);
+            accountant.admit(Cost::key(1)).unwrap();
+            assert!(!accountant.needs_reports());
+            accountant.admit(Cost::dead_register(1)).unwrap();
+            assert_eq!(accountant.needs_reports(), !may_lag);
+            assert!(!accountant.needs_reports());
+        }
     }
 }
