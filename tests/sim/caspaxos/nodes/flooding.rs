@@ -144,7 +144,8 @@ impl Flood {
                 self.nodes[at] = Flood::start(&mut self.world, at, host.clone());
                 self.seen.restarts += 1;
             }
-            1..5 => host.change_limit(&mut self.world.random, &context.accountant.account()),
+            // The latest survey lacks the responses that the node has admitted in this step.
+            1..5 => host.change_limit(&mut self.world.random, &context.measure_memory()),
             _ => {}
         }
     }
