@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -19,6 +19,10 @@ use serde_json::{Map, Value, json};
 use util::lock;
 
 use crate::limits::clients::{self, Allowance, DECAY_INTERVAL, Registry};
+
+/// How many more times a node asks for reports after a delete. The server asks twice a second, and
+/// gets each answer a round later, so deletes with pauses between them would otherwise meet none.
+const ROUNDS_AFTER_DELETE: u8 = 120;
 
 /// What a node tells its peers about its memory.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -53,8 +57,8 @@ pub struct Accountant {
     top_bytes: AtomicU64,
     peers_top_bytes: AtomicU64,
     has_additions: AtomicBool,
-    /// A full acceptor takes every delete, so their node must ask whether to hold them back.
-    has_deletes: AtomicBool,
+    /// What is left of [`ROUNDS_AFTER_DELETE`].
+    rounds_left: AtomicU8,
     ranking: Mutex<Ranking>,
     /// The present budget of each voter.
     budgets: Mutex<Vec<Option<Budget>>>,
@@ -90,7 +94,7 @@ impl Accountant {
             && !clients::may_grow(self.allowance(&account), bytes);
         self.count(bytes);
         if bytes > 0 && cost.effect == Effect::Frees {
-            self.has_deletes.store(true, Relaxed);
+            self.note_delete();
         }
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
             Ok(_) => return Ok(()),
@@ -118,6 +122,14 @@ impl Accountant {
         // Reading first keeps the cache line shared between the threads.
         if !self.has_additions.load(Relaxed) {
             self.has_additions.store(true, Relaxed);
+        }
+    }
+
+    /// A full acceptor takes every delete, so the client's node must ask whether to hold them back.
+    /// A Raft member falls behind instead.
+    pub(crate) fn note_delete(&self) {
+        if !self.account().may_lag {
+            self.rounds_left.store(ROUNDS_AFTER_DELETE, Relaxed);
         }
     }
 
@@ -160,7 +172,8 @@ impl Accountant {
         let account = self.account();
         let has_flood = self.has_additions.swap(false, Relaxed)
             && self.top_bytes.load(Relaxed) >= clients::MODEST_BYTES;
-        let has_deletes = self.has_deletes.swap(false, Relaxed);
+        let has_deletes =
+            self.rounds_left.fetch_update(Relaxed, Relaxed, |it| it.checked_sub(1)).is_ok();
         has_flood
             || has_deletes
             || account.holds_back_deletes()
@@ -250,15 +263,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_delete_makes_a_node_ask_only_if_members_cannot_lag() {
+    fn a_node_asks_for_a_while_after_a_delete_unless_members_may_lag() {
         for may_lag in [false, true] {
             let accountant = Accountant::default();
             accountant.ledger.update(|account| account.may_lag = may_lag);
             accountant.admit(Cost::key(1)).unwrap();
             assert!(!accountant.needs_reports());
             accountant.admit(Cost::dead_register(1)).unwrap();
-            assert_eq!(accountant.needs_reports(), !may_lag);
-            assert!(!accountant.needs_reports());
+            let rounds = (0..1000).take_while(|_| accountant.needs_reports()).count();
+            assert_eq!(rounds, if may_lag { 0 } else { ROUNDS_AFTER_DELETE.into() });
         }
     }
 }

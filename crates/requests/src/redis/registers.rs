@@ -99,6 +99,9 @@ impl Registers {
         } else if write == Write::Delete && accountant.account().holds_back_deletes() {
             accountant.admit(cost_of(&key, &Box::pin(self.read(key.clone())).await?, &write))?;
         }
+        if write == Write::Delete {
+            accountant.note_delete();
+        }
         let accepts_absent = write == Write::Delete && expected.is_none();
         let (command, lifetime) = self.translation().swap(write, expected);
         let operation = Operation::Command(command.into(), lifetime, None);
@@ -159,6 +162,7 @@ impl Registers {
             accountant.count(key_bytes);
         } else if is_deleted && !is_limited && before.ttl_ms.is_none() {
             accountant.count(dead_bytes);
+            accountant.note_delete();
         }
         if before.index == after.index
             && let Some(skipped) = change(before.clone(), 0)
