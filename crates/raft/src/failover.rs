@@ -24,6 +24,7 @@ use crate::storage::log::SharedLog;
 use crate::transport::connections::{Connection, Connections};
 use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
+use crate::transport::precedence::Precedence;
 use crate::transport::reachability::QuorumCheck;
 use crate::types::{TransferRequest, Vote, VoteResponse};
 use identity::ReplicaId;
@@ -45,6 +46,7 @@ pub struct Failover {
     consensus: Consensus,
     peers: OwnPeers,
     quorum: Arc<QuorumCheck>,
+    precedence: Arc<Precedence>,
     log: SharedLog,
     leader_contact: Arc<LeaderContact>,
     connections: Arc<Connections>,
@@ -75,6 +77,7 @@ impl Failover {
             consensus: consensus.clone(),
             peers: network.peers.clone(),
             quorum: network.quorum.clone(),
+            precedence: network.precedence.clone(),
             log: log.clone(),
             leader_contact: leader_contact.clone(),
             connections: Arc::default(),
@@ -152,9 +155,11 @@ impl Failover {
                 return Ok(VoteResponse::new(vote, lock(&self.log).last, false));
             }
         }
+        let rival = rpc.vote.leader_id;
         let response = self.consensus.request_pre_vote(rpc).await?;
         if response.vote_granted {
             lock(&self.memory).pre_voted_at = Some(Instant::now());
+            self.precedence.note_grant(rival.voted_for, rival.term);
         }
         Ok(response)
     }

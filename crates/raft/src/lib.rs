@@ -98,6 +98,9 @@
 //! 8. **A leader sends the request for a transfer itself** (`placement/handover.rs`). Its own openraft
 //!    goes on leading until it sees the successor's term, so a failed transfer needs no election.
 //!    No read relies on the lease that the successor overrides. Bug: `TransfersBlindly`.
+//! 9. **Granted pre-votes are held back while a rival with a lower ID campaigns**
+//!    (`transport/precedence.rs`). openraft drops its own round of pre-votes when it grants the rival's
+//!    vote, and then ignores the late grants. Bug: `CampaignsBesideRival`.
 //!
 //! # Not implemented
 //!

@@ -106,6 +106,8 @@ pub enum ShortcutBug {
     OverlooksSnapshots,
     /// A follower grants a pre-vote without checking that its leader is gone.
     TrustsOneWitness,
+    /// A member campaigns although it has just granted a pre-vote to a lower ID.
+    CampaignsBesideRival,
     /// A leader keeps the size and the deadline of its messages, however often they time out.
     IgnoresBandwidth,
     /// A distant leader confirms a read with the first reply, even one that names a later term.

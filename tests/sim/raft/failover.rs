@@ -113,6 +113,24 @@ fn a_silent_leader_takes_the_timeout_and_fails_no_write() {
 }
 
 #[test]
+fn two_members_that_ask_for_pre_votes_together_need_one_election() {
+    let script = async |world: &Rc<World>, [old, first, second]: [ReplicaId; 3]| {
+        let before = term(world);
+        world.network.parameters.borrow_mut().delay = Span(2, 2);
+        separate(world, &[old], &[first, second]);
+        // Both timeouts pass during the pause, so both members act when it ends.
+        for id in [first, second] {
+            world.machines.borrow()[&id].life.as_ref().expect("it runs").pause(SECOND);
+        }
+        until("one of them leads", || world.leads(first) || world.leads(second)).await;
+        if replica(world, first).term().max(replica(world, second).term()) != before + 1 {
+            world.fail("the vote was split".into());
+        }
+    };
+    check_with(false, ShortcutBug::CampaignsBesideRival, "the vote was split", script);
+}
+
+#[test]
 fn a_proxy_that_restarts_in_front_of_the_leader_causes_no_election() {
     with_priorities(&[1; 3], async |world, leader| {
         let before = term(world);

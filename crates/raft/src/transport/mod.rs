@@ -6,6 +6,7 @@ mod moves;
 pub mod network;
 pub mod peers;
 pub mod pipeline;
+pub mod precedence;
 pub mod reachability;
 pub mod sending;
 mod sizing;

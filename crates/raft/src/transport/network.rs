@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until};
 use super::moves::Moves;
 use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
+use super::precedence::Precedence;
 use super::reachability::{DISTANT, QuorumCheck};
 use super::sending::{Sender, send_snapshot};
 use super::sizing::Sizing;
@@ -49,6 +50,8 @@ pub struct Network {
     pub retention: Arc<Retention>,
     /// Tells when what renews leases is withheld.
     pub quorum: Arc<QuorumCheck>,
+    /// Tells when granted pre-votes are held back.
+    pub precedence: Arc<Precedence>,
     /// The interval between heartbeats.
     pub heartbeat: Duration,
     /// Knows which entries may wait for later ones.
@@ -98,6 +101,7 @@ impl Network {
                 settings,
             ),
             quorum: Arc::new(QuorumCheck::new(settings.id, settings.election.1)),
+            precedence: Arc::new(Precedence::new(settings.id, settings.election.0)),
             heartbeat: settings.heartbeat,
             thrifty: Thrifty::new(
                 settings.id,
@@ -343,8 +347,14 @@ impl RaftNetworkV2<Types> for Way {
         rpc: openraft::raft::VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse, SendError> {
+        let term = rpc.vote.leader_id.term;
         match self.call(Lane::Control, Call::PreVote(to_wire(rpc)), option.hard_ttl()).await? {
-            Reply::PreVoted(response) => Ok(response),
+            Reply::PreVoted(response) => {
+                if response.vote_granted {
+                    self.network.precedence.give_way(term).await;
+                }
+                Ok(response)
+            }
             other => Err(self.unexpected(other)),
         }
     }
