@@ -64,6 +64,11 @@ fn every_command_and_option_of_0_7_0_exists() {
     assert_commands_exist(include_str!("command_line_0.7.0.txt"), 34);
 }
 
+#[test]
+fn every_command_and_option_of_0_8_0_exists() {
+    assert_commands_exist(include_str!("command_line_0.8.0.txt"), 33);
+}
+
 fn assert_commands_exist(pinned: &str, count: usize) {
     let pinned: Vec<_> = pinned.lines().filter(|line| !line.starts_with('#')).collect();
     assert_eq!(pinned.len(), count);

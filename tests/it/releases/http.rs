@@ -1,7 +1,7 @@
 //! Routes, JSON fields, metrics and JSON output of earlier releases.
 //!
 //! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916, ac5bc9ee,
-//! 4fb07ad4 and 0.7.0 gave. A response may gain parts, but must not lose any. To add the shapes of
+//! 4fb07ad4, 0.7.0 and 0.8.0 gave. A response may gain parts, but must not lose any. To add the shapes of
 //! another release, set `GRYADKA_RECORD_FROM` to a directory with its binaries. Then remove the new
 //! parts that depend on timing or on the machine, such as the problems of a starting member.
 

@@ -40,7 +40,7 @@ impl Precedence {
     }
 
     /// Waits one head start for each recent rival for this term. Members that wait for the same rival
-    /// are each other's rivals too, so they go on in turn. A rival that keeps asking counts only once.
+    /// also count each other, so they rarely go on together. A rival that keeps asking counts only once.
     pub async fn give_way(&self, term: u64) {
         let began = Instant::now();
         let competes =
