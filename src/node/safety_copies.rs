@@ -24,7 +24,7 @@ const DIRECTORY: &str = "safety-copies";
 const INCOMPLETE: &str = ".incomplete-";
 /// How long a failed attempt is not repeated, since proposers ask several times a second.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-const MANUAL: &str = "docs/run/safety-copies.md";
+const MANUAL: &str = "docs/run/node-disasters.md";
 
 /// Deletes the copies that a crash has left incomplete, and reminds the operator of the others.
 pub fn review(data_dir: &Path) {

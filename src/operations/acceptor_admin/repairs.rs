@@ -32,7 +32,7 @@ const MAX_PATIENCE: Duration = Duration::from_secs(30);
 const RESUMING: &str = "the acceptors have come back from copies of their data; going on from the \
     newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
     with release 0.6.0 or later, and with free space for a safety copy to which you can go back \
-    (docs/run/safety-copies.md)";
+    (docs/run/node-disasters.md)";
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
@@ -201,7 +201,7 @@ fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) ->
     safety_copy::cause(&id, status, &call, Planted::default())?;
     Some(format!(
         "the repair of acceptor {id} waits until its safety copy is saved; if this persists, make \
-         room in its node's data directory, and see that node's log (docs/run/safety-copies.md)"
+         room in its node's data directory, and see that node's log (docs/run/node-disasters.md)"
     ))
 }
 

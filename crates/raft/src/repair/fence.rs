@@ -36,7 +36,7 @@ const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
 /// A vote for this ID spends the vote of a term.
 const NOBODY: ReplicaId = ReplicaId::MAX;
 const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks; see \
-                           docs/run/data-copies.md for how to choose between them";
+                           docs/run/disasters.md for how to choose between them";
 
 impl Replica {
     /// Why its store is not trusted, if it is not, and what it waits for before it can fetch data.
