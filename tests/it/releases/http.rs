@@ -3,7 +3,8 @@
 //! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916, ac5bc9ee,
 //! 4fb07ad4, 0.7.0 and 0.8.0 gave. A response may gain parts, but must not lose any. To add the shapes of
 //! another release, set `GRYADKA_RECORD_FROM` to a directory with its binaries. Then remove the new
-//! parts that depend on timing or on the machine, such as the problems of a starting member.
+//! parts that depend on the machine. A field that only a fault brings out belongs in a fixture whose
+//! test causes that fault.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,6 +15,7 @@ use gryadka::perseus::cluster::ends_with_stdin;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::recovery::self_repair::{corrupt, data, wait_for_records};
 use crate::support::{
     Answer, Cluster, FORM, Protocol, TIMEOUT, file_at, get, own_address, program, put, request,
     wait_until, write,
@@ -48,8 +50,13 @@ fn subject(name: &str) -> PathBuf {
 }
 
 fn start(protocol: Protocol, count: usize) -> Cluster {
+    start_with(protocol, count, |_| {})
+}
+
+fn start_with(protocol: Protocol, count: usize, change: impl FnOnce(&mut Value)) -> Cluster {
     let address = own_address();
     let mut file = file_at(&address, protocol, count);
+    change(&mut file);
     (1..=count).for_each(|i| file["nodes"][format!("p{i}")]["chaos"] = true.into());
     let command = || {
         let mut command = Command::new(subject("gryadka"));
@@ -198,7 +205,30 @@ fn released_metrics_and_peer_fields_remain(protocol: Protocol) {
     for url in cluster.urls() {
         write(&format!("{url}/k"), b"v");
     }
+    // Members that have just started report problems of each other, but only for a moment.
+    let reports_no_problem = |node| {
+        let debug = shape(&send(&cluster, node, "admin GET /debug"));
+        !debug.iter().any(|part| part.ends_with(".problem: string"))
+    };
+    wait_until("no member reports a problem", || (0..cluster.size()).all(reports_no_problem));
     replay(&cluster, "three-nodes");
+}
+
+#[test]
+fn released_fields_about_damaged_members_remain() {
+    let mut cluster = start_with(Protocol::Raft, 3, |file| file["self_repair"] = true.into());
+    wait_for_records(&cluster);
+    // With two of them damaged, neither can be repaired, so the state lasts.
+    for node in [1, 2] {
+        cluster.kill(node);
+        corrupt(&data(&cluster, node));
+    }
+    for node in [1, 2] {
+        cluster.launch(node);
+        let repair = || cluster.ask(node, "/debug").unwrap_or_default()["repair"].to_string();
+        wait_until("it waits for its repair", || repair().contains("waits for a quorum"));
+    }
+    replay(&cluster, "damaged-members");
 }
 
 fn released_tool_output_and_audit_fields_remain(protocol: Protocol) {

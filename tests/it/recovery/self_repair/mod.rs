@@ -35,7 +35,7 @@ fn start(protocol: Protocol, self_repair: bool) -> Cluster {
     Cluster::of_file(protocol, &file, address)
 }
 
-fn data(cluster: &Cluster, node: usize) -> PathBuf {
+pub fn data(cluster: &Cluster, node: usize) -> PathBuf {
     cluster.dir.path().join(format!("data/p{}", node + 1))
 }
 
@@ -70,7 +70,7 @@ fn ctl(cluster: &Cluster, command: &str) -> Output {
     Command::new(program("gryadkactl")).args([command, "--endpoints", &endpoints]).output().unwrap()
 }
 
-fn wait_for_records(cluster: &Cluster) {
+pub fn wait_for_records(cluster: &Cluster) {
     let has_record = |node| data(cluster, node).join("repair.json").exists();
     wait_until("all have recorded their cluster", || (0..3).all(has_record));
 }
