@@ -223,7 +223,7 @@ mod tests {
 
     use super::*;
 
-    #[actix_web::test]
+    #[actix::test]
     async fn json_accepts_every_spelling_that_etcds_gateway_does() {
         let parse = |text: &'static str| decode::<RangeRequest>(Format::Json, text.into());
         let expected =
@@ -245,7 +245,7 @@ mod tests {
         }
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn output_keeps_the_order_of_small_large_and_shared_pieces() {
         let (mut output, mut expected) = (Output::default(), Vec::<u8>::new());
         for length in [1, SHARED_BYTES, 0, 2 * INLINE_BYTES, 3] {

@@ -307,7 +307,7 @@ fn announce_ballots(calls: &[Call], proposers: &[Recipient<Preempted>]) {
 mod tests {
     use super::*;
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_batch_does_not_wait_for_all_those_of_another_address() {
         static DECODER: Decoder = Decoder::new();
         static DECODED: Mutex<Vec<u8>> = Mutex::new(Vec::new());

@@ -424,7 +424,7 @@ mod tests {
         answer.body(encode_in(version, &BatchReplies::Replica(Vec::new())))
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_node_that_becomes_slow_is_not_flooded_with_connections() {
         static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
         static DELAY_MS: AtomicU8 = AtomicU8::new(0);
@@ -453,7 +453,7 @@ mod tests {
         assert!(opened < 12, "{opened} connections for 12 batches");
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_node_of_the_release_before_is_asked_in_its_version() {
         let node = Strict { reads: AtomicU8::new(OLDEST_WIRE_VERSION), asked: AtomicUsize::new(0) };
         let node = web::Data::from(Arc::new(node));

@@ -257,7 +257,7 @@ mod tests {
 
     use super::*;
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_connection_is_used_again_unless_it_was_dropped_closed_or_abandoned() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/base/", listener.local_addr().unwrap());

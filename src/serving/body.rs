@@ -246,7 +246,7 @@ mod tests {
         }
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn large_bodies_wait_for_memory_and_small_ones_do_not() {
         tokio::time::pause();
         let budget = &Arc::new(Budget::new("test", 200 << 10, Arc::default()));

@@ -55,7 +55,7 @@ mod tests {
         }
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn a_peer_must_connect_from_a_host_of_its_certificate() {
         for (address, hosts, expected) in [
             ("192.0.2.1", &[][..], true),

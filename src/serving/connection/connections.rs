@@ -274,7 +274,7 @@ mod tests {
         extensions.get::<Connection>().is_some_and(|connection| connection.slot.get().is_some())
     }
 
-    #[actix_web::test]
+    #[actix::test]
     async fn the_one_that_waited_longest_ends_in_favour_of_a_new_one() {
         tokio::time::pause();
         let connections = Connections::new(3, None);

@@ -260,7 +260,7 @@ impl Seen {
 const AGREED: [Option<&str>; 3] = [Some("20"), Some("40"), Some("7")];
 const STALE: [Option<&str>; 3] = [Some("18"), Some("38"), Some("6")];
 
-#[actix_web::test]
+#[actix::test]
 async fn a_change_of_members_has_a_status_for_each_end() {
     let node = Node::full(true);
     for (uri, status) in [
@@ -290,7 +290,7 @@ async fn a_change_of_members_has_a_status_for_each_end() {
     assert_eq!(changes.len(), 14, "what is malformed does not reach the protocol");
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_change_of_members_says_what_is_wrong_and_what_it_waits_for() {
     let node = Node::full(true);
     let learner = node.ask(Method::POST, "/5", "http://127.0.0.1:52379").await;
@@ -310,7 +310,7 @@ async fn a_change_of_members_says_what_is_wrong_and_what_it_waits_for() {
     assert_eq!((patch.status, patch.header("Allow")), (405, Some("GET, HEAD, PUT, POST, DELETE")));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn members_are_shown_as_etcd_shows_them() {
     let node = Node::full(true);
     let first = r#"{"id":"1","name":"n1","peerURLs":["http://127.0.0.1:12379"],"clientURLs":["http://127.0.0.1:12380"]}"#;
@@ -334,7 +334,7 @@ async fn members_are_shown_as_etcd_shows_them() {
     assert_eq!((election.status, &election.json()["message"]), (503, &"During election".into()));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_node_is_ready_once_the_members_show_it() {
     let new = Node::seeing(FakeView { has_leader: true, is_published: false });
     for (uri, status) in [("/health", 503), ("/readyz", 503), ("/livez", 200)] {
@@ -345,7 +345,7 @@ async fn a_node_is_ready_once_the_members_show_it() {
     assert!(shown["reason"].as_str().unwrap().contains("client URL"), "{shown}");
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn stale_reads_are_local_and_all_others_are_not() {
     let mut node = Node::full(true);
     for (query, body, indices) in [
@@ -382,7 +382,7 @@ async fn stale_reads_are_local_and_all_others_are_not() {
     assert_eq!(node.get("/k").await.body, "agreed");
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn every_answer_says_where_the_log_stands() {
     let node = Node::full(true);
     assert_eq!(node.ask(Method::PUT, "/k", "v").await.indices(), AGREED);
@@ -394,7 +394,7 @@ async fn every_answer_says_where_the_log_stands() {
     assert_eq!(node.get("/version").await.json()["protocol"], "raft");
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn the_admin_listener_shows_the_replica() {
     let node = Node::full(true);
     assert_eq!(node.admin("/raft").await.json(), json!({ "term": 7 }));
@@ -404,7 +404,7 @@ async fn the_admin_listener_shows_the_replica() {
     }
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_protocol_with_fixed_members_and_no_local_reads_answers_as_ever() {
     let mut node = Node::plain();
     node.state.v2_reads = Consistency::Stale;
@@ -422,7 +422,7 @@ async fn a_protocol_with_fixed_members_and_no_local_reads_answers_as_ever() {
 }
 
 /// The original's clients know overload by 400 and the code, and no other status of it.
-#[actix_web::test]
+#[actix::test]
 async fn the_originals_clients_are_told_of_overload_as_by_the_original() {
     let node = Node::full(true);
     let app = App::new().app_data(Data::new(node.state.clone()));
@@ -444,7 +444,7 @@ async fn the_originals_clients_are_told_of_overload_as_by_the_original() {
     assert_eq!((refused.status, &refused.json()["code"]), (400, &"ConcurrentRequestError".into()));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_service_that_is_closed_refuses_everything() {
     let node = Node::full(true);
     node.state.service.close();
@@ -455,7 +455,7 @@ async fn a_service_that_is_closed_refuses_everything() {
     assert_eq!(node.admin("/raft/hash").await.status, 503);
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn ttls_directories_and_watches_wait_for_the_upgrade() {
     let node = Node::full(true);
     for (method, uri) in [

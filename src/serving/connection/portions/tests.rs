@@ -45,7 +45,7 @@ async fn turn(portions: &mut Portions) -> Vec<u8> {
     taken
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn an_offer_to_upgrade_is_ignored_in_the_head_alone() {
     let (mut client, mut portions) = connected().await;
     let activity = portions.activity();
@@ -66,7 +66,7 @@ async fn an_offer_to_upgrade_is_ignored_in_the_head_alone() {
     }
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_turn_takes_a_portion_and_nothing_is_lost() {
     let (mut client, mut portions) = connected().await;
     let sent: Vec<u8> = (0..200_000_u32).flat_map(|n| n.to_string().into_bytes()).collect();
@@ -96,7 +96,7 @@ async fn a_turn_takes_a_portion_and_nothing_is_lost() {
     assert_eq!(end, 0);
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn who_sends_a_body_piece_by_piece_waits_for_turns_too() {
     let (mut client, mut portions) = connected().await;
     portions.activity().enter(Stage::ReadingBody { bytes: None });
@@ -112,7 +112,7 @@ async fn who_sends_a_body_piece_by_piece_waits_for_turns_too() {
     assert!(portions.waits.get());
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_new_connection_waits_for_its_turn() {
     let (mut client, mut portions) = new().await;
     client.write_all(b"GET").await.unwrap();
@@ -123,7 +123,7 @@ async fn a_new_connection_waits_for_its_turn() {
     assert_eq!(&bytes, b"GET");
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn nothing_is_taken_while_an_answer_waits() {
     let (mut client, mut portions) = connected().await;
     let answer = vec![b'a'; 1 << 20];
@@ -147,7 +147,7 @@ async fn nothing_is_taken_while_an_answer_waits() {
     assert_eq!((written, turn(&mut portions).await), (1, b"GET".to_vec()));
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn a_connection_on_which_nobody_is_answered_ends() {
     let (_client, mut portions) = connected().await;
     tokio::time::pause();
@@ -162,7 +162,7 @@ async fn a_connection_on_which_nobody_is_answered_ends() {
     assert!(started.elapsed() >= TIMEOUT && started.elapsed() < 2 * TIMEOUT);
 }
 
-#[actix_web::test]
+#[actix::test]
 async fn what_comes_next_waits_for_the_answer() {
     let (mut client, mut portions) = connected().await;
     let activity = portions.activity();

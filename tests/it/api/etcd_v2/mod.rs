@@ -36,7 +36,7 @@ fn all_recorded_cases_are_answered_alike(protocol: Protocol) {
 }
 
 /// Else the check would ask more than etcd itself gives.
-#[actix_web::test]
+#[actix::test]
 async fn a_real_etcd_passes_the_check_of_global_indices_each_time() {
     let etcd = Cluster::etcd(1);
     for key in ["h", "h2", "h3", "h4"] {
