@@ -30,7 +30,7 @@ PATH=$PATH:$work/bin
 command -v cargo-semver-checks >/dev/null ||
   cargo install --locked --root "$work" cargo-semver-checks@0.51.0
 
-for release in f643916 0b5c327 ac5bc9ee c28f14d8 16a23950 4fb07ad4 ee46409e; do
+for release in f643916 0b5c327 ac5bc9ee c28f14d8 16a23950 4fb07ad4 ee46409e 605c6664; do
   git cat-file -e "$release^{commit}" 2>/dev/null ||
     refuse "this clone lacks commit $release: git fetch --unshallow"
   mkdir -p "$work/src-$release"

@@ -175,7 +175,7 @@ def main(work: Path, manual: Path) -> None:
     older, current = (merge(work / f"json-{it}") for it in ("f643916", "current"))
     results = {
         f"compatible with {it}": compare(work, merge(work / f"json-{it}"), current) == 0
-        for it in ("0b5c327", "ac5bc9ee", "c28f14d8", "16a23950", "4fb07ad4", "ee46409e")
+        for it in ("0b5c327", "ac5bc9ee", "c28f14d8", "16a23950", "4fb07ad4", "ee46409e", "605c6664")
     }
     # Most of these enums are re-exported, so this also shows that the merged files are understood.
     code = compare(work, older, current, is_quiet=True)
