@@ -1,6 +1,7 @@
 //! What operators ask of a proposer: its configuration, and its acceptors one
 //! by one.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::PathBuf;
@@ -68,6 +69,22 @@ pub struct Inquire {
 pub struct Describe {
     /// The description, in fields with names.
     pub answer: oneshot::Sender<serde_json::Value>,
+}
+
+/// Asks a proposer what keeps it from writing.
+#[derive(Message)]
+#[rtype(result = "Obstacles")]
+pub(crate) struct FindObstacles;
+
+/// What keeps a proposer from writing.
+#[derive(Default)]
+pub(crate) struct Obstacles {
+    /// The acceptors that have rejected a write for lack of room.
+    pub full_acceptors: BTreeSet<String>,
+    /// Whether every quorum includes one of them.
+    pub is_quorum_full: bool,
+    /// Whether writes keep failing although a quorum responds to reads.
+    pub is_stalled: bool,
 }
 
 /// Tells a proposer of all that share the keys of its node.

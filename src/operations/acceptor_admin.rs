@@ -19,7 +19,8 @@ use serde::Serialize;
 use tokio::sync::oneshot;
 
 use crate::actors::admin::{
-    Collect, Describe, Inquire, IsTransferring, MAX_TRANSFER_TIME, ProposerView, Reconfigure,
+    Collect, Describe, FindObstacles, Inquire, IsTransferring, MAX_TRANSFER_TIME, Obstacles,
+    ProposerView, Reconfigure,
 };
 use crate::actors::proposer::Proposer;
 use crate::caspaxos::{
@@ -411,6 +412,19 @@ impl AcceptorAdmin {
             shown["shards"] = each.into();
         }
         Some(shown)
+    }
+
+    /// Combines the obstacles of all shards, because each knows only of its own writes. Returns
+    /// `None` if a proposer has stopped.
+    pub(crate) async fn obstacles(&self) -> Option<Obstacles> {
+        let mut all = Obstacles::default();
+        for shard in &self.shards {
+            let found = shard.send(FindObstacles).await.ok()?;
+            all.full_acceptors.extend(found.full_acceptors);
+            all.is_quorum_full |= found.is_quorum_full;
+            all.is_stalled |= found.is_stalled;
+        }
+        Some(all)
     }
 
     fn first(&self) -> &Addr<Proposer> {

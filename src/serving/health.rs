@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use health::{Facts, Health};
-use node_status::{Obstacles, Redundancy};
+use node_status::Redundancy;
 use requests::context::context;
 
 use super::{ClientState, Configurations};
@@ -44,7 +44,9 @@ impl ClientState {
             None => context().health_facts(self.disk.as_ref()),
         };
         if let Some(acceptors) = self.acceptors() {
-            let obstacles = Obstacles::of(&acceptors.describe().await.unwrap_or_default());
+            let Some(obstacles) = acceptors.obstacles().await else {
+                return Facts { closure: Some("its proposer has stopped".into()), ..facts };
+            };
             facts.is_cluster_full |= obstacles.is_quorum_full;
             facts.is_stalled |= obstacles.is_stalled;
         }

@@ -8,7 +8,6 @@
 
 #![allow(missing_docs)]
 
-mod obstacles;
 mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +17,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 
-#[doc(hidden)]
-pub use self::obstacles::Obstacles;
 pub use self::room::{MemoryUse, Room};
 
 const HEALTH: &str = "health";

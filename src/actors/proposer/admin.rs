@@ -1,10 +1,12 @@
 //! What operators ask of a proposer.
 
-use actix::{Context, Handler};
-use node_status::{AcceptorLink, Obstacles, ProposerStatus};
+use actix::{Context, Handler, MessageResult};
+use node_status::{AcceptorLink, ProposerStatus};
 use serde_json::json;
 
-use super::super::admin::{Collect, Describe, Follow, Inquire, Reconfigure, Siblings};
+use super::super::admin::{
+    Collect, Describe, FindObstacles, Follow, Inquire, Obstacles, Reconfigure, Siblings,
+};
 use super::sweeps::Raised;
 use super::{Operator, Proposer};
 use crate::caspaxos::{
@@ -271,16 +273,21 @@ impl Handler<Describe> for Proposer {
             }),
             ..ProposerStatus::default()
         };
+        // The caller may have gone.
+        let _ = answer.send(json!(status));
+    }
+}
+
+impl Handler<FindObstacles> for Proposer {
+    type Result = MessageResult<FindObstacles>;
+
+    fn handle(&mut self, _: FindObstacles, _: &mut Context<Self>) -> Self::Result {
         let full_own = self.view.store_problems.own_if_full();
         let full = self.core.full_acceptors().iter().chain(&full_own);
-        let obstacles = Obstacles {
+        MessageResult(Obstacles {
             full_acceptors: full.map(ToString::to_string).collect(),
             is_quorum_full: self.core.is_quorum_full(),
             is_stalled: self.stalls.stops_only_writes(self.now(), self.core.configuration()),
-        };
-        let mut description = json!(status);
-        obstacles.add_to(&mut description);
-        // Who asked may have gone.
-        let _ = answer.send(description);
+        })
     }
 }

@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
-use node_status::{
-    AcceptorLink, Member, Obstacles, ProposerStatus, Redundancy, ReplicaStatus, read,
-};
+use node_status::{AcceptorLink, Member, ProposerStatus, Redundancy, ReplicaStatus, read};
 use requests::context::context;
 use tokio::time::timeout;
 
@@ -37,9 +35,8 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
         (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
     });
     let statuses = join_all(probes).await;
-    let description = admin.describe().await?;
-    let proposer: ProposerStatus = read(&description);
-    let full = Obstacles::of(&description).full_acceptors;
+    let proposer: ProposerStatus = read(&admin.describe().await?);
+    let full = admin.obstacles().await?.full_acceptors;
     let members = statuses.into_iter().map(|(id, status)| {
         let link = proposer.acceptors.get(&id).cloned().unwrap_or_default();
         let problem = acceptor_problem(status, link, full.contains(&id), cluster);
