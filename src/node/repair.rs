@@ -109,7 +109,7 @@ impl Repair {
         for name in read_facts(&self.data_dir).kept() {
             log::warn!(
                 "{}: an earlier store is kept in {}. Delete it if the cluster has the right data; \
-                 otherwise see docs/run/safety-copies.md",
+                 otherwise see docs/run/disasters.md#members-started-from-old-data",
                 self.name,
                 self.data_dir.join("store").join(name).display()
             );

@@ -97,7 +97,7 @@ impl Cause {
             Self::DiskLow => "its disk is running out of space",
             Self::SafetyCopy => {
                 "it keeps a safety copy, which may hold acknowledged writes; see \
-                 docs/run/safety-copies.md"
+                 docs/run/disasters.md#members-started-from-old-data"
             }
         }
     }
