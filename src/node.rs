@@ -14,6 +14,7 @@ mod health;
 mod initial_members;
 mod listeners;
 mod memory;
+mod peer_survey;
 mod repair;
 mod replica;
 mod safety_copies;
@@ -37,7 +38,7 @@ use tokio::time::Instant;
 use util::spawn_background;
 
 #[doc(hidden)]
-pub use self::health::survey_peers;
+pub use self::peer_survey::probe_peer;
 #[doc(hidden)]
 pub use data_directory::{REPAIR_RECORD, read_facts};
 pub use directories::{check_directories, is_volume, snapshot_dir};

@@ -9,7 +9,6 @@ use requests::context::context;
 use util::spawn_background;
 
 use super::caspaxos::{start_own_acceptor, start_proposer};
-use super::data_directory::read_facts;
 use super::disk::NodeDisk;
 use super::error::StartError;
 use super::front::EtcdFront;
@@ -48,8 +47,6 @@ pub struct Assembly<'a> {
     peer_state: PeerState,
     chaos: Chaos,
     disk: NodeDisk,
-    /// Whether the data directory had no store before this start.
-    was_empty: bool,
 }
 
 impl<'a> Assembly<'a> {
@@ -64,7 +61,6 @@ impl<'a> Assembly<'a> {
             None => Security::load(deployment, options)?,
         };
         let disk = NodeDisk::new(&deployment.data_dir);
-        let was_empty = read_facts(&deployment.data_dir).store_id.is_none();
         safety_copies::review(&deployment.data_dir);
         spawn_background(safety_copies::watch(deployment.data_dir.clone()));
         context().memory().spool.set_directory(&deployment.data_dir);
@@ -95,7 +91,6 @@ impl<'a> Assembly<'a> {
             peer_state,
             chaos,
             disk,
-            was_empty,
         })
     }
 
@@ -234,9 +229,7 @@ impl<'a> Assembly<'a> {
     pub fn health_watch(&self) -> Option<HealthWatch> {
         Some(HealthWatch {
             state: self.clients.clone()?,
-            voters: self.voters(),
-            was_empty: self.was_empty,
-            repairs_itself: self.options.self_repair,
+            acceptor: self.deployment.actors.acceptor.as_ref().map(|it| it.id.clone()),
         })
     }
 

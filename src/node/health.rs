@@ -3,15 +3,17 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use health::{Cause, Health, Start};
+use health::{Cause, Health, PeerState, Start};
 use requests::context::context;
 use tokio::time::sleep;
 
+use super::peer_survey::{survey_acceptors, survey_replicas};
 use super::systemd::{SystemdReports, systemd_listens};
-use super::voters::{Voter, Voters};
-use crate::config::HttpUrl;
+use crate::caspaxos::AcceptorId;
 use crate::http::ClientState;
-use crate::rpc::{FOUNDING_PATH, Inquirer};
+use crate::identity::RestoreMark;
+use crate::raft::Doubt;
+use crate::rpc::Inquirer;
 use crate::serving::health::quorum_timeout;
 
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -22,16 +24,14 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 /// The parts of a node that serves clients.
 pub struct HealthWatch {
     pub state: ClientState,
-    pub voters: Voters,
-    /// Whether its store was empty at the start.
-    pub was_empty: bool,
-    pub repairs_itself: bool,
+    /// The acceptor that it runs.
+    pub acceptor: Option<AcceptorId>,
 }
 
 impl HealthWatch {
     /// Runs until the node stops.
     pub async fn run(self) {
-        tokio::join!(self.await_start(), self.log_changes());
+        tokio::join!(self.await_start(), self.log_changes(), self.look_for_survivor());
     }
 
     /// Tells systemd once the start has succeeded, and keeps its status line current.
@@ -55,40 +55,54 @@ impl HealthWatch {
     }
 
     async fn describe_start(&self, inquirer: &Inquirer) -> Start {
-        let Self { state, voters, was_empty, repairs_itself } = self;
-        let others = voters.list().into_iter().filter(|it| !matches!(it, Voter::Own));
-        let urls = Vec::from_iter(others.map(|voter| match voter {
-            Voter::Peer(url) => url.parse().ok(),
-            Voter::Own | Voter::External => None,
-        }));
-        let mut start = survey_peers(inquirer, &urls).await;
+        let state = &self.state;
         // Whether clients are admitted, as during a restore, does not depend on this start.
         let read = state.service.check_quorum(quorum_timeout()).await;
-        start.obstacle = match &read {
+        let obstacle = match &read {
             Ok(()) => state.check_store().await.err(),
             Err(why) => Some(why.to_string()),
         };
-        let Some(v3) = state.service.v3() else {
-            // A bootstrap needs all acceptors, and a lost one needs a repair or an operator.
-            let is_new = *was_empty && (!repairs_itself || state.cluster_id.get().is_none());
-            return Start { is_new, is_catching_up: read.is_ok(), ..start };
-        };
-        let replica = v3.replica();
-        // A leader serves over its own calls, even if no peer's call can reach it.
-        let is_uncalled =
-            read.is_ok() && start.running_peers > 0 && !context().is_called.load(Relaxed);
-        let is_cut_off = is_uncalled || !replica.cut_off_voters().is_empty();
-        let why = "its running peers cannot call it; check its peer URL, its certificate and the \
-                   names that it allows";
-        // A member of `gryadka-etcd` was added before its start, or has found its cluster by now.
-        let is_unknown = replica.state().members().url(v3.member_id()).is_none();
-        Start {
-            obstacle: start.obstacle.clone().or(is_uncalled.then(|| why.into())),
-            rejection: start.rejection.clone().or(is_cut_off.then(|| why.into())),
-            is_new: *was_empty && is_unknown && replica.doubt().is_none() && !state.etcd().is_etcd,
-            is_catching_up: replica.hears_leader() && !is_cut_off,
-            ..start
+        if let Some(admin) = state.acceptors() {
+            let start = survey_acceptors(inquirer, admin, self.acceptor.as_ref()).await;
+            return Start { obstacle, is_catching_up: read.is_ok(), ..start };
         }
+        let v3 = state.service.v3().expect("a node without acceptors serves through its replica");
+        let replica = v3.replica();
+        let peers = survey_replicas(inquirer, replica).await;
+        let has_data = !matches!(replica.doubt(), Some((Doubt::Emptied, _)));
+        // Voters probe each other, whereas only a leader calls a learner.
+        let is_voter = !replica.state().members().is_learner(v3.member_id());
+        Start {
+            obstacle,
+            cluster: state.cluster_id.get().filter(|_| has_data),
+            peers,
+            is_uncalled: is_voter && !context().is_called.load(Relaxed),
+            is_catching_up: replica.hears_leader(),
+        }
+    }
+
+    /// A leftover `--await-restore` lets an emptied majority start a new cluster. If a member of
+    /// the previous cluster then responds, the operator must learn of its data before a restore.
+    async fn look_for_survivor(&self) -> Option<()> {
+        let (state, inquirer) = (&self.state, Inquirer::default());
+        let v3 = state.service.v3()?;
+        while state.with_awaited(state.service.restore_mark()) == RestoreMark::AWAITED {
+            for (url, peer) in survey_replicas(&inquirer, v3.replica()).await {
+                if let PeerState::Member(cluster) = peer
+                    && state.cluster_id.get().is_some_and(|own| own != cluster)
+                {
+                    let advice = format!(
+                        "a restore is awaited (--await-restore), but the member at {url} has \
+                         responded with the data of cluster {cluster}, which may be newer than \
+                         any backup; to keep it, see docs/run/disasters.md#a-majority-is-lost"
+                    );
+                    log::error!("{}: {advice}", state.node);
+                    return context().survivor_advice.set(advice).ok();
+                }
+            }
+            sleep(INTERVAL).await;
+        }
+        None
     }
 
     async fn log_changes(&self) {
@@ -108,6 +122,8 @@ impl HealthWatch {
             }
             if health.serves_writes && !logged.serves_writes {
                 log::info!("{}: it serves reads and writes again", self.state.node);
+            } else if logged.has(Cause::NoQuorum) && !health.has(Cause::NoQuorum) {
+                log::info!("{}: it has a quorum, and is {}", self.state.node, status_line(&health));
             }
             (logged, sightings) = (health, 0);
         }
@@ -122,29 +138,4 @@ fn status_line(health: &Health) -> String {
     };
     let messages = health.findings().map(|it| it.message.as_str());
     Vec::from_iter([state].into_iter().chain(messages)).join(": ")
-}
-
-/// Finds out which peers are running, and whether one of those cannot be called. A peer without a
-/// URL counts as absent.
-pub async fn survey_peers(inquirer: &Inquirer, urls: &[Option<HttpUrl>]) -> Start {
-    let limit = quorum_timeout();
-    let ask = async |url: &HttpUrl| {
-        let response = tokio::time::timeout(limit, inquirer.get(url, FOUNDING_PATH, "")).await;
-        let why = match response.unwrap_or_else(|_| Err("no response in time".into())) {
-            Ok((status, _)) if ![400, 401, 403].contains(&status.as_u16()) => return Some(None),
-            Ok((status, _)) => status.to_string(),
-            Err(why) => why,
-        };
-        let connect = resolver::connect(url.host(), url.port(), limit);
-        tokio::time::timeout(limit, connect).await.ok()?.ok()?;
-        Some(Some(format!("the peer at {url} is running, but cannot be called: {why}")))
-    };
-    let answers = futures::future::join_all(urls.iter().flatten().map(ask)).await;
-    let running = Vec::from_iter(answers.into_iter().flatten());
-    Start {
-        peers: urls.len(),
-        running_peers: running.len(),
-        rejection: running.into_iter().flatten().next(),
-        ..Start::default()
-    }
 }

@@ -120,7 +120,12 @@ impl ClientState {
 
     fn check_mark(&self, mark: RestoreMark) -> Result<(), String> {
         let mark = self.with_awaited(mark);
-        if mark.admits(None) { Ok(()) } else { Err(mark.rejection().into()) }
+        if mark.admits(None) {
+            return Ok(());
+        }
+        let advice = self.service.context().survivor_advice.get();
+        let advice = advice.filter(|_| mark == RestoreMark::AWAITED);
+        Err(advice.map_or(mark.rejection(), String::as_str).into())
     }
 
     pub(crate) fn acceptors(&self) -> Option<&AcceptorAdmin> {

@@ -13,6 +13,8 @@
 #
 # - package follows both guides for three hosts. It then renews certificates, crashes, reboots, loses a
 #   data directory, rotates the log, reinstalls, restores the archive and purges.
+# - restart rolls out a wrong name, certificate, firewall rule and data directory. The loop must stop at
+#   the first host each time. It then starts the cold cluster one host after another.
 # - compose kills processes and containers, loses volumes, and restarts the clusters and Docker.
 # - kubeadm joins three control-plane nodes, one of which then dies.
 # - chart runs both protocols with TLS and users through an upgrade, a rollback, a removed user, scaling,

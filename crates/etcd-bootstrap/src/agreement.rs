@@ -210,7 +210,7 @@ impl Candidate {
     }
 
     /// Why the two cannot be in one cluster, if they cannot. An empty member can join any data.
-    fn difference(&self, other: &Candidate) -> Option<&'static str> {
+    pub fn difference(&self, other: &Candidate) -> Option<&'static str> {
         let excludes = |one: &Candidate, other: &Candidate| {
             one.accepted.as_ref().is_some_and(|(_, charter)| !other.fits(charter))
         };

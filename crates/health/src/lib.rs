@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::cause::Cause;
 pub use self::facts::{DiskSpace, Facts, Quota};
-pub use self::start::{Start, Verdict};
+pub use self::start::{PeerState, Start, Verdict};
 
 /// A fault or a warning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,23 +1,41 @@
 //! Whether a member's start has succeeded, so that an operator may go on to the next host.
+//!
+//! A member is ready when it serves. The one exception is a cold start, in which the operator has
+//! yet to start the peers that the member needs.
+
+use identity::ClusterId;
+
+/// What a member finds at the address of another voter.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PeerState {
+    /// The host refuses the connection, so the network works and the peer does not run.
+    Stopped,
+    /// The connection times out, has no route, or goes to an unknown name. This proves nothing.
+    Unreachable,
+    /// The peer accepts connections, but cannot be joined for this reason.
+    Rejecting(String),
+    /// The peer responds, and belongs to no cluster yet.
+    Empty,
+    /// The peer responds as a member of this cluster.
+    Member(ClusterId),
+}
 
 /// What a member that has just started knows.
 #[derive(Clone, Debug, Default)]
 pub struct Start {
     /// Why it does not serve reads yet, or does not count towards a quorum yet.
     pub obstacle: Option<String>,
-    /// Why it cannot talk to a peer that is running.
-    pub rejection: Option<String>,
-    /// The number of the other voters.
-    pub peers: usize,
-    /// How many of them accept connections.
-    pub running_peers: usize,
-    /// Whether it belongs to no cluster yet, so that the operator has a further step to take.
-    pub is_new: bool,
+    /// The cluster whose data it has.
+    pub cluster: Option<ClusterId>,
+    /// The other voters, with their addresses.
+    pub peers: Vec<(String, PeerState)>,
+    /// Whether it is a Raft voter that no peer has called yet. A leader can serve in this state.
+    pub is_uncalled: bool,
     /// Whether the cluster is bringing it up to date.
     pub is_catching_up: bool,
 }
 
-/// What the service manager is told.
+/// What the member reports to the service manager.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The operator may go on.
@@ -28,19 +46,50 @@ pub enum Verdict {
     Blocked(String),
 }
 
+const UNCALLED: &str = "its running peers cannot call it; check its peer URL, the firewall, its \
+                        certificate and the names that it allows";
+
 impl Start {
-    /// A member that does not serve is ready only if that depends on the operator's next steps, as
-    /// when a cold cluster is started one host after another.
-    pub fn verdict(self) -> Verdict {
-        let Some(obstacle) = self.obstacle else { return Verdict::Ready };
-        let quorum = self.peers.div_ceil(2) + 1;
-        let could_serve = self.running_peers >= quorum.min(self.peers) && !self.is_new;
-        match self.rejection {
-            _ if self.is_catching_up && could_serve => Verdict::CatchingUp(obstacle),
-            Some(rejection) => Verdict::Blocked(rejection),
-            None if could_serve => Verdict::Blocked(obstacle),
-            None => Verdict::Ready,
+    /// Decides whether the member is ready.
+    pub fn verdict(&self) -> Verdict {
+        let count = |is: fn(&PeerState) -> bool| self.peers.iter().filter(|it| is(&it.1)).count();
+        let members = count(|peer| matches!(peer, PeerState::Member(_)));
+        let Some(obstacle) = self.obstacle.clone() else {
+            let is_cut_off = self.is_uncalled && !self.peers.is_empty();
+            return if is_cut_off { Verdict::Blocked(UNCALLED.into()) } else { Verdict::Ready };
+        };
+        let is_cut_off = self.is_uncalled && members > 0;
+        let conflict = self.conflict().or(is_cut_off.then(|| UNCALLED.into()));
+        // A cluster that has a majority without this member does not wait for a stopped peer.
+        let has_majority = 2 * members > self.peers.len() + 1;
+        let is_cold = count(|peer| *peer == PeerState::Stopped) > 0 && !has_majority;
+        match conflict {
+            None if is_cold => Verdict::Ready,
+            _ if self.is_catching_up && !is_cut_off => Verdict::CatchingUp(obstacle),
+            Some(conflict) => Verdict::Blocked(format!("{conflict} ({obstacle})")),
+            None => Verdict::Blocked(self.with_unreachable(obstacle)),
         }
+    }
+
+    /// Why the member cannot join a running peer.
+    fn conflict(&self) -> Option<String> {
+        self.peers.iter().find_map(|(address, peer)| match peer {
+            PeerState::Rejecting(why) => {
+                Some(format!("the peer at {address} is running, but cannot be joined: {why}"))
+            }
+            PeerState::Member(cluster) if Some(*cluster) != self.cluster => Some(format!(
+                "it lacks the data of cluster {cluster}, which runs at {address}; check its data \
+                 directory, and start any stopped member"
+            )),
+            _ => None,
+        })
+    }
+
+    fn with_unreachable(&self, mut obstacle: String) -> String {
+        for (address, _) in self.peers.iter().filter(|it| it.1 == PeerState::Unreachable) {
+            obstacle += &format!("; it cannot connect to {address}");
+        }
+        obstacle
     }
 }
 
@@ -48,34 +97,58 @@ impl Start {
 mod tests {
     use super::*;
 
-    fn waiting(running_peers: usize, peers: usize) -> Start {
-        Start { obstacle: Some("no leader".into()), running_peers, peers, ..Start::default() }
-    }
-
-    #[test]
-    fn a_member_waits_only_for_peers_that_are_enough_without_the_absent_ones() {
-        for (running, peers, is_ready) in [
-            (0, 0, false),
-            (0, 1, true),
-            (1, 1, false),
-            (0, 2, true),
-            (1, 2, true),
-            (2, 2, false),
-            (2, 4, true),
-            (3, 4, false),
-        ] {
-            let verdict = waiting(running, peers).verdict();
-            assert_eq!(verdict == Verdict::Ready, is_ready, "{running} of {peers}");
+    /// Each letter is the initial of a peer's state. `O` is a member of another cluster.
+    fn waiting(peers: &str) -> Start {
+        let state = |letter| match letter {
+            'S' => PeerState::Stopped,
+            'U' => PeerState::Unreachable,
+            'R' => PeerState::Rejecting("bad certificate".into()),
+            'E' => PeerState::Empty,
+            'M' => PeerState::Member(ClusterId::new(1).unwrap()),
+            _ => PeerState::Member(ClusterId::new(2).unwrap()),
+        };
+        Start {
+            obstacle: Some("no leader".into()),
+            cluster: ClusterId::new(1),
+            peers: peers.chars().map(|letter| (letter.to_string(), state(letter))).collect(),
+            ..Start::default()
         }
-        assert_eq!(Start { is_new: true, ..waiting(2, 2) }.verdict(), Verdict::Ready);
-        let catching_up = Start { is_catching_up: true, ..waiting(2, 2) };
-        assert_eq!(catching_up.verdict(), Verdict::CatchingUp("no leader".into()));
+    }
+
+    fn is_ready(start: Start) -> bool {
+        start.verdict() == Verdict::Ready
     }
 
     #[test]
-    fn a_rejection_blocks_only_a_member_that_does_not_serve() {
-        let rejected = Start { rejection: Some("no TLS".into()), is_new: true, ..waiting(1, 2) };
-        assert_eq!(rejected.clone().verdict(), Verdict::Blocked("no TLS".into()));
-        assert_eq!(Start { obstacle: None, ..rejected }.verdict(), Verdict::Ready);
+    fn only_a_refused_connection_shows_a_cold_start() {
+        for peers in ["S", "SS", "SU", "MS", "ES", "MMS", "MMSS", "EEES"] {
+            assert!(is_ready(waiting(peers)), "{peers}");
+        }
+        for peers in ["", "U", "UU", "MU", "MM", "EE", "MMMS", "RS", "OS"] {
+            assert!(!is_ready(waiting(peers)), "{peers}");
+        }
+    }
+
+    #[test]
+    fn a_member_without_data_or_callers_is_ready_only_while_no_member_runs() {
+        for (peers, expected) in [("SS", true), ("ES", true), ("MS", false)] {
+            assert_eq!(is_ready(Start { cluster: None, ..waiting(peers) }), expected, "{peers}");
+            assert_eq!(is_ready(Start { is_uncalled: true, ..waiting(peers) }), expected);
+        }
+    }
+
+    #[test]
+    fn no_broken_peer_holds_back_a_member_that_serves_and_can_be_called() {
+        for peers in ["", "MR", "MO", "MU", "UU"] {
+            let serving = Start { obstacle: None, ..waiting(peers) };
+            assert!(is_ready(serving.clone()), "{peers}");
+            assert_eq!(is_ready(Start { is_uncalled: true, ..serving }), peers.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_member_that_is_being_repaired_gets_more_time() {
+        let start = Start { cluster: None, is_catching_up: true, ..waiting("MM") };
+        assert_eq!(start.verdict(), Verdict::CatchingUp("no leader".into()));
     }
 }

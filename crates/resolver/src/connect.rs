@@ -60,6 +60,10 @@ async fn race(Candidates { preferred, doubtful }: Candidates) -> io::Result<TcpS
         };
         match ended {
             Some(Ok(socket)) => return Ok(socket),
+            // A refusal says more about the server than another address's missing route.
+            Some(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                failure = Some(error)
+            }
             Some(Err(error)) => drop(failure.get_or_insert(error)),
             None => {}
         }

@@ -10,11 +10,13 @@ use etcd_bootstrap::agreement::{Candidate, Charter, Heard, PeerStatus, Step, can
 use etcd_bootstrap::directory::Identity;
 use etcd_bootstrap::kinship::InitialCluster;
 use etcd_bootstrap::lookout::{ClusterCall, Lookout, MAX_URLS};
+use futures::future::join_all;
 use gryadka::config::HttpUrl;
 use gryadka::identity::signs::Observation;
 use gryadka::identity::start::Flags;
 use gryadka::node::{self, EtcdFront};
 use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning, discover};
+use health::Start;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -82,8 +84,8 @@ impl Bootstrapping<'_> {
             Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
         let (inquirer, mut saved) = (Rc::<Inquirer>::default(), self.member_urls.clone());
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
-        let (began, mut is_announcing) = (Instant::now(), false);
-        let urls = Rc::<RefCell<Vec<Option<HttpUrl>>>>::default();
+        let (began, (waits, latest_wait)) = (Instant::now(), watch::channel(None));
+        actix::spawn(announce_wait(latest_wait));
         // When the candidate or the number of other candidates changed last.
         let (mut since, mut count) = (began, 0);
         shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
@@ -131,12 +133,11 @@ impl Bootstrapping<'_> {
                     return Err(refusal(me, &why));
                 }
                 Some(Step::Wait(why)) if began.elapsed() >= self.patience() => {
-                    warning.say(&format_args!("no cluster yet: {why}"));
-                    // Operators start one member after another, and `systemctl start` waits.
-                    urls.replace(Vec::from_iter(asked.iter().cloned().map(Some)));
-                    if !std::mem::replace(&mut is_announcing, true) {
-                        actix::spawn(announce_wait(urls.clone()));
-                    }
+                    let why = format!("no cluster yet: {why}");
+                    warning.say(&why);
+                    let own = me.origin.members.get(&me.id).cloned().unwrap_or_default();
+                    let peers = asked.iter().filter(|url| !own.contains(url)).cloned().collect();
+                    waits.send_replace(Some(Wait { me: me.clone(), why, peers }));
                     sleep(STEP_PAUSE).await;
                     continue;
                 }
@@ -204,15 +205,25 @@ impl Bootstrapping<'_> {
     }
 }
 
-/// Tells systemd that a member without a cluster is ready, unless a running peer rejects it.
-async fn announce_wait(urls: Rc<RefCell<Vec<Option<HttpUrl>>>>) {
+/// A member that waits for its cluster.
+#[derive(Clone)]
+struct Wait {
+    me: Candidate,
+    why: String,
+    peers: Vec<HttpUrl>,
+}
+
+/// Reports the latest wait to systemd, until it turns out to be a cold start.
+async fn announce_wait(mut waits: watch::Receiver<Option<Wait>>) {
     let (inquirer, mut reports) = (Inquirer::default(), node::SystemdReports::default());
-    while node::systemd_listens() {
-        let urls = urls.borrow().clone();
-        let mut start = node::survey_peers(&inquirer, &urls).await;
-        (start.obstacle, start.is_new) = (Some("it has no cluster yet".into()), true);
-        if reports.announce_start(start) {
-            return;
+    while node::systemd_listens() && waits.changed().await.is_ok() {
+        let Some(Wait { me, why, peers }) = waits.borrow().clone() else { continue };
+        let probe = async |url: &HttpUrl| {
+            (url.to_string(), node::probe_peer(&inquirer, url, Some(&me)).await)
+        };
+        let peers = join_all(peers.iter().map(probe)).await;
+        if reports.announce_start(Start { obstacle: Some(why), peers, ..Start::default() }) {
+            return reports.show("not serving: it has no cluster yet");
         }
         sleep(SILENCE_PAUSE).await;
     }

@@ -8,5 +8,6 @@ mod link;
 mod membership;
 mod names;
 mod node;
+mod readiness;
 mod snapshot_catch_up;
 mod upgrade;

@@ -1,11 +1,12 @@
 //! What clients and operators may ask about the leader and the other members.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use identity::ReplicaId;
 use tokio::time::Instant;
 
+use crate::message::Identity;
 use crate::replica::Replica;
 
 /// A leader is not given up for a shorter silence, however short the election timeout is.
@@ -21,15 +22,26 @@ impl Replica {
     /// are voters, the configured members stand for them.
     #[doc(hidden)]
     pub fn other_voters(&self) -> Vec<(String, Duration)> {
+        let others = self.other_voter_urls().into_iter();
+        others.map(|(id, url)| (url, self.quorum.reachability.distance(id))).collect()
+    }
+
+    /// Asks the other voters which cluster they belong to. Returns each URL with its response.
+    #[doc(hidden)]
+    pub async fn identify_voters(&self) -> Vec<(String, Option<Identity>)> {
+        let urls = self.other_voter_urls();
+        let responses = self.identify(&urls).await.into_iter();
+        responses.map(|(id, identity)| (urls[&id].clone(), identity)).collect()
+    }
+
+    fn other_voter_urls(&self) -> BTreeMap<ReplicaId, String> {
         let mut ids = self.consensus.with_membership(|it| Vec::from_iter(it.voter_ids()));
         if ids.is_empty() {
             ids.extend(self.settings.members.keys());
         }
-        let others = ids.into_iter().filter(|id| *id != self.settings.id).filter_map(|id| {
-            let url = self.consensus.url_of(id).or(self.settings.members.get(&id).cloned())?;
-            Some((url, self.quorum.reachability.distance(id)))
-        });
-        others.collect()
+        let url = |id| self.consensus.url_of(id).or(self.settings.members.get(&id).cloned());
+        ids.retain(|id| *id != self.settings.id);
+        ids.into_iter().filter_map(|id| Some((id, url(id)?))).collect()
     }
 
     /// Whether this replica leads or has recently heard from a leader. With pre-vote,
@@ -39,12 +51,6 @@ impl Replica {
             leader == self.settings.id
                 || self.leader_contact.silence() < self.election_timeout().max(MIN_SILENCE)
         })
-    }
-
-    /// The voters that respond to this replica, and say that they cannot call it.
-    #[doc(hidden)]
-    pub fn cut_off_voters(&self) -> BTreeSet<ReplicaId> {
-        self.quorum.reachability.cut_off(Instant::now())
     }
 
     /// The members known to be out of disk space or memory, including this one.

@@ -64,6 +64,8 @@ pub struct Context {
     pub keeps_safety_copy: AtomicBool,
     /// Whether another replica has called this one since the start.
     pub is_called: AtomicBool,
+    /// Replaces the advice to restore, once a peer has responded with an earlier cluster's data.
+    pub survivor_advice: OnceLock<String>,
     /// On a learner that has been current once, the moment before which it has every write.
     pub complete_until: Mutex<Option<SystemTime>>,
 }
@@ -103,6 +105,7 @@ impl Context {
             scrub: Mutex::default(),
             keeps_safety_copy: AtomicBool::default(),
             is_called: AtomicBool::default(),
+            survivor_advice: OnceLock::new(),
             complete_until: Mutex::default(),
         })
     }

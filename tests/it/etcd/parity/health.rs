@@ -1,17 +1,12 @@
-//! What probes, etcdctl, `gryadkactl status`, the log and systemd hear about a member.
-
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+//! What probes, etcdctl, `gryadkactl status` and the log say about a member.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 
 use super::Site;
-use crate::support::{Process, TIMEOUT, get, program, repeat_until, wait_until};
+use crate::support::{get, program, repeat_until, wait_until};
 
 const ETCDCTL: &str = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints HOST:11379";
-const THREE: &str =
-    "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380";
 
 impl Site {
     fn probe(&self, path: &str) -> u16 {
@@ -78,58 +73,4 @@ fn a_safety_copy_shows_until_it_is_deleted() {
     wait_until("it shows", || shows(1));
     std::fs::remove_dir(&copy).unwrap();
     wait_until("it is gone", || shows(0));
-}
-
-/// A member, and the socket on which it reports to systemd.
-struct Unit {
-    _process: Process,
-    systemd: UnixDatagram,
-}
-
-impl Unit {
-    fn start(site: &Site, member: u8, more: &str) -> Unit {
-        let name = format!("gryadka-{}-{member}", site.host);
-        let address = SocketAddr::from_abstract_name(&name).unwrap();
-        let systemd = UnixDatagram::bind_addr(&address).unwrap();
-        systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let mut command =
-            site.command(&program("gryadka-etcd"), member, &format!("{THREE} {more}"));
-        command.env("NOTIFY_SOCKET", format!("@{name}"));
-        Unit { _process: site.launch(member, command), systemd }
-    }
-
-    /// Returns the messages before the first that contains this text.
-    fn until(&self, text: &str) -> String {
-        let (mut earlier, mut buffer) = (String::new(), [0; 4096]);
-        loop {
-            let length = self.systemd.recv(&mut buffer).unwrap_or_else(|_| panic!("{earlier}"));
-            let message = String::from_utf8_lossy(&buffer[..length]);
-            if message.contains(text) {
-                return earlier;
-            }
-            earlier += &message;
-        }
-    }
-}
-
-#[test]
-fn systemd_waits_for_a_member_that_its_running_peers_cannot_call_but_not_for_a_cold_cluster() {
-    let site = Site::new();
-    let start = |member| {
-        let unit = Unit::start(&site, member, "--self-repair");
-        unit.until("READY=1");
-        unit
-    };
-    drop([1, 2, 3].map(start));
-    let [first, second, third] = [1, 2, 3].map(start);
-    first.until("STATUS=serving");
-
-    drop(third);
-    let moved = Unit::start(&site, 3, "--self-repair --listen-peer-urls=http://HOST:14380");
-    let earlier = moved.until("STATUS=not ready: its running peers cannot call it");
-    assert!(!earlier.contains("READY"), "{earlier}");
-    drop(moved);
-    let third = start(3);
-    site.call(3, "kv/put", &json!({ "key": "aw==" }));
-    drop([second, third]);
 }

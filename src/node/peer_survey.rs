@@ -1,0 +1,99 @@
+//! Finds out which of a member's peers are running, and which cluster each belongs to.
+
+use std::io::ErrorKind::ConnectionRefused;
+
+use etcd_bootstrap::agreement::{Candidate, PeerStatus};
+use futures::future::join_all;
+use health::{PeerState, Start};
+use resolver::ConnectError;
+use tokio::time::timeout;
+
+use super::voters::location;
+use crate::caspaxos::AcceptorId;
+use crate::config::HttpUrl;
+use crate::identity::ClusterId;
+use crate::operations::{AcceptorAdmin, Location};
+use crate::raft::Replica;
+use crate::rpc::{FOUNDING_PATH, Inquirer};
+use crate::serving::health::quorum_timeout;
+
+const NO_RESPONSE: &str = "it does not respond to this member";
+
+/// Asks the other voters of a Raft cluster.
+pub async fn survey_replicas(inquirer: &Inquirer, replica: &Replica) -> Vec<(String, PeerState)> {
+    let peers = replica.identify_voters().await.into_iter().map(async |(url, response)| {
+        let state = match (response, url.parse()) {
+            (Some(identity), _) => responding(identity.cluster),
+            (None, Ok(url)) => probe_peer(inquirer, &url, None).await,
+            (None, Err(_)) => PeerState::Unreachable,
+        };
+        (url, state)
+    });
+    join_all(peers).await
+}
+
+/// Asks the acceptors of a CASPaxos cluster. The result has the peers and this node's cluster.
+pub async fn survey_acceptors(
+    inquirer: &Inquirer,
+    admin: &AcceptorAdmin,
+    own: Option<&AcceptorId>,
+) -> Start {
+    let configuration = admin.configuration();
+    let statuses = join_all(configuration.acceptors().map(async |id| {
+        let status = timeout(quorum_timeout(), admin.status(id.clone(), None)).await;
+        (id, status.ok().flatten())
+    }));
+    let statuses = statuses.await;
+    // A node whose acceptor is not a member has no data that could differ from the others'.
+    let is_member = configuration.acceptors().any(|id| Some(id) == own);
+    let mut holders = statuses.iter().filter(|(id, _)| !is_member || Some(*id) == own);
+    let cluster = holders.find_map(|(_, status)| status.as_ref()?.cluster);
+    let peers = statuses.iter().filter(|(id, _)| Some(*id) != own).map(async |(id, status)| {
+        let location = location(admin, &configuration, id);
+        let state = match (status, &location) {
+            (Some(status), _) => responding(status.cluster),
+            (None, Some(Location::Peer(url))) => probe_peer(inquirer, url, None).await,
+            (None, Some(Location::Redis { address, .. })) => {
+                probe_port(&address.host, address.port, NO_RESPONSE.into()).await
+            }
+            (None, None) => PeerState::Unreachable,
+        };
+        (location.map_or(id.to_string(), |it| it.to_string()), state)
+    });
+    Start { cluster, peers: join_all(peers).await, ..Start::default() }
+}
+
+/// Asks a peer listener without a call of the protocol. Only `gryadka-etcd` responds to this, even
+/// before it has a cluster. For other peers, it finds out why calls fail. `me` is this member,
+/// if it has no cluster itself.
+pub async fn probe_peer(inquirer: &Inquirer, url: &HttpUrl, me: Option<&Candidate>) -> PeerState {
+    let why = match timeout(quorum_timeout(), inquirer.get(url, FOUNDING_PATH, "")).await {
+        Ok(Ok((status, body))) => match serde_json::from_slice(&body) {
+            Ok(PeerStatus::Running { cluster, .. }) => return responding(cluster),
+            Ok(PeerStatus::Candidate(other))
+                if let Some(why) = me.and_then(|me| me.difference(&other)) =>
+            {
+                why.into()
+            }
+            Ok(_) => return PeerState::Empty,
+            Err(_) if status.as_u16() == 404 => NO_RESPONSE.into(),
+            Err(_) => status.to_string(),
+        },
+        Ok(Err(why)) => why,
+        Err(_) => NO_RESPONSE.into(),
+    };
+    probe_port(url.host(), url.port(), why).await
+}
+
+/// The state of a peer after a call has failed for the reason `why`.
+async fn probe_port(host: &str, port: u16, why: String) -> PeerState {
+    match timeout(quorum_timeout(), resolver::connect(host, port, quorum_timeout())).await {
+        Ok(Ok(_)) => PeerState::Rejecting(why),
+        Ok(Err(ConnectError::Io(error))) if error.kind() == ConnectionRefused => PeerState::Stopped,
+        _ => PeerState::Unreachable,
+    }
+}
+
+fn responding(cluster: Option<ClusterId>) -> PeerState {
+    cluster.map_or(PeerState::Empty, PeerState::Member)
+}
