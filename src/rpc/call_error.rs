@@ -24,7 +24,13 @@ impl From<String> for CallError {
 impl From<ConnectError> for CallError {
     fn from(error: ConnectError) -> Self {
         let tls = if let ConnectError::Io(error) = &error { tls_cause(error) } else { None };
-        CallError { text: ErrorKind::from(SendRequestError::Connect(error)).to_string(), tls }
+        // A client's error would advise variables that only the tools read.
+        let why = match error {
+            ConnectError::SslIsNotSupported => "https needs this node's peer certificate".into(),
+            ConnectError::Io(error) => error.to_string(),
+            error => return ErrorKind::from(SendRequestError::Connect(error)).to_string().into(),
+        };
+        CallError { text: ErrorKind::Connect(why).to_string(), tls }
     }
 }
 

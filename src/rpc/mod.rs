@@ -22,7 +22,7 @@
 
 mod acceptor;
 mod batch;
-mod call_error;
+pub(crate) mod call_error;
 mod client;
 mod discovery;
 mod http1;

@@ -1,9 +1,11 @@
 //! What can go wrong with a request, and what that says about its effect.
 
-use std::io;
 use std::time::Duration;
 
 use awc::error::{ConnectError, SendRequestError};
+use rustls::CertificateError::{BadSignature, UnknownIssuer};
+use rustls::Error::{InvalidCertificate, InvalidMessage};
+use rustls::InvalidMessage::InvalidContentType;
 
 use super::security::AUTHORITIES_VARIABLE;
 
@@ -86,9 +88,15 @@ fn described(error: &ConnectError) -> String {
             "https needs the CA certificate that signed the node certificates: set \
              {variable}"
         ),
-        ConnectError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
-            format!("{error}; set {variable} to the node's CA certificate")
-        }
+        ConnectError::Io(error) => match error.get_ref().and_then(|it| it.downcast_ref()) {
+            Some(InvalidCertificate(UnknownIssuer | BadSignature)) => {
+                format!("{error}; set {variable} to the node's CA certificate")
+            }
+            Some(InvalidMessage(InvalidContentType)) => {
+                format!("{error}; this port does not use TLS, so write http://")
+            }
+            _ => error.to_string(),
+        },
         ConnectError::Resolver(error) => error.to_string(),
         error => error.to_string(),
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix_web::dev::RequestHead;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
 use actix_web::{HttpResponse, body, web};
+use awc::error::SendRequestError;
 use charts::uplot;
 use futures::future::join_all;
 use requests::context::context;
@@ -18,6 +19,7 @@ use crate::http::ClientState;
 use crate::http::api::members;
 use crate::http::monitoring::figures;
 use crate::http::resources::{JSON, otherwise};
+use crate::rpc::call_error::CallError;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -168,7 +170,10 @@ pub(super) async fn fetch(request: awc::ClientRequest) -> Result<String, String>
     let answer = request.send();
     let answer =
         tokio::time::timeout(fetch_timeout(), answer).await.map_err(|_| "no answer in time")?;
-    let mut answer = answer.map_err(|error| ErrorKind::from(error).to_string())?;
+    let mut answer = answer.map_err(|error| match error {
+        SendRequestError::Connect(error) => CallError::from(error).text,
+        error => ErrorKind::from(error).to_string(),
+    })?;
     let body = tokio::time::timeout(fetch_timeout(), answer.body().limit(MAX_BYTES)).await;
     let body = body.map_err(|_| "no answer in time")?.map_err(|error| error.to_string())?;
     match answer.status().is_success() {

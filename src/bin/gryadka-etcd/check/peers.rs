@@ -87,9 +87,6 @@ async fn ask_members(
         for one in urls {
             match inquirer.call(one, "/version", "").await {
                 Err(why) if !(is_generated && why.tls.as_deref() == Some(no_common_key)) => {
-                    // The rest is advice for gryadkactl.
-                    let why = why.text.split("; ").take_while(|it| !it.contains("GRYADKA_"));
-                    let why = Vec::from_iter(why).join("; ");
                     failures.push(format!("member {id:x} at {one} does not respond: {why}"));
                 }
                 Ok(_) | Err(_) => url = url.or(Some(one)),
