@@ -90,7 +90,7 @@ impl Repair {
                 Err(Error::Unusable) => return Err(store.err().expect("it has failed")),
                 Err(error @ Error::KeepsFailing) => {
                     log::error!("the store cannot be repaired: {error}");
-                    let stays_down = env::var_os(STAY_DOWN).is_some_and(|it| it == "1");
+                    let stays_down = crate::process::is_on(STAY_DOWN);
                     crate::output::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
                 }
             };

@@ -66,7 +66,7 @@ impl Source {
                 members.current[id].peer_urls
             ));
         }
-        if *v2_keys > 0 && !skips_v2_keys() {
+        if *v2_keys > 0 && !gryadka::process::is_on(SKIP_V2) {
             found.push(format!(
                 "etcd's v2 store holds up to {v2_keys} keys and users, which are not converted. \
                  If you need the keys, run etcd with --enable-v2 and save them with `gryadkactl \
@@ -88,7 +88,7 @@ impl Source {
             format!("the alarm {alarm} of member {id:x} is not carried over")
         }));
         if let count @ 1.. = self.history.v2_keys
-            && skips_v2_keys()
+            && gryadka::process::is_on(SKIP_V2)
         {
             found.push(format!("{SKIP_V2} is set: up to {count} v2 keys and users are left out"));
         }
@@ -215,10 +215,6 @@ pub fn open_store(store: &Path, id: ReplicaId) -> Result<Disk, String> {
     let owner = ReplicaIdentity { cluster: CLUSTER.into(), id };
     claim(&disk, store, owner.into()).map_err(|error| error.to_string())?;
     Ok(disk)
-}
-
-fn skips_v2_keys() -> bool {
-    std::env::var(SKIP_V2).is_ok_and(|value| value == "true")
 }
 
 /// The peer URLs that this server can use, sorted as text.

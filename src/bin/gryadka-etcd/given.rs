@@ -13,6 +13,10 @@ use crate::values::Kind;
 #[derive(Default)]
 pub struct Given {
     values: BTreeMap<&'static str, String>,
+    /// How the operator wrote the name of each value.
+    sources: BTreeMap<&'static str, String>,
+    /// The settings that have no flag, by their names with `GRYADKA_`.
+    pub variables: BTreeMap<String, String>,
     /// Lines for the log.
     pub notes: Vec<Note>,
     /// What does not stop the start, but makes `--check` fail.
@@ -36,6 +40,18 @@ impl Given {
         let kind = if setting.is_obsolete() { Kind::Text } else { setting.kind };
         let value = kind.normalize(text).map_err(|why| format!("{source}: {why}"))?;
         self.values.insert(setting.name, value);
+        self.sources.insert(setting.name, source.to_owned());
+        Ok(())
+    }
+
+    /// Sets a value, unless an earlier source has. Warns if the two differ.
+    pub fn fill(&mut self, setting: &Setting, source: &str, text: &str) -> Result<(), String> {
+        if !self.has(setting.name) {
+            return self.set(setting, source, text);
+        }
+        if setting.kind.normalize(text).as_ref() != Ok(&self.values[setting.name]) {
+            self.warn(format!("{} overrides {source}", self.sources[setting.name]));
+        }
         Ok(())
     }
 
@@ -83,10 +99,12 @@ impl Given {
         Some(self.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
     }
 
-    /// `None` for an empty value.
+    /// The value of a setting that has no default.
     pub fn parsed<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<T>, String> {
         let text = Some(self.text(name)).filter(|text| !text.is_empty());
-        text.map(str::parse::<T>).transpose().map_err(|why| invalid(name, why))
+        text.map(str::parse::<T>)
+            .transpose()
+            .map_err(|why| format!("{}: {why}", self.sources[name]))
     }
 
     pub fn is_on(&self, name: &str) -> bool {

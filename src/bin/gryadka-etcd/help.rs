@@ -28,7 +28,8 @@ usual flags.
 Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
 --config-file, where TLS settings belong in client-transport-security and
 peer-transport-security. Any flag may have the prefix experimental-. Lists are
-separated by commas. See docs/reference/gryadka-etcd.md.
+separated by commas. If etcd lacks a flag, its variable may also begin with
+GRYADKA_. See docs/reference/gryadka-etcd.md.
 ";
 
 const END: &str = "
@@ -53,7 +54,7 @@ pub fn version(reported: ReportedVersion) -> String {
 pub fn help() -> String {
     let [mut honoured, mut needless, mut rejected] = [const { String::new() }; 3];
     for setting in SETTINGS {
-        let (section, text) = match setting.treatment {
+        let (section, mut text) = match setting.treatment {
             Treatment::Honoured { default: "", help } => (&mut honoured, help.to_owned()),
             Treatment::Honoured { default, help } => {
                 (&mut honoured, format!("{help} (default: {default})"))
@@ -62,6 +63,7 @@ pub fn help() -> String {
             Treatment::Rejected { why, .. } => (&mut rejected, why.to_owned()),
             Treatment::Discovery => (&mut rejected, NO_DISCOVERY.to_owned()),
         };
+        text.extend(setting.is_added.then_some("; etcd lacks this flag"));
         let value = match setting.kind {
             Kind::Bool => "",
             Kind::Count | Kind::Signed => " N",

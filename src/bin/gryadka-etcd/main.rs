@@ -68,6 +68,7 @@ fn main() {
     client::keep_peer_schemes();
     HttpUrl::allow_unix();
     let (action, given) = read_arguments().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
+    process::replace_variables(given.variables.clone());
     let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let said = match action {
         Action::Serve => return run(plan()),

@@ -105,7 +105,7 @@ impl Plan {
         }
         let mut node = NodeOptions::default();
         node.auto_compaction = auto_compaction(given, &mut notes)?;
-        node.self_repair = gryadka::process::self_repair(given.is_on("self-repair"), false);
+        node.self_repair = given.is_on("self-repair");
         node.await_restore = given.is_on("await-restore");
         let too_high = |_| invalid("leader-priority", format!("expected at most {}", u32::MAX));
         node.priority = Some(given.number("leader-priority").try_into().map_err(too_high)?);

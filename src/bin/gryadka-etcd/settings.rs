@@ -9,6 +9,8 @@ pub struct Setting {
     pub name: &'static str,
     pub kind: Kind,
     pub treatment: Treatment,
+    /// Whether etcd lacks it.
+    pub is_added: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -48,19 +50,23 @@ impl Setting {
 type Str = &'static str;
 
 const fn honoured(name: Str, kind: Kind, default: Str, help: Str) -> Setting {
-    Setting { name, kind, treatment: Treatment::Honoured { default, help } }
+    Setting { name, kind, treatment: Treatment::Honoured { default, help }, is_added: false }
+}
+
+const fn added(name: Str, kind: Kind, default: Str, help: Str) -> Setting {
+    Setting { is_added: true, ..honoured(name, kind, default, help) }
 }
 
 const fn needless(name: Str, kind: Kind, why: Str) -> Setting {
-    Setting { name, kind, treatment: Treatment::Needless(why) }
+    Setting { name, kind, treatment: Treatment::Needless(why), is_added: false }
 }
 
 const fn rejected(name: Str, kind: Kind, off: Str, why: Str) -> Setting {
-    Setting { name, kind, treatment: Treatment::Rejected { off, why } }
+    Setting { name, kind, treatment: Treatment::Rejected { off, why }, is_added: false }
 }
 
 const fn discovery(name: Str) -> Setting {
-    Setting { name, kind: Text, treatment: Treatment::Discovery }
+    Setting { name, kind: Text, treatment: Treatment::Discovery, is_added: false }
 }
 
 pub const NO_DISCOVERY: Str = "discovery is not supported; list the members in --initial-cluster";
@@ -91,10 +97,19 @@ pub const NEEDLESS_GATES: [(Str, Str); 9] = [
     ("TxnModeWriteWithSharedBuffer", NO_BOLT),
 ];
 
+/// The settings that etcd lacks and that are only variables. `process::variable` returns them.
+pub const WITHOUT_FLAG: [(Str, Kind); 5] = [
+    ("DASHBOARD_WRITES", Bool),
+    ("REQUEST_TIMEOUT", Text),
+    ("RESTORE_NEEDS_ALL", Bool),
+    ("SKIP_V2_KEYS", Bool),
+    ("STAY_DOWN", Bool),
+];
+
 #[rustfmt::skip]
 pub const SETTINGS: &[Setting] = &[
     // The member
-    honoured("config-file", Text, "", "YAML file that replaces all other flags and variables"),
+    honoured("config-file", Text, "", "YAML file that replaces etcd's other flags and variables"),
     honoured("name", Text, "default", "Name of this member"),
     honoured("data-dir", Text, "", "Data directory (default: NAME.etcd)"),
     honoured("wal-dir", Text, "", "Where etcd keeps its WAL; this server does not"),
@@ -103,22 +118,22 @@ pub const SETTINGS: &[Setting] = &[
     honoured("snapshot-count", Count, "100000", "Raft log entries between snapshots"),
     honoured("snapshot-catchup-entries", Count, "5000", "Entries kept for slow followers"),
     honoured("force-new-cluster", Bool, "false", "Make this the only member of a new cluster"),
-    honoured("leader-priority", Count, "1", "The healthy member with the highest priority leads; one with 0 only if no other can; etcd lacks this flag"),
+    added("leader-priority", Count, "1", "The healthy member with the highest priority leads; one with 0 only if no other can"),
     // Addresses
     honoured("listen-client-urls", Text, "http://localhost:2379", "Where to serve clients"),
     honoured("listen-client-http-urls", Text, "", "Serve HTTP/1 here, and only gRPC at --listen-client-urls"),
     honoured("listen-peer-urls", Text, "http://localhost:2380", "Where to serve other members"),
     honoured("listen-metrics-urls", Text, "", "Where to serve only /metrics and the probes"),
-    honoured("self-repair", Bool, "false", "Replace a store that is corrupt, missing or stale with the others' data; by default GRYADKA_SELF_REPAIR; etcd lacks this flag"),
-    honoured("audit-log", Text, "", "Write a JSON line for each change and failed login to this file, or to standard output for -; by default GRYADKA_AUDIT_LOG; etcd lacks this flag"),
-    honoured("await-restore", Bool, "false", "In a new cluster, reject clients until `gryadkactl restore` has finished; etcd lacks this flag"),
-    honoured("root-password-file", Text, "", "While authentication is off, reject clients, and turn it on for a user root with the password in this file; etcd lacks this flag"),
+    added("self-repair", Bool, "false", "Replace a store that is corrupt, missing or stale with the others' data"),
+    added("audit-log", Text, "", "Write a JSON line for each change and failed login to this file, or to standard output for -"),
+    added("await-restore", Bool, "false", "In a new cluster, reject clients until `gryadkactl restore` has finished"),
+    added("root-password-file", Text, "", "While authentication is off, reject clients, and turn it on for a user root with the password in this file"),
     honoured("corrupt-check-time", Time, "0", "Interval at which stored bytes are verified and the members compare their states; 0 verifies daily"),
     honoured("compact-hash-check-enabled", Bool, "false", "Have the members compare their states after compactions"),
     honoured("compact-hash-check-time", Time, "0", "Shortest interval of those comparisons; 0 means 1m"),
     honoured("feature-gates", Text, "", "List of GATE=true and GATE=false; CompactHashCheck is the same as --compact-hash-check-enabled, AllAlpha includes it, and the others have no effect"),
-    honoured("threads", Text, "", "Threads that serve clients, 1 to 64; by default GRYADKA_THREADS, else one less than the cores, at most 8; etcd lacks this flag"),
-    honoured("listen-dashboard-urls", Text, "", "Where to serve the dashboard, under the TLS and login rules of clients; etcd lacks this flag"),
+    added("threads", Text, "", "Threads that serve clients, 1 to 64; by default one less than the cores, at most 8"),
+    added("listen-dashboard-urls", Text, "", "Where to serve the dashboard, under the TLS and login rules of clients"),
     honoured("advertise-client-urls", Text, "http://localhost:2379", "Client URLs in the member list"),
     honoured("host-whitelist", Text, "*", "Values of Host that HTTP/1 clients may send without TLS"),
     // The first start
@@ -127,7 +142,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("initial-cluster-state", Text, "new", "new, or existing after `etcdctl member add`"),
     honoured("initial-cluster-token", Text, "etcd-cluster", "Must be the same on all initial members"),
     // The API
-    honoured("reported-version", Text, "", "Release of etcd that clients are told, 3.4 to 3.7; by default GRYADKA_REPORTED_VERSION, else 3.7; etcd lacks this flag"),
+    added("reported-version", Text, "", "Release of etcd that clients are told, 3.4 to 3.7; by default 3.7"),
     honoured("enable-v2", Bool, "false", "Also serve the v2 API"),
     honoured("enable-grpc-gateway", Bool, "true", "Serve the JSON gateway"),
     honoured("auto-compaction-mode", Text, "periodic", "periodic, revision, or fit (keep what fits)"),

@@ -1,17 +1,34 @@
 //! Reads flags, variables and the configuration file, with etcd's precedence: the file replaces
-//! the other two, and a setting may not be both a flag and a variable. `threads` is not
-//! etcd's, so its flag and then `GRYADKA_THREADS` also override the file.
+//! the other two, and a setting may not be both a flag and an `ETCD_` variable.
+//!
+//! A setting that etcd lacks comes from the first source that has it: its flag, the file, its
+//! `ETCD_` variable, or its `GRYADKA_` variable. Whatever is ignored causes a warning, which omits
+//! the value, because that may be a password.
 
 use std::collections::BTreeSet;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::Path;
 
-use gryadka::config::{ReportedVersion, Threads};
+use gryadka::config::ReportedVersion;
 
 use crate::given::{Given, invalid};
-use crate::settings::Setting;
+use crate::settings::{Setting, WITHOUT_FLAG};
 use crate::values::{Kind, boolean};
 use crate::yaml;
+
+/// The `GRYADKA_` variables of the tools, which often share a shell with a member.
+const OF_TOOLS: [&str; 10] = [
+    "BIN",
+    "CACERT",
+    "CERT",
+    "CLUSTER",
+    "ENDPOINTS",
+    "KEY",
+    "NO_SUMMARY",
+    "PLAINTEXT_TOKEN",
+    "TIMEOUT",
+    "TOKEN",
+];
 
 /// What the command line asks for.
 pub enum Request {
@@ -33,102 +50,64 @@ pub fn read(
     read_file: impl FnOnce(&Path) -> Result<String, String>,
 ) -> Result<Request, String> {
     let (mut given, mut spelled) = (Given::default(), BTreeSet::new());
-    let environment = Vec::from_iter(environment);
+    let variables = Variable::all(environment);
     match read_flags(arguments, &mut given, &mut spelled)? {
         Some(Question::Help) => return Ok(Request::Help),
-        Some(Question::Version) => return version(&given, &environment).map(Request::Version),
+        Some(Question::Version) => return version(given, &variables).map(Request::Version),
         None => {}
     }
-    let threads = environment.iter().find(|it| it.0 == Threads::VARIABLE).map(|it| it.1.clone());
-    let variables = Variable::all(environment);
-    let named = variables.iter().find(|it| it.flag == "config-file");
+    let named = variables.iter().find(|it| it.is_etcds() && it.flag() == "config-file");
     if let Some(path) = given.path("config-file").or_else(|| Some(named?.value.clone().into())) {
         let file = read_file(&path).and_then(|text| yaml::read(&text));
-        let mut file = file.map_err(|why| format!("{}: {why}", path.display()))?;
-        set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut file)?;
-        let switches = ["self-repair", "await-restore"].into_iter().filter(|it| given.is_on(it));
-        let valued = ["leader-priority", "audit-log", "root-password-file", "reported-version"]
-            .into_iter()
-            .filter(|it| given.has(it));
-        let overrides = switches.map(|name| (name, "true"));
-        for (name, value) in overrides.chain(valued.map(|name| (name, given.text(name)))) {
-            let setting = Setting::find(name).expect("it is in the table");
-            file.set(setting, &format!("--{name}"), value)?;
-        }
-        // The file must not open a member that was meant to be protected.
-        if let Some(it) = variables.iter().find(|it| it.flag == "root-password-file") {
-            file.set(
-                Setting::find(&it.flag).expect("it is in the table"),
-                &it.name,
-                &it.value.to_string_lossy(),
-            )?;
-        }
-        let kept = [
-            "config-file",
-            "threads",
-            "self-repair",
-            "await-restore",
-            "leader-priority",
-            "audit-log",
-            "root-password-file",
-            "reported-version",
-        ];
-        let is_replaced = |flag: &&String| !kept.contains(&flag.as_str());
-        let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
-        let known = |it: &&Variable| {
-            !["config-file", "root-password-file"].contains(&&*it.flag)
-                && Setting::find(&it.flag).is_some()
-        };
-        let variables = variables.iter().filter(known).map(|it| it.name.clone());
-        let ignored: Vec<_> = flags.chain(variables).collect();
-        if !ignored.is_empty() {
-            file.warn(format!("the configuration file replaces {}", ignored.join(", ")));
-        }
-        return Ok(Request::Serve(file));
+        let file = file.map_err(|why| format!("{}: {why}", path.display()))?;
+        return complete_file(file, &given, &variables).map(Request::Serve);
     }
-    for Variable { name, flag, value } in variables {
-        let Some(setting) = Setting::find(&flag) else {
-            // Its value may be a password.
-            given.warn(format!("ignoring the unknown variable {name:?}"));
-            continue;
-        };
-        if spelled.contains(&flag) {
+    for variable in variables {
+        let (name, flag) = (variable.name(), variable.flag());
+        if variable.is_etcds() && spelled.contains(&flag) {
             return Err(format!("{name} conflicts with --{flag}; remove one of them"));
         }
-        // A flag under an older or newer name takes precedence.
-        if !spelled.iter().flat_map(|it| Setting::find(it)).any(|it| it.name == setting.name) {
-            given.set(setting, &name, value.to_str().ok_or(format!("{name} is not UTF-8"))?)?;
-        }
+        variable.apply(&mut given)?;
     }
-    set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut given)?;
     if given.has("listen-client-urls") && !given.has("advertise-client-urls") {
         return Err(invalid("advertise-client-urls", "is required with --listen-client-urls"));
     }
     Ok(Request::Serve(given))
 }
 
-/// What `--version` reports. As in etcd, it does not read the configuration file.
-fn version(flags: &Given, environment: &[(OsString, OsString)]) -> Result<ReportedVersion, String> {
-    if let Some(version) = flags.parsed("reported-version")? {
-        return Ok(version);
+/// Adds the flags and variables that etcd lacks to a configuration file, which replaces the others.
+fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Result<Given, String> {
+    let is_replaced = |setting: &Setting| !setting.is_added && setting.name != "config-file";
+    let mut replaced = Vec::new();
+    for (setting, value) in flags.iter().filter(|(_, value)| !value.is_empty()) {
+        let flag = format!("--{}", setting.name);
+        if is_replaced(setting) {
+            replaced.push(flag);
+            continue;
+        }
+        if file.has(setting.name) && file.text(setting.name) != value {
+            file.warn(format!("{flag} overrides the configuration file"));
+        }
+        file.set(setting, &flag, value)?;
     }
-    for variable in ["ETCD_REPORTED_VERSION", ReportedVersion::VARIABLE] {
-        let found = environment.iter().find(|(name, value)| name == variable && !value.is_empty());
-        if let Some((_, value)) = found {
-            return value.to_string_lossy().parse().map_err(|why| format!("{variable}: {why}"));
+    for variable in variables {
+        match variable.is_etcds() && Setting::find(&variable.flag()).is_some_and(is_replaced) {
+            true => replaced.push(variable.name()),
+            false => variable.apply(&mut file)?,
         }
     }
-    Ok(ReportedVersion::default())
+    if !replaced.is_empty() {
+        file.warn(format!("the configuration file replaces {}", replaced.join(", ")));
+    }
+    Ok(file)
 }
 
-/// Sets `threads` to the flag's value or, if that is empty, to the variable's.
-fn set_threads(flag: String, variable: Option<&OsStr>, given: &mut Given) -> Result<(), String> {
-    let value = match flag.is_empty() {
-        true => Threads::from_variable(variable)?.map(|threads| threads.get().to_string()),
-        false => Some(flag),
-    };
-    let setting = Setting::find("threads").expect("it is in the table");
-    value.map_or(Ok(()), |value| given.set(setting, "--threads", &value))
+/// What `--version` reports. As in etcd, it does not read the configuration file.
+fn version(mut given: Given, variables: &[Variable]) -> Result<ReportedVersion, String> {
+    for variable in variables.iter().filter(|it| it.flag() == "reported-version") {
+        variable.apply(&mut given)?;
+    }
+    Ok(given.parsed("reported-version")?.unwrap_or_default())
 }
 
 /// As Go's `flag` package: one or two dashes, and a boolean takes a value only after `=`.
@@ -176,23 +155,61 @@ fn read_flags(
     Ok(request)
 }
 
-/// An `ETCD_*` variable that is not empty.
+/// An `ETCD_*` or `GRYADKA_*` variable that is not empty.
 struct Variable {
-    name: String,
-    flag: String,
+    prefix: &'static str,
+    suffix: String,
     value: OsString,
 }
 
 impl Variable {
+    /// In the order of precedence, in which a setting's current name precedes its older one.
     fn all(environment: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Variable> {
         let variable = |(name, value): (OsString, OsString)| {
-            let name = name.into_string().ok()?;
-            let flag = name.strip_prefix("ETCD_")?.to_ascii_lowercase().replace('_', "-");
-            (!value.is_empty()).then_some(Variable { name, flag, value })
+            let name = name.to_string_lossy();
+            let prefix = ["ETCD_", "GRYADKA_"].into_iter().find(|it| name.starts_with(it))?;
+            let suffix = name[prefix.len()..].to_owned();
+            (!value.is_empty()).then_some(Variable { prefix, suffix, value })
         };
         let mut all: Vec<_> = environment.into_iter().filter_map(variable).collect();
-        // Of two names for one setting, the current one is applied last.
-        all.sort_by_key(|it| (!it.flag.starts_with("experimental-"), it.name.clone()));
+        let is_older = |flag: &str| Setting::find(flag).is_some_and(|it| it.name != flag);
+        all.sort_by_key(|it| (it.prefix, is_older(&it.flag()), it.name()));
         all
+    }
+
+    fn name(&self) -> String {
+        [self.prefix, &self.suffix].concat()
+    }
+
+    fn flag(&self) -> String {
+        self.suffix.to_ascii_lowercase().replace('_', "-")
+    }
+
+    fn is_etcds(&self) -> bool {
+        self.prefix == "ETCD_"
+    }
+
+    /// An unknown name never stops the start, because Kubernetes derives variables from the names
+    /// of services.
+    fn apply(&self, given: &mut Given) -> Result<(), String> {
+        let (name, suffix) = (self.name(), self.suffix.as_str());
+        let text = self.value.to_str().ok_or(format!("{name} is not UTF-8"));
+        if let Some((_, kind)) = WITHOUT_FLAG.iter().find(|(known, _)| *known == suffix) {
+            let value = kind.normalize(text?).map_err(|why| format!("{name}: {why}"))?;
+            let first = given.variables.entry(format!("GRYADKA_{suffix}")).or_insert(value.clone());
+            if *first != value {
+                given.warn(format!("ETCD_{suffix} overrides {name}"));
+            }
+            return Ok(());
+        }
+        match Setting::find(&self.flag()) {
+            Some(setting) if self.is_etcds() || setting.is_added => {
+                given.fill(setting, &name, text?)?
+            }
+            Some(_) => given.warn(format!("ignoring {name}; etcd's setting is ETCD_{suffix}")),
+            None if !self.is_etcds() && OF_TOOLS.contains(&suffix) => {}
+            None => given.warn(format!("ignoring the unknown variable {name:?}")),
+        }
+        Ok(())
     }
 }

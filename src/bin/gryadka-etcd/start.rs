@@ -1,9 +1,9 @@
 //! Executes the [plans](etcd_bootstrap::directory) that make a data directory ready for a replica.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use std::{env, fs};
 
 use disk::replace_json;
 use etcd_bootstrap::agreement::{Candidate, Charter};
@@ -130,8 +130,7 @@ fn bootstrap(
             can_be_called: true,
             ..Flags::default()
         },
-        awaits_restore: plan.node.await_restore
-            && env::var_os(RESTORE_NEEDS_ALL).is_none_or(|it| it != "1"),
+        awaits_restore: plan.node.await_restore && !gryadka::process::is_on(RESTORE_NEEDS_ALL),
         member_urls,
         save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
     };

@@ -13,6 +13,7 @@ use crate::given::Given;
 use crate::plan::Plan;
 use crate::settings::{SETTINGS, Treatment};
 use crate::sources::{self, Request};
+use crate::values::Kind;
 
 const HTTPS: &str = "--listen-client-urls https://[::]:1 --advertise-client-urls https://h:1";
 const PEER_HTTPS: &str =
@@ -70,7 +71,7 @@ fn every_honoured_setting_is_read_and_every_needless_one_is_logged_once() {
             Treatment::Honoured { default, .. } => {
                 assert!(all.read.borrow().contains(setting.name), "{}", setting.name);
                 let read = match setting.kind {
-                    crate::values::Kind::Time => {
+                    Kind::Time => {
                         all.duration(setting.name).unwrap_or_default().as_nanos().to_string()
                     }
                     _ => default.to_owned(),
@@ -106,35 +107,73 @@ fn a_gate_turns_on_the_check_after_compactions() {
 }
 
 #[test]
-fn the_reported_version_comes_from_the_flag_then_the_file() {
-    for (line, expected) in [
-        ("ETCD_REPORTED_VERSION=v3.4.31", "3.4.31"),
-        ("--config-file f", "3.5.30"),
-        ("--config-file f --reported-version 3.7", etcd_proto::SERVER_VERSION),
+fn a_setting_that_etcd_lacks_comes_from_the_first_source_that_has_it() {
+    for setting in SETTINGS.iter().filter(|it| it.is_added) {
+        let (name, suffix) = (setting.name, setting.name.to_uppercase().replace('-', "_"));
+        let (a, b) = if setting.kind == Kind::Bool { ("true", "false") } else { ("2", "3") };
+        let (etcds, ours) = (format!("ETCD_{suffix}"), format!("GRYADKA_{suffix}"));
+        for (first, second) in [(a, b), (b, a)] {
+            for (line, in_file, loser) in [
+                (format!("{etcds}={first} {ours}="), None, None),
+                (format!("{etcds}= {ours}={first}"), None, None),
+                (format!("{etcds}={first} {ours}={first}"), None, None),
+                (format!("{ours}={second} {etcds}={first}"), None, Some(&*ours)),
+                (format!("{ours}={second} --{name}={first}"), None, Some(&ours)),
+                (format!("--config-file=f --{name}={first}"), None, None),
+                (format!("--config-file=f {etcds}={first}"), None, None),
+                (format!("--config-file=f {ours}={first}"), None, None),
+                (format!("--config-file=f {etcds}={second}"), Some(first), Some(&etcds)),
+                (format!("--config-file=f {ours}={second}"), Some(first), Some(&ours)),
+                (
+                    format!("--config-file=f --{name}={first}"),
+                    Some(second),
+                    Some("the configuration file"),
+                ),
+            ] {
+                let file = in_file.map_or("name: a".into(), |value| format!("{name}: {value}"));
+                let given = given(&line, &file).unwrap();
+                assert_eq!(given.text(name), first, "{line}");
+                let losers = given.notes.iter().flat_map(|it| it.1.split(" overrides ").last());
+                assert_eq!(Vec::from_iter(losers), loser.as_slice(), "{line}");
+            }
+        }
+    }
+    let version = plan("ETCD_REPORTED_VERSION=v3.4.31").api.reported_version;
+    assert_eq!(version.unwrap().to_string(), "3.4.31");
+    assert_eq!(plan("GRYADKA_THREADS=x --threads 2").node.threads.unwrap().get(), 2);
+    assert!(error("--threads 0", "").starts_with("--threads: 0 is not valid"));
+    assert!(error("GRYADKA_THREADS=x", "").starts_with("GRYADKA_THREADS: x is not valid"));
+}
+
+#[test]
+fn an_empty_value_does_not_open_a_protected_member() {
+    for (line, file) in [
+        ("GRYADKA_ROOT_PASSWORD_FILE=p --root-password-file=", ""),
+        ("ETCD_ROOT_PASSWORD_FILE=p --config-file=f", "root-password-file: ''"),
+        ("--root-password-file= --config-file=f", "root-password-file: p"),
     ] {
-        let plan = Plan::new(&given(line, "reported-version: 3.5").unwrap()).unwrap();
-        assert_eq!(plan.api.reported_version.unwrap().to_string(), expected);
-        assert!(plan.notes.is_empty(), "{line}");
+        assert_eq!(given(line, file).unwrap().text("root-password-file"), "p", "{line}");
     }
 }
 
 #[test]
-fn threads_come_from_the_flag_then_the_variable_then_the_file() {
-    for (line, expected) in [
-        ("", None),
-        ("GRYADKA_THREADS=3", Some(3)),
-        ("GRYADKA_THREADS=x --threads 2", Some(2)),
-        ("GRYADKA_THREADS=3 ETCD_THREADS=5", Some(5)),
-        ("--config-file f", Some(4)),
-        ("GRYADKA_THREADS=3 --config-file f", Some(3)),
-        ("GRYADKA_THREADS=3 --config-file f --threads 2", Some(2)),
+fn a_variable_without_effect_causes_a_warning_unless_it_is_for_the_tools() {
+    for (variables, expected) in [
+        ("GRYADKA_TOKEN=secret GRYADKA_ENDPOINTS=h:1 GRYADKA_TYPO=", ""),
+        ("GRYADKA_ROOT_PASSWORD=secret", "ignoring the unknown variable \"GRYADKA_ROOT_PASSWORD\""),
+        ("GRYADKA_PORT=tcp://h:1", "ignoring the unknown variable \"GRYADKA_PORT\""),
+        ("ETCD_TOKEN=secret", "ignoring the unknown variable \"ETCD_TOKEN\""),
+        ("GRYADKA_NAME=a", "ignoring GRYADKA_NAME; etcd's setting is ETCD_NAME"),
+        ("GRYADKA_STAY_DOWN=1 ETCD_STAY_DOWN=true", ""),
+        ("GRYADKA_STAY_DOWN=1 ETCD_STAY_DOWN=0", "ETCD_STAY_DOWN overrides GRYADKA_STAY_DOWN"),
     ] {
-        let plan = Plan::new(&given(line, "threads: 4").unwrap()).unwrap();
-        assert_eq!(plan.node.threads.map(|it| it.get()), expected, "{line}");
-        assert!(plan.notes.is_empty(), "{line}");
+        for flags in ["", "--config-file=f"] {
+            let given = given(&format!("{variables} {flags}"), "name: default").unwrap();
+            let plan = Plan::new(&given).unwrap();
+            assert_eq!(notes(&plan).concat(), expected);
+            assert_eq!(plan.member.name, "default");
+        }
     }
-    assert!(error("--threads 0", "").starts_with("--threads: 0 is not valid"));
-    assert!(error("GRYADKA_THREADS=x", "").starts_with("GRYADKA_THREADS: x is not valid"));
 }
 
 #[test]

@@ -92,8 +92,24 @@ fn a_member_that_repairs_itself_does_not_claim_that_there_are_no_users() {
         kill -KILL "${pids[@]:2}"; wait "${pids[@]:2}" || true
         rm -r m3.etcd
         member 3 2>repair.log &
-        until grep 'clients are rejected' repair.log >line; do sleep 1; done
+        grep -m1 'clients are rejected' <(tail -Fn +1 repair.log) >line
         grep 'until this member has caught up' line
+    "#,
+    );
+}
+
+#[test]
+fn variables_with_either_prefix_complete_a_configuration_file() {
+    run_on_own_host(
+        r#"set -x
+        echo secret >password; echo 'bcrypt-cost: 4' >settings
+        GRYADKA_ROOT_PASSWORD_FILE=password GRYADKA_LISTEN_DASHBOARD_URLS=http://127.0.0.1:8200 \
+          ETCD_DASHBOARD_WRITES=true GRYADKA_PORT=tcp://127.0.0.1:1 \
+          gryadka-etcd --config-file settings 2>server.log &
+        gryadkactl status --wait 100s
+        gryadkactl v3 put k v 2>&1 | grep 'a login is needed'
+        curl -fsS -u root:secret 127.0.0.1:8200/viewer | grep '"v3Writes":true'
+        grep -m1 'unknown variable.*GRYADKA_PORT' <(tail -Fn +1 server.log)
     "#,
     );
 }
