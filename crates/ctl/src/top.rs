@@ -9,7 +9,7 @@ use super::ControlError;
 use super::dump::{aligned, row};
 use super::handle::{ClusterHandle, Node};
 use super::metrics::Metrics;
-use super::output::say_anew;
+use super::output::{is_output_closed, say_anew};
 use config::Cluster;
 
 /// How long a node may take to tell what it knows of all.
@@ -73,7 +73,7 @@ async fn show(
 ) -> Result<(), ControlError> {
     let (mut before, mut since) = (sample().await?, Instant::now());
     let mut left = count.unwrap_or(u64::MAX);
-    while left > 0 {
+    while left > 0 && !is_output_closed() {
         tokio::time::sleep(every).await;
         let (now, at) = (sample().await?, Instant::now());
         let mut table = vec![row([
