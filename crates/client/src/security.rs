@@ -188,6 +188,8 @@ impl Security {
     /// A token that logs in with exactly this password, to etcd's users and to a users file.
     #[doc(hidden)]
     pub fn login_token(name: &str, password: &str) -> String {
+        // The first colon ends the name (RFC 7617).
+        let name = name.replace(':', "%3A");
         format!("Basic {}", STANDARD.encode(format!("{name}:{password}")))
     }
 

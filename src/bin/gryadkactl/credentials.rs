@@ -172,7 +172,11 @@ impl Credentials {
         let Some(user) = self.user.clone().or_else(|| etcdctls("ETCDCTL_USER")) else {
             return if has_option { Err(Error::NoName) } else { Ok(None) };
         };
-        let mut parts = user.trim_start_matches('\u{feff}').splitn(2, ':');
+        // As in etcdctl, a name may contain colons if its password is given beside it.
+        let beside =
+            if self.user.is_some() { self.password.clone() } else { etcdctls("ETCDCTL_PASSWORD") };
+        let count = if beside.is_some() { 1 } else { 2 };
+        let mut parts = user.trim_start_matches('\u{feff}').splitn(count, ':');
         let name = parts.next().unwrap_or_default();
         let password = self.password.clone().or_else(|| parts.next().map(str::to_owned));
         let password = match password.or_else(|| etcdctls("ETCDCTL_PASSWORD")) {

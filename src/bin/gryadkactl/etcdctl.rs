@@ -60,6 +60,9 @@ pub fn redirection(words: &[OsString]) -> Option<String> {
         "user" if words.len() == 3 && words[2] == "list" => {
             return Some("error: give a users file, or use `etcdctl user list`.".into());
         }
+        "get" if words.iter().take_while(|word| *word != "--").any(|word| word == "--prefix") => {
+            return Some("error: `get` reads one key. Use `gryadkactl v3 ls PREFIX`.".into());
+        }
         "member" | "members" => {
             "`gryadkactl status` shows the members. To change them, use `etcdctl member` on Raft, \
              and `gryadkactl acceptors` on CASPaxos"

@@ -191,13 +191,13 @@ impl Nodes {
         let https = urls.iter().filter(|url| url.starts_with("https:")).count();
         let wants_tls = credentials.has_tls_option() || has_our_ca || follows && has_their_ca;
         let tls = if wants_tls || https > 0 { certificates.load()? } else { None };
-        let bare_scheme = match borrowed {
-            _ if wants_tls => BareScheme::Https,
+        let bare_scheme = if wants_tls {
+            BareScheme::Https
+        } else if borrowed.is_some() || certificates.skips_verification {
             // The files may be meant for another cluster, and need not even exist.
-            Some(_) => {
-                certificates.load().ok().flatten().map_or(BareScheme::Http, BareScheme::Either)
-            }
-            None => BareScheme::Http,
+            certificates.load().ok().flatten().map_or(BareScheme::Http, BareScheme::Either)
+        } else {
+            BareScheme::Http
         };
 
         let is_all_https =

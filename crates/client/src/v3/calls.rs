@@ -87,7 +87,7 @@ impl Client {
         let basic = crate::security::basic_login(header);
         let (name, password) =
             basic.as_deref().or(header.strip_prefix("Bearer "))?.split_once(':')?;
-        Some((name.into(), password.into()))
+        Some((name.replace("%3A", ":"), password.into()))
     }
 
     /// Limits each unary call and the opening of each stream (default: 30 s).

@@ -96,6 +96,9 @@ impl Login {
         let secret = without_scheme(credentials).ok_or(Error::InvalidAuthToken)?;
         let principal = match secret.split_once(':') {
             Some((name, password)) => {
+                // A name with a colon can only be written with an escape.
+                let unescaped = name.replace("%3A", ":");
+                let name = if auth.account(name).is_ok() { name } else { &unescaped };
                 let account =
                     auth.account(name).ok().inspect(|_| clients::note_login_attempt(name));
                 let account = account.filter(|it| it.epoch != self.failed_epoch.load(Relaxed));

@@ -35,6 +35,10 @@ const CLUSTERS: &str = r#"
 fn we_connect_wherever_etcdctl_does() {
     const FORMS: &str = r#"
         set -f
+        for name in system system:a; do
+          etcdctl --endpoints :12379 $login user add $name --new-user-password "p:$name"
+          etcdctl --endpoints :12379 $login user grant-role $name root
+        done
         unset ETCDCTL_DIAL_TIMEOUT ETCDCTL_COMMAND_TIMEOUT
         count=0
         while IFS='|' read -r port environment options; do
@@ -61,6 +65,9 @@ fn we_connect_wherever_etcdctl_does() {
 12379|ETCDCTL_ENDPOINTS=:12379 ETCDCTL_USER=root:tulip|
 12379|ETCDCTL_USER=root ETCDCTL_PASSWORD=tulip|--endpoints localhost:12379
 12379|ETCDCTL_ENDPOINTS=localhost:12379 ETCDCTL_PASSWORD=tulip|--user root
+12379||--endpoints :12379 --user system:p:system
+12379||--endpoints :12379 --user system:a --password p:system:a
+12379|ETCDCTL_USER=system:a ETCDCTL_PASSWORD=p:system:a|--endpoints :12379
 22379||--endpoints https://127.0.0.1:22379 $files
 22379||--endpoints 127.0.0.1:22379 $files
 22379|$variables|--endpoints 127.0.0.1:22379
@@ -77,7 +84,12 @@ fn we_connect_wherever_etcdctl_does() {
 32379||--endpoints https://127.0.0.1:32379 --cacert other.pem --insecure-skip-tls-verify $login
 32379|ETCDCTL_CACERT=other.pem ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true|--endpoints https://127.0.0.1:32379 $login
 END
-        ((count == 31))"#;
+        ((count == 34))
+
+        # The releases of etcdctl disagree on whether this option implies TLS, so both work.
+        [[ $(gryadkactl v3 get k --insecure-skip-tls-verify) == 2379 ]]
+        [[ $(gryadkactl v3 get k --insecure-skip-tls-verify --endpoints :32379 $login) == 32379 ]]
+        ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true gryadkactl backup saved --endpoints :32379 $login"#;
     run(&[MEMBER, CLUSTERS, FORMS].concat());
 }
 
@@ -129,4 +141,26 @@ fn four_reasons_for_a_rejection_have_four_messages() {
           says 2380 'a peer'
         done"#;
     run(&[MEMBER, CASES].concat());
+}
+
+#[test]
+fn only_a_tool_that_lacks_the_ca_is_advised_to_set_it() {
+    const CASES: &str = r#"
+        status() { gryadkactl status --dial-timeout 100s --endpoints https://127.0.0.1:$1 --cacert $2; }
+        fails 'set GRYADKA_CACERT' status 32379 other.pem
+        fails 'does not use TLS' status 2379 ca.pem
+        if grep GRYADKA_CACERT out; then exit 1; fi
+
+        peer() {
+          member $1 http --{listen,initial-advertise}-peer-urls=https://127.0.0.1:${1}2380 \
+            --initial-cluster=m4=https://127.0.0.1:42380,m5=https://127.0.0.1:52380 \
+            --peer-cert-file=n.pem --peer-key-file=n.key "${@:2}"
+        }
+        peer 4 --peer-trusted-ca-file=ca.pem --peer-cert-allowed-cn=wrong
+        peer 5 --peer-trusted-ca-file=other.pem
+        for log in m4.log m5.log; do
+          grep -m1 'cannot connect: invalid peer certificate' <(tail -Fn +1 $log)
+          if grep GRYADKA_CACERT $log; then exit 1; fi
+        done"#;
+    run(&[MEMBER, CLUSTERS, CASES].concat());
 }

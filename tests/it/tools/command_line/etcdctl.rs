@@ -24,6 +24,8 @@ fn the_default_endpoint_serves_all_but_destructive_commands() {
         done
         [[ $(gryadkactl -w json --password -x --user ann v3 get k) == {* ]]
         [[ $(gryadkactl --write-out=json v3 get k) == {* ]]
+        fails 'v3 ls PREFIX' gryadkactl v3 get k --prefix
+        gryadkactl v3 put -- --prefix v; gryadkactl v3 get -- --prefix
         ETCDCTL_DISCOVERY_SRV=other.invalid fails 'not supported' gryadkactl v3 put k lost
         export ETCDCTL_ENDPOINTS=127.0.0.1:2379
         fails 'may name the source' gryadkactl import-etcd 127.0.0.1:1
