@@ -48,9 +48,9 @@ impl Access {
         let users = self.users.borrow();
         let caller = request.conn_data::<Caller>();
         let Some((name, user)) = user(request, &users)?.or_else(|| named(caller, &users)) else {
-            // The nodes show each other's figures.
-            let is_of_figures = route.is_some_and(|route| route.path == "/metrics");
-            return match is_of_figures && caller.is_some_and(Caller::is_any_node) {
+            // Each node's dashboard shows the metrics and the clients of the others.
+            let is_shown = ["/metrics", ctl::CLIENTS_PATH].contains(&path);
+            return match is_shown && caller.is_some_and(Caller::is_any_node) {
                 true => Ok(()),
                 false => Err(ApiError::Unauthorized("Authentication is required.")),
             };

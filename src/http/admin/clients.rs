@@ -3,14 +3,15 @@
 use std::net::IpAddr;
 
 use actix_web::http::header::AUTHORIZATION;
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, web};
 use futures::future::join_all;
-use requests::clients;
 use requests::context::context;
+use requests::{V3, clients};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::page::{fetch, node_client};
+use crate::client::Security;
 use crate::http::api::members;
 use crate::http::{ApiError, ClientState};
 use crate::serving::body;
@@ -39,10 +40,18 @@ pub async fn of_node(state: web::Data<ClientState>) -> Result<HttpResponse, ApiE
 }
 
 /// `GET /clients`: the sum over all nodes, which are asked with the caller's credentials.
+///
+/// A certificate cannot be passed on, so a token of its user stands for it. Nodes with a users file
+/// have no such tokens, and accept this node's certificate instead.
 pub async fn of_cluster(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     urls.entry(state.node.clone()).or_default();
     let (client, authorization) = (node_client(urls.len()), request.headers().get(AUTHORIZATION));
+    let login = request.extensions().get::<V3>().cloned();
+    let token = match login.filter(|_| authorization.is_none()) {
+        Some(login) => Some(login.delegated_token().await.map_err(|error| error.to_string())),
+        None => None,
+    };
     let reports = urls.into_iter().map(async |(node, url)| {
         if node == state.node {
             return (node, describe_off_the_loop(state.clone()).await);
@@ -50,6 +59,13 @@ pub async fn of_cluster(request: HttpRequest, state: web::Data<ClientState>) -> 
         let mut asked = client.get(format!("{url}{}", ctl::CLIENTS_PATH));
         if let Some(authorization) = authorization {
             asked = asked.insert_header((AUTHORIZATION, authorization.clone()));
+        }
+        match &token {
+            Some(Ok(token)) if Security::may_send_token_to(&url) => {
+                asked = asked.bearer_auth(token)
+            }
+            Some(Err(why)) => return (node, Err(why.clone())),
+            Some(Ok(_)) | None => {}
         }
         let text = fetch(asked).await;
         (node, text.and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string())))

@@ -150,6 +150,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     assert_eq!(operate(directory, "certs cluster.json", &[trust]).lines().count(), 3);
     assert_eq!(operate(directory, "certs cluster.json", &[]), "", "all are there");
     operate(directory, "certs cluster.json --client batch", &[]);
+    operate(directory, "certs cluster.json --client ann", &[]);
     let ann = operate(directory, "user ann users.json --role admin", &[]);
     let eve = operate(directory, "user eve users.json --role read", &[]);
     operate(directory, "user batch users.json --role write --keys jobs", &[]);
@@ -165,6 +166,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
         curl(directory, &format!("{TRUST} {who}"), &format!("{}{path}", cluster.url(index)))
     };
     let (ann_asks, eve_asks) = (format!("--oauth2-bearer {ann}"), format!("--user eve:{eve}"));
+    let node_asks = "--cert certs/p1.pem --key certs/p1.key";
     let batch_asks = "--cert certs/batch.pem --key certs/batch.key";
     wait_until("a value is written", || {
         ask(&format!("{ann_asks} --upload-file cluster.json"), 0, "/k").0 == "204"
@@ -179,6 +181,10 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
         (&ann_asks, put, "/v2/keys/%00configuration", "400"),
         (batch_asks, put, "/v2/keys/jobs/1", "201"),
         (batch_asks, "", "/k", "403"),
+        (batch_asks, "", "/v2/admin/clients", "403"),
+        ("", "", "/v2/admin/clients", "401"),
+        (node_asks, &format!("--oauth2-bearer {eve}"), "/v2/admin/clients", "403"),
+        (node_asks, "--json {}", "/v2/admin/clients/disconnect", "401"),
         ("", "", "/version", "200"),
     ] {
         // It exists after the first time, and its former value is 200.
@@ -186,6 +192,12 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
         let is_expected = status == expected || expected == "201" && status == "200";
         assert!(is_expected, "{who} {more} {path}: {status} {body}");
     }
+
+    wait_until("an admin's certificate gets the clients of all nodes", || {
+        let who = format!("{TRUST} --cert certs/ann.pem --key certs/ann.key");
+        let url = format!("{}/clients", cluster.admin_url(0));
+        curl(directory, &who, &url).1.contains(r#""failures":[]"#)
+    });
 
     // Some of etcd's clients take an answer without an error code for success.
     let (status, body) = ask("", 1, "/v2/keys/k");

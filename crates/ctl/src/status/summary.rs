@@ -1,5 +1,6 @@
 //! What the statuses of all nodes say about the cluster as a whole.
 
+use health::Cause;
 use node_status::Redundancy;
 use serde_json::json;
 
@@ -170,16 +171,26 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
     let line =
         |(member, name, problem): (String, _, _)| about(&member, name, &format!(": {problem}"));
     let mut lines = Vec::from_iter(problems(statuses).into_iter().map(line));
-    let verdict = match view.fault_tolerance? {
-        ..0 if view.lacks_quorum() => "no quorum".to_owned(),
+    let spare = view.fault_tolerance?;
+    // A view can count a quorum of members that respond but do not serve, as when disks stall.
+    let counted = members.iter().filter(|(_, member)| spare >= 0 && member.problem.is_none());
+    let idle = counted.filter(|(id, _)| reports_no_quorum(statuses, id)).count();
+    let verdict = match spare - idle as i64 {
+        ..0 if view.lacks_quorum() || idle > 0 => "no quorum".to_owned(),
         ..0 => "too many are full, so new data is rejected".to_owned(),
         0 => "the next failure stops the cluster".to_owned(),
         1 => "tolerates 1 more failure".to_owned(),
         more => format!("tolerates {more} more failures"),
     };
-    let (serving, all) = (members.len() - lines.len(), members.len());
+    let (serving, all) = (members.len() - lines.len() - idle, members.len());
     lines.push(format!("{serving} of {all} {kind}s serving: {verdict}"));
     Some(lines)
+}
+
+/// Whether the member with this ID says itself that it has no quorum.
+fn reports_no_quorum(statuses: &[Report], id: &str) -> bool {
+    let own = statuses.iter().find(|it| it.status.member_name(id) == Some(&it.node));
+    own.and_then(|it| it.status.health()).is_some_and(|health| health.has(Cause::NoQuorum))
 }
 
 /// The most cautious view among the nodes that have a quorum. A partitioned node knows little

@@ -148,13 +148,24 @@ impl V3 {
             return Err(Error::new(Code::Unknown, NO_PASSWORD));
         }
         self.member.passwords.verify(password, &account.user.password).await?;
+        self.issue_token(Principal { name, epoch: account.epoch, is_member: false }).await
+    }
+
+    /// A token with which this member asks the others in the name of an admitted client. They
+    /// check that user's permissions themselves.
+    pub async fn delegated_token(&self) -> Result<String, Error> {
+        let name = self.principal().name.clone();
+        let epoch = self.auth().account(&name)?.epoch;
+        self.issue_token(Principal { name, epoch, is_member: false }).await
+    }
+
+    async fn issue_token(&self, user: Principal) -> Result<String, Error> {
         if self.auth().token_key().is_none() {
             let key = Bytes::copy_from_slice(&self.context().random::<32>());
             self.as_member().execute(AuthChange::OfferTokenKey(key).into()).await?;
             self.catch_up().await?;
         }
-        let (user, auth) =
-            (Principal { name, epoch: account.epoch, is_member: false }, self.auth());
+        let auth = self.auth();
         let clocks = self.context().clocks.of_replicas(self.member_id());
         let leader = self.replica().leader();
         let now = clocks.iter().copied().find(|(id, _)| Some(*id) == leader).unwrap_or(clocks[0]);

@@ -181,7 +181,8 @@ function otherProblems(figures, health, kind) {
 // The most cautious view among the nodes that have a quorum.
 function drawTolerance(nodes) {
   const views = nodes.flatMap(({ figures }) => (figures && one(figures, "gryadka_fault_tolerance")) ?? []);
-  const spare = Math.min(...views.filter(view => view >= 0));
+  const hasQuorum = nodes.some(node => node.health ? !lacksQuorum(node.health) : isRunning(node, nodes));
+  const spare = Math.min(...views.filter(view => hasQuorum && view >= 0));
   const isFull = nodes.some(({ health }) => health && hasFault(health, "disk", "memory", "others_full") && !lacksQuorum(health));
   const outage = isFull ? "memory or disks are full, so new data is rejected" : "no quorum";
   $("tolerance").textContent = views.length === 0 ? "" : spare === Infinity ? outage
@@ -217,8 +218,15 @@ function role(figures) {
   return one(figures, "etcd_server_has_leader") ? "follower" : "no leader known";
 }
 
-// A node that refuses its metrics to the one that serves this page is running.
-const isGuarded = error => /^40[13] /.test(error);
+// A node without metrics runs if it has responded with a rejection or a certificate, or if a peer
+// says that it serves.
+function isRunning({ name, figures, error }, nodes) {
+  const isVouchedFor = ({ figures = {} }) => {
+    const id = all(figures, "gryadka_member_info").find(({ labels }) => labels.name === name)?.labels.member;
+    return all(figures, "gryadka_member_serving").some(({ labels, value }) => value && labels.member === id);
+  };
+  return Boolean(figures) || /^40[13] |peer certificate|fatal alert/.test(error) || nodes.some(isVouchedFor);
+}
 
 function drawNodes(nodes) {
   const table = $("nodes");
@@ -235,9 +243,8 @@ function drawNodes(nodes) {
     const row = make("tr", "", body);
     make("td", name, row).title = url;
     if (!figures) {
-      // The client listeners of gryadka-etcd may want a certificate that members do not have.
-      const mayBeUp = viewer.replacesEtcd && url.startsWith("https:") || isGuarded(error);
-      make("td", mayBeUp ? "? no metrics" : "✕ unreachable", row, mayBeUp ? "words" : "words bad");
+      const isUp = isRunning({ name, error }, nodes);
+      make("td", isUp ? "? no metrics" : "✕ unreachable", row, isUp ? "words" : "words bad");
       make("td", error, row, "words").colSpan = columns.length - 2;
       continue;
     }
@@ -314,10 +321,11 @@ function takeIn(answers) {
   drawTolerance(nodes);
   drawV3(nodes);
   note(time, points);
-  const up = nodes.filter(({ health, error }) =>
-    health ? health.servesReads : isGuarded(error) && !own.lacksQuorum).length;
+  const up = nodes.filter(node => isRunning(node, nodes)).length;
+  const idle = nodes.filter(({ health }) => health && !health.servesReads).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
-  $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests/s`;
+  $("summary").textContent = `${up} of ${nodes.length} nodes up, ${idle ? `${idle} of them not serving, ` : ""}`
+    + `${number(Math.round(rate))} requests/s`;
   const allServe = up === nodes.length && nodes.every(({ health }) => !health || serves(health));
   $("summary").className = !drawAlarms(nodes) && allServe ? "good" : "bad";
   const upset = nodes.filter(({ figures }) => figures

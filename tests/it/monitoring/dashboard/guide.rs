@@ -83,10 +83,28 @@ fn only_certified_users_are_served(home: &Path, url: &str) {
     let script = format!(
         r#"send() {{ curl -sS --cacert ca.pem -H content-type:application/json "$@"; }}
         send --cert app.pem --key app.key -d '{put}' {url}/v3/kv/txn
+        send --cert app.pem --key app.key {url}/clients | grep "the role root"
         if send {url}/; then exit 1; fi"#
     );
     let output = run(home, &script);
     assert!(output.contains("permission denied"), "{output}");
+}
+
+/// Only the other members have the first one as a client, which asks them in the operator's name.
+fn all_members_report_their_clients(page: &Browser, first: &Host) {
+    click(page, "#to-clients");
+    shows(page, "#clients", &format!("operator {}", first.address));
+    wait_until("no member is left out", || !text(page, "#clients").contains("not included"));
+}
+
+fn dead_members_are_shown_as_dead(page: &Browser, [_first, second, third]: [Process; 3]) {
+    click(page, "#to-cluster");
+    shows(page, "#summary", "3 of 3 nodes up");
+    drop(third);
+    shows(page, "#nodes", "m3 ✕ unreachable");
+    shows(page, "#summary", "2 of 3 nodes up");
+    drop(second);
+    shows(page, "#summary", "1 of 3 nodes up, 1 of them not serving");
 }
 
 #[test]
@@ -98,7 +116,7 @@ fn a_browser_with_a_certificate_restores_a_key() {
     with_hosts(name, |hosts| {
         let (operator, desktop) = (directory(), directory());
         let (home, desktop) = (operator.path(), desktop.path());
-        let _members = set_up_cluster(&hosts, home);
+        let members = set_up_cluster(&hosts, home);
         let url = format!("https://{}:8200", hosts[0].address);
         only_certified_users_are_served(home, &url);
 
@@ -128,5 +146,7 @@ fn a_browser_with_a_certificate_restores_a_key() {
             let mut lines = log.lines().filter_map(|line| line.parse::<Value>().ok());
             lines.any(|line| line["user"] == "operator" && line["keys"][0]["key"] == "/app/color")
         });
+        all_members_report_their_clients(&page, &hosts[0]);
+        dead_members_are_shown_as_dead(&page, members);
     });
 }

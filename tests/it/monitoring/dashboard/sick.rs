@@ -1,7 +1,9 @@
 //! What the dashboard and `gryadkactl status` say of a cluster that does not serve.
 
 use super::*;
+use crate::monitoring::health::wait_for_status;
 use crate::support::site::Site;
+use crate::support::{Cluster, Protocol};
 
 const ETCD: &str = "--listen-client-urls=http://HOST:12379 --advertise-client-urls=http://HOST:12379 \
     --listen-peer-urls=http://HOST:12380 --initial-advertise-peer-urls=http://HOST:12380 \
@@ -45,6 +47,24 @@ fn alarms_and_the_quota_are_shown() {
     }
     full_members_still_form_a_quorum(&page);
     health_is_shown_as_text(&page);
+    a_member_that_only_withholds_its_metrics_is_not_dead(&page);
+}
+
+fn a_member_that_only_withholds_its_metrics_is_not_dead(page: &Browser) {
+    for (serving, error, expected) in [
+        (1, "no answer in time", "? no metrics"),
+        (0, "no answer in time", "✕ unreachable"),
+        (0, "401 Unauthorized", "? no metrics"),
+        (0, "cannot connect: invalid peer certificate: UnknownIssuer", "? no metrics"),
+    ] {
+        let status = page.run(&format!(
+            r#"const metrics = ['gryadka_member_info{{member="2",name="z"}} 1',
+                 'gryadka_member_serving{{member="2"}} {serving}'].join('\n');
+               takeIn([{{ node: own.name, url: '', metrics }}, {{ node: 'z', url: '', error: '{error}' }}]);
+               return $('nodes').rows[2].cells[1].textContent"#
+        ));
+        assert_eq!(status, expected, "{serving} {error}");
+    }
 }
 
 fn health_is_shown_as_text(page: &Browser) {
@@ -129,4 +149,17 @@ fn status_finds_an_alarm_without_a_token() {
     let alarm = json!({ "action": "ACTIVATE", "memberID": "1", "alarm": "CORRUPT" });
     node.v3("root:secret", "maintenance/alarm", alarm);
     status_says(&node, "alarm CORRUPT: ", 1);
+}
+
+#[test]
+fn members_that_respond_while_their_disks_stall_do_not_count_as_serving() {
+    let mut cluster = Cluster::start(Protocol::Raft, 3);
+    wait_for_status(&cluster, "3 of 3 replicas serving");
+    let leader = cluster.leader().expect("one leads");
+    let _stalls =
+        [1, 2].map(|step| cluster.inject_into_syncs((leader + step) % 3, "delay_enter=600s"));
+    let key = format!("{}/k", cluster.url(leader));
+    wait_until("writes fail", || request("PUT", &key, None).is_ok_and(|it| it.status >= 500));
+    wait_for_status(&cluster, "0 of 3 replicas serving: no quorum");
+    shows(&Browser::open(&cluster.admin_url(leader)), "#tolerance", "no quorum");
 }
