@@ -151,16 +151,16 @@ fn only_a_tool_that_lacks_the_ca_is_advised_to_set_it() {
         fails 'does not use TLS' status 2379 ca.pem
         if grep GRYADKA_CACERT out; then exit 1; fi
 
-        peer() {
-          member $1 http --{listen,initial-advertise}-peer-urls=https://127.0.0.1:${1}2380 \
-            --initial-cluster=m4=https://127.0.0.1:42380,m5=https://127.0.0.1:52380 \
-            --peer-cert-file=n.pem --peer-key-file=n.key "${@:2}"
-        }
-        peer 4 --peer-trusted-ca-file=ca.pem --peer-cert-allowed-cn=wrong
-        peer 5 --peer-trusted-ca-file=other.pem
-        for log in m4.log m5.log; do
-          grep -m1 'cannot connect: invalid peer certificate' <(tail -Fn +1 $log)
-          if grep GRYADKA_CACERT $log; then exit 1; fi
+        own=https://127.0.0.1:2480
+        for trust in other.pem 'ca.pem --peer-cert-allowed-cn=wrong'; do
+          gryadka-etcd --{listen,advertise}-client-urls=http://127.0.0.1:2479 \
+            --{listen,initial-advertise}-peer-urls=$own --initial-cluster-state=existing \
+            --initial-cluster=default=$own,m3=https://127.0.0.1:32379 \
+            --peer-cert-file=n.pem --peer-key-file=n.key --peer-trusted-ca-file $trust 2>joiner.log &
+          joiner=$!
+          grep -m1 'cannot connect: invalid peer certificate' <(tail -Fn +1 joiner.log)
+          if grep GRYADKA_CACERT joiner.log; then exit 1; fi
+          kill -KILL $joiner; wait $joiner || true; rm joiner.log
         done"#;
     run(&[MEMBER, CLUSTERS, CASES].concat());
 }
