@@ -3,6 +3,7 @@
 mod archive;
 mod batched;
 mod comparison;
+mod deleted_keys;
 mod directories;
 mod download;
 mod etcd_snapshot;
@@ -25,6 +26,7 @@ mod present;
 mod preview;
 mod restoring;
 mod run;
+mod saved_keys;
 mod users;
 mod writes;
 
@@ -38,9 +40,10 @@ pub use self::follow::{ArchiveHealth, Retention, follow};
 pub use self::hold::abort_restore;
 pub(super) use self::hold::abort_restore_in;
 pub use self::input::verify;
-pub(super) use self::kept_source::{KeptDraft, KeptSource};
+pub(super) use self::kept_source::KeptSource;
 pub use self::listed::back_up_listed;
 pub(super) use self::missing::MissingKeys;
 pub(super) use self::past_keys::{PastKeys, read_keys};
 pub use self::restoring::{RestoreOptions, restore, restore_at, restore_with_bump};
+pub(super) use self::saved_keys::Draft;
 pub use self::writes::{Merge, how_to_go_on};

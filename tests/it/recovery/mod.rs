@@ -3,5 +3,6 @@
 mod backup;
 mod bulk;
 mod recover;
+mod replaced_host;
 pub mod self_repair;
 mod undo;

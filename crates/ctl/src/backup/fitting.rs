@@ -12,6 +12,7 @@ use crate::handle::ClusterHandle;
 use crate::room::{Growth, Members, history};
 
 /// How much of a history that stays also fits beside the restored keys.
+#[derive(Clone, Copy, PartialEq)]
 pub enum Extent {
     Whole,
     From(i64),
@@ -71,9 +72,15 @@ impl<'a> Fitting<'a> {
     }
 
     /// For a cluster whose keys were deleted. Fails if `fit` would discard their only copy.
-    pub async fn check_history(&self, revisions: Merges) -> Result<Extent, ControlError> {
+    pub async fn check_history(
+        &self,
+        revisions: Merges,
+        ignores_limits: bool,
+    ) -> Result<Extent, ControlError> {
         if !self.members.discard(self.growth) {
             return Ok(Extent::Whole);
+        } else if ignores_limits {
+            return Ok(Extent::Unchecked);
         }
         let mut first = revisions.oldest();
         if self.plan.saved_revision < revisions.revision {
@@ -96,8 +103,8 @@ impl<'a> Fitting<'a> {
             "{shortage} to keep revision {revision}. The history may have the only copy of keys \
              that are newer than the backup. No key was written. Raise the limit, or bring those \
              keys back with `gryadkactl revert --prefix '' --to {newer} --ignore-limits --yes`, \
-             which ends undo, and then restore with --merge keep. To give them up, pass `restore` \
-             the option --ignore-limits"
+             which ends undo, and then restore with --merge keep. To save them in a file instead, \
+             pass `restore` the option --ignore-limits"
         )))
     }
 }

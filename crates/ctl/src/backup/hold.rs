@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::deleted_keys::DeletedKeys;
 use super::run::{ROUTE, Run};
 use super::users::Authentication;
 use super::writes::START_TIMEOUT;
@@ -155,20 +156,36 @@ pub async fn status(
         Err(OperatorError::Refused { status: 403 | 409, code, message, .. }) if code.is_empty() => {
             Ok(Err(Some(message)))
         }
+        Err(error @ OperatorError::Refused { status: 503, .. }) => {
+            Err(ControlError::NotNow(format!(
+                "{error}. If a new cluster waits for a host that was replaced, list today's \
+                 members in the cluster file and deploy it again, then restart all nodes"
+            )))
+        }
         shown => Ok(serde_json::from_value(shown?).map_err(|_| None)),
     }
 }
 
 /// Holds clients off, then checks that none wrote before that. An interrupted run leaves
 /// [`Ids::checking`], so the next one repeats the check.
-pub async fn begin(target: &ClusterHandle, mut run: Run, ids: Ids) -> Result<Run, ControlError> {
+pub async fn begin(
+    target: &ClusterHandle,
+    mut run: Run,
+    ids: Ids,
+    deleted: Option<DeletedKeys>,
+) -> Result<Run, ControlError> {
     run.start(Some(ids.checking)).await?;
     let status = Status::parse(target.ask(ROUTE, None).await?)?;
-    if status.finds_no_key(target).await? {
-        return run.rename(ids.writing).await.map(|()| run);
+    let checked = match (status.finds_no_key(target).await?, deleted.zip(status.merges)) {
+        (false, _) => Err(ControlError::Refused("the cluster is no longer empty".into())),
+        // A client may have written and deleted a key since the others were saved.
+        (true, Some((mut deleted, now))) => deleted.save_up_to(now.revision).await,
+        (true, None) => Ok(()),
+    };
+    match checked {
+        Ok(()) => run.rename(ids.writing).await.map(|()| run),
+        Err(error) => run.finish().await.and(Err(error)),
     }
-    run.finish().await?;
-    Err(ControlError::Refused("the cluster is no longer empty".into()))
 }
 
 /// Gives up an unfinished restore, merge or import: no batch of it takes effect any more, and the

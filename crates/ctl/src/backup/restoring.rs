@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::archive::Archive;
 use super::batched::Loader;
+use super::deleted_keys::{self, DeletedKeys};
 use super::fitting::{Extent, Fitting};
 use super::hold::{self, History, Ids, Merges, Status};
 use super::input::{Ceiling, Input};
@@ -121,7 +122,7 @@ pub async fn restore_input(
     restore.fit_plan().await?;
     let extent = restore.check_room(&mut input).await?;
     restore.announce_history(extent);
-    restore.run(&mut input).await
+    restore.run(&mut input, extent).await
 }
 
 /// A restore whose method is chosen.
@@ -208,22 +209,58 @@ impl Restore<'_> {
         let growth = if is_empty { self.plan.growth } else { self.plan.growth.of_v3() };
         if growth.is_zero() {
             return Ok(Extent::Whole);
-        } else if self.options.ignores_limits {
-            return Ok(Extent::Unchecked);
         }
         let mut fitting = Fitting::new(self.target, &self.plan, growth).await;
-        if !is_empty {
-            fitting.count_existing(input, self.options.merge).await?;
-        }
         let keeps_history = self.history == History::Stays || self.plan.revision == 0;
-        fitting.check(!keeps_history)?;
+        if !self.options.ignores_limits {
+            if !is_empty {
+                fitting.count_existing(input, self.options.merge).await?;
+            }
+            fitting.check(!keeps_history)?;
+        }
         match status.history().filter(|_| is_empty && keeps_history) {
-            Some(revisions) => fitting.check_history(revisions).await,
+            Some(revisions) => fitting.check_history(revisions, self.options.ignores_limits).await,
             None => Ok(Extent::Whole),
         }
     }
 
-    async fn run(mut self, input: &mut Input) -> Result<u64, ControlError> {
+    /// Saves the deleted keys. A failure ends the restore, unless the whole history stays.
+    async fn save_deleted(&self, extent: Extent) -> Result<Option<DeletedKeys>, ControlError> {
+        let digest = self.plan.origin.digest;
+        if matches!(self.method, Method::ResumeCheck | Method::Resume) {
+            deleted_keys::announce_earlier(self.target, digest).await;
+            return Ok(None);
+        }
+        let compacts = self.history == History::Goes && self.plan.revision > 0;
+        let is_at_risk = compacts || extent != Extent::Whole;
+        let is_own_backup = self.method == Method::Hold && self.history == History::Stays;
+        let status = self.status.as_ref().filter(|_| is_at_risk || is_own_backup);
+        let Some(history) = status.and_then(Status::history) else { return Ok(None) };
+        if status.is_some_and(|status| status.awaited) {
+            return Err(ControlError::Refused(
+                "the history may have the only copy of the deleted v3 keys, and they cannot be \
+                 saved while the cluster awaits a restore. No key was written. Stop the clients, \
+                 run `gryadkactl abort-restore`, and repeat this command"
+                    .into(),
+            ));
+        } else if self.options.is_dry_run {
+            warn("note: the deleted v3 keys would first be saved in a file");
+            return Ok(None);
+        }
+        let first = history.oldest().max(if is_at_risk { 0 } else { self.plan.saved_revision });
+        let saved = DeletedKeys::save(self.target, digest, first, history.revision).await;
+        if is_at_risk {
+            // Only a compaction also discards what clients write from now on.
+            return Ok(compacts.then_some(saved?));
+        } else if saved.is_err() {
+            warn(
+                "note: the deleted v3 keys could not be saved; `gryadkactl revert` still finds them",
+            );
+        }
+        Ok(None)
+    }
+
+    async fn run(mut self, input: &mut Input, extent: Extent) -> Result<u64, ControlError> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let origin = &self.plan.origin;
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
@@ -243,6 +280,7 @@ impl Restore<'_> {
         if let Some(status) = self.status.as_ref().filter(|_| merges_v3) {
             self.plan.revision = merge_floor(self.plan.revision, status.merges, is_same, bump)?;
         }
+        let deleted = self.save_deleted(extent).await?;
         if self.options.is_dry_run {
             let lookup = self.lookup_if(!self.method.holds_clients()).await?;
             Preview::new(lookup, merge, self.keeps_expiring()).print(input, &self.plan).await?;
@@ -257,7 +295,7 @@ impl Restore<'_> {
         if self.plan.revision > 0 {
             self.plan.revision = self.plan.revision.saturating_add_unsigned(bump);
         }
-        let written = self.write(input, merges_v3).await?.finish()?;
+        let written = self.write(input, merges_v3, deleted).await?.finish()?;
         match self.plan.keys.saturating_sub(written) {
             0 => {}
             kept if merge == Some(Merge::Keep) => {
@@ -272,7 +310,12 @@ impl Restore<'_> {
         Ok(written)
     }
 
-    async fn write(&self, input: &mut Input, merges_v3: bool) -> Result<Progress, ControlError> {
+    async fn write(
+        &self,
+        input: &mut Input,
+        merges_v3: bool,
+        deleted: Option<DeletedKeys>,
+    ) -> Result<Progress, ControlError> {
         let Restore { target, plan, options, .. } = self;
         let Some(status) = &self.status else {
             return one_by_one::write(target, input, plan, options.merge, self.keeps_expiring())
@@ -291,7 +334,9 @@ impl Restore<'_> {
             false => (self.keeps_expiring() && status.can_preserve).then_some(Preserve::Expiring),
         };
         match self.method {
-            Method::Hold | Method::ResumeCheck => run = hold::begin(target, run, ids).await?,
+            Method::Hold | Method::ResumeCheck => {
+                run = hold::begin(target, run, ids, deleted).await?
+            }
             Method::Resume => run.start(Some(ids.writing)).await?,
             Method::Online | Method::OneByOne => run.start(None).await?,
         }

@@ -80,7 +80,7 @@ impl Revert {
                 counts.creations, counts.changes, counts.deletions
             ));
         } else {
-            source.keep();
+            source.keep(self.to);
             say(&format!(
                 "reverting to revision {past}; to undo this, revert to revision {present}"
             ));

@@ -77,6 +77,9 @@ fn a_rescue_that_would_push_out_the_deleted_keys_writes_nothing() {
     assert_eq!([count(&site, 1, "current"), count(&site, 1, &good)], [0, 2]);
     let forced = operate(&site, 1, "restore saved --ignore-limits").unwrap();
     assert!(forced.contains("stays as far as it fits"), "{forced}");
+    let merge = forced.lines().find_map(|line| line.strip_prefix("  gryadkactl ")).unwrap();
+    let preview = operate(&site, 1, &format!("{merge} --prefix /today --dry-run --ignore-limits"));
+    assert!(preview.unwrap().contains("would create 1,"));
 }
 
 #[test]

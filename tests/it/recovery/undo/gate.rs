@@ -38,7 +38,7 @@ pub fn fail_one(cluster: &Cluster, mut command: Command, marker: &'static str, n
 }
 
 /// Passes the command's connections on to the node. At each marker, `stops` says whether that ends.
-fn relay(
+pub fn relay(
     cluster: &Cluster,
     command: &mut Command,
     marker: &'static str,

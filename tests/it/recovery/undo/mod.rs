@@ -5,6 +5,7 @@ mod audit;
 mod campaign;
 mod compact;
 mod copies;
+mod deleted_keys;
 mod emptied;
 mod gate;
 mod histories;

@@ -187,6 +187,26 @@ fn an_interrupted_revert_finishes_after_its_revision_was_compacted() {
 }
 
 #[test]
+fn an_interrupted_revert_to_a_time_finishes_after_that_time_was_compacted() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let good = put(&cluster, "/a", "only copy", 0);
+    let revert = format!("revert --prefix / --to {} --yes", time_between_writes());
+    run(&cluster, "v3 del /a");
+    kill_before(&cluster, command(&cluster, &revert), "only copy");
+    run(&cluster, "v3 compact current");
+
+    let directory = cluster.dir.path().join("gryadka");
+    let another_time = exits(&cluster, "revert --prefix / --to 1h+ago --yes", 2);
+    has(&another_time, &format!("Pass --to {good} to use"));
+    has(&another_time, directory.to_str().unwrap());
+    assert!(!exits(&cluster, &revert.replace("/", "/a"), 2).contains("unfinished"));
+    has(&run(&cluster, &format!("revert --prefix / --to {good}")), "would create 1,");
+    has(&run(&cluster, &revert), "an unfinished revert has saved");
+    assert_eq!(contents(&cluster), "/a=only copy");
+    assert_eq!(std::fs::read_dir(directory).unwrap().count(), 0);
+}
+
+#[test]
 fn a_revert_saves_its_keys_elsewhere_or_not_at_all_if_its_directory_is_unusable() {
     let cluster = Cluster::start(Protocol::Raft, 1);
     std::fs::write(cluster.dir.path().join("gryadka"), "").unwrap();

@@ -29,7 +29,10 @@ impl Revert {
         if let Some(path) = &self.from {
             return self.read_file(nodes, path, present.revision).await;
         }
-        let revision = self.resolve(nodes, present.revision).await?;
+        let revision = match self.resolve(nodes, present.revision).await {
+            Err(KeyError::Arguments(why)) => self.resolve_unfinished(present.cluster_id, why)?,
+            revision => revision?,
+        };
         let kept = KeptSource::new(present.cluster_id, revision, &self.selection);
         let mut spool = Spool::new().map_err(unspooled)?;
         // One write cannot stop halfway.
@@ -80,6 +83,18 @@ impl Revert {
             preview::of_cluster(nodes, revision, present).await;
         }
         Ok(revision)
+    }
+
+    /// The revision that an interrupted revert has found for the same time. A time such as
+    /// `10m ago` is never the same, so the error adds each unfinished revert to `why`.
+    fn resolve_unfinished(&self, cluster_id: u64, mut why: String) -> Result<i64, KeyError> {
+        for (revision, time, path) in KeptSource::unfinished(cluster_id, &self.selection) {
+            if time.is_some_and(|time| self.to == Some(When::Time(time))) {
+                return Ok(revision);
+            }
+            why += &format!(". Pass --to {revision} to use {}", KeptSource::describe(&path));
+        }
+        Err(KeyError::Arguments(why))
     }
 
     async fn read_file(

@@ -4,8 +4,9 @@ use std::io;
 
 use etcd_proto::ResponseHeader;
 
-use crate::backup::{KeptDraft, KeptSource};
+use crate::backup::{Draft, KeptSource};
 use crate::output::warn;
+use crate::v3_data::when::When;
 
 pub struct Source {
     pub revision: i64,
@@ -16,7 +17,7 @@ pub enum Origin {
     History {
         kept: KeptSource,
         /// A second copy of the keys, if they are to be kept.
-        copy: Option<Box<io::Result<KeptDraft>>>,
+        copy: Option<Box<io::Result<Draft>>>,
         /// Whether an earlier run has begun to write.
         has_begun: bool,
     },
@@ -50,11 +51,11 @@ impl Source {
     }
 
     /// Saves the keys, if only the history has them.
-    pub fn keep(&mut self) {
+    pub fn keep(&mut self, to: Option<When>) {
         if let Origin::History { kept, copy, .. } = &mut self.origin
             && let Some(copy) = copy.take()
         {
-            kept.save(*copy);
+            kept.save(*copy, to);
         }
     }
 

@@ -1,0 +1,147 @@
+//! Saves the deleted v3 keys before a restore discards the history that has their only copy.
+//!
+//! Nothing tells a mistaken delete from an intended one, so every key is saved, with its last value.
+
+use std::io;
+use std::path::Path;
+
+use client::v3::Status;
+use etcd_proto::event::EventType;
+use etcd_proto::{Event, KeyValue};
+use tokio::time::timeout;
+
+use super::archive::parse_id;
+use super::lineage::unread_id;
+use super::saved_keys::{self, Draft};
+use super::writes::connect_v3;
+use crate::ControlError;
+use crate::handle::ClusterHandle;
+use crate::output::warn;
+use crate::v3_data::changes::{EVENT_TIMEOUT, WatchEnd};
+use crate::v3_data::fragments::{Fragment, Fragments};
+use crate::v3_data::nodes::Nodes;
+use crate::v3_data::sorter::Sorter;
+use crate::v3_data::spool::explain;
+use crate::v3_data::when::Time;
+
+pub struct DeletedKeys {
+    nodes: Nodes,
+    cluster_id: String,
+    /// How the names of this restore's files begin.
+    name: String,
+    /// It stays open, because a cluster that holds clients off accepts no new watch.
+    watch: Option<Fragments>,
+    /// The changes up to this revision have been read.
+    revision: i64,
+}
+
+impl DeletedKeys {
+    /// Saves the keys that were deleted after the revision `first`. `digest` identifies the backup.
+    pub async fn save(
+        target: &ClusterHandle,
+        digest: u64,
+        first: i64,
+        last: i64,
+    ) -> Result<Self, ControlError> {
+        let cluster_id = target.id().await.ok_or_else(unread_id)?;
+        let nodes = connect_v3(target).await?;
+        let name = name(&cluster_id, digest);
+        let mut deleted = DeletedKeys { nodes, cluster_id, name, watch: None, revision: first };
+        deleted.save_up_to(last).await.map(|()| deleted)
+    }
+
+    /// Saves the keys that were deleted since the last call in a new file, and names that file.
+    pub async fn save_up_to(&mut self, last: i64) -> Result<(), ControlError> {
+        let mut keys = self.read(last).await?.finish().map_err(unspooled)?.peekable();
+        if keys.peek().is_none() {
+            return Ok(());
+        }
+        let draft = Draft::new(self.cluster_id.clone(), self.revision, self.revision);
+        let mut draft = draft.map_err(unspooled)?;
+        keys.try_for_each(|pair| draft.push(pair?)).map_err(unspooled)?;
+        // An earlier run's file must stay, because the history may have lost keys since.
+        let name = format!("{}{}-{}", self.name, Time::now().0, self.revision);
+        announce(
+            &draft
+                .save(&name)
+                .map_err(|why| unsaved(&why, "Set XDG_STATE_HOME to a directory with room"))?,
+        );
+        Ok(())
+    }
+
+    async fn read(&mut self, last: i64) -> Result<Sorter, ControlError> {
+        let (mut sorter, mut is_split) = (Sorter::default(), false);
+        while self.revision < last || is_split {
+            let next = timeout(EVENT_TIMEOUT, self.next()).await;
+            match next.unwrap_or(Err(WatchEnd::stalled())) {
+                Ok(fragment) => {
+                    is_split = fragment.is_split;
+                    for event in fragment.events() {
+                        let pair = to_save(event.map_err(|it| unread(&self.nodes, &it))?);
+                        self.revision = pair.mod_revision;
+                        sorter.push(pair).map_err(unspooled)?;
+                    }
+                }
+                // The cluster has compacted its history meanwhile. The rest is still worth saving.
+                Err(WatchEnd::Compacted(oldest)) => {
+                    (self.watch, self.revision, is_split) = (None, oldest, false);
+                }
+                Err(WatchEnd::Failed(status)) => return Err(unread(&self.nodes, &status)),
+            }
+        }
+        Ok(sorter)
+    }
+
+    async fn next(&mut self) -> Result<Fragment, WatchEnd> {
+        if let Some(watch) = &mut self.watch {
+            return watch.next().await;
+        }
+        let start = self.revision + 1;
+        let open = self.nodes.attempt(async |client| Fragments::with_previous(client, start).await);
+        self.watch.insert(open.await?).next().await
+    }
+}
+
+/// A deleted key gets the revision of its deletion, by which an operator can select it. A key that
+/// exists gets version 0, which removes it from a [`Sorter`].
+fn to_save(event: Event) -> KeyValue {
+    let is_deletion = event.r#type() == EventType::Delete;
+    let KeyValue { key, mod_revision, .. } = event.kv.unwrap_or_default();
+    KeyValue { key, mod_revision, ..event.prev_kv.filter(|_| is_deletion).unwrap_or_default() }
+}
+
+/// Names the files that earlier runs have saved, for a resumed restore.
+pub async fn announce_earlier(target: &ClusterHandle, digest: u64) {
+    if let Some(cluster_id) = target.id().await {
+        saved_keys::list(&name(&cluster_id, digest)).values().for_each(|path| announce(path));
+    }
+}
+
+fn name(cluster_id: &str, digest: u64) -> String {
+    format!("deleted-{:x}-{digest:016x}-", parse_id(Some(cluster_id.into())))
+}
+
+fn announce(path: &Path) {
+    warn(format!(
+        "note: the last values of the deleted v3 keys are saved in a file. If they are newer than \
+         the backup's, bring them back after the restore, with the same connection \
+         flags:\n  gryadkactl restore '{}' --merge replace",
+        path.display().to_string().replace('\'', r"'\''")
+    ));
+}
+
+fn unread(nodes: &Nodes, status: &Status) -> ControlError {
+    unsaved(&nodes.describe(status), "Run the command again")
+}
+
+fn unspooled(error: io::Error) -> ControlError {
+    unsaved(&explain(error), "Set TMPDIR to a directory with room")
+}
+
+fn unsaved(why: &str, remedy: &str) -> ControlError {
+    ControlError::NotNow(format!(
+        "the history may have the only copy of the deleted v3 keys, and they could not be saved: \
+         {why}. No key was written. {remedy}, or give those keys up with `gryadkactl v3 compact \
+         current`"
+    ))
+}
