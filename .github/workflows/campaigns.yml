@@ -24,7 +24,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        name: [health, instructions, robustness, simulation, upgrade]
+        # tests/campaigns/lib/test_nightly.py requires a campaign here for each ignored test.
+        name: [health, instructions, leader-loss, names, repeat, robustness, simulation, undo, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -56,7 +57,15 @@ jobs:
         with:
           go-version-file: tests/campaigns/robustness/go.mod
           cache-dependency-path: tests/campaigns/robustness/go.sum
+      # It builds the tests with clippy, as bin/check does.
+      - if: matrix.name == 'repeat'
+        run: rustup component add clippy
       - run: bin/campaign ${{ matrix.name }}
+      - if: failure() && matrix.name == 'repeat'
+        uses: actions/upload-artifact@v6
+        with:
+          name: repeat
+          path: target/repeat
       - if: failure() && matrix.name == 'robustness'
         uses: actions/upload-artifact@v6
         with:

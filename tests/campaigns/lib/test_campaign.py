@@ -30,8 +30,8 @@ class Campaign(unittest.TestCase):
     def expect(self, name: str, missed: int = 0, failed: int = 0, failing_call: int = 0) -> None:
         (self.root / "calls").write_text("")
         variables = {"PATH": f"{self.root}/bin:{os.environ['PATH']}", "PYTHONPATH": str(LIB)}
-        variables |= {"FAILS": str(failing_call), "SIM_FIRST_SEED": "7"}
-        command = [self.root / "bin/campaign", name]
+        variables |= {"FAILS": str(failing_call), "SIM_FIRST_SEED": "7", "CARGO_TARGET_DIR": "target"}
+        command = [self.root / "bin/campaign", *name.split()]
         done = subprocess.run(command, env=os.environ | variables, capture_output=True, check=False)
         summary = f"{missed} goals missed, {failed} campaigns failed"
         self.assertEqual(done.stdout.decode().splitlines()[-1:], [summary], done)
@@ -59,3 +59,15 @@ class Campaign(unittest.TestCase):
                 with self.subTest(name, step=step):
                     self.expect(name, failed=int(step > 0), failing_call=step)
                     self.assertEqual((self.root / "calls").read_text(), "7\n" * steps)
+
+    def test_repeat_stops_at_a_failed_round_and_keeps_its_output(self) -> None:
+        self.script("bin/unpack.sh", "provide_test_programs() { :; }")
+        self.script(".ci/tests.sh", "test_threads() { :; }; timed_runner() { :; }")
+        self.script("bin/cargo", 'echo "test result: ok. 1" | tee -a calls; [ "$(wc -l <calls)" != "$FAILS" ]')
+        self.script("tests/campaigns/repeat.sh", "")
+        shutil.copy(LIB.parent / "repeat.sh", self.root / "tests/campaigns")
+        # The first call is the build.
+        for failing_call, rounds in [(0, 3), (3, 2)]:
+            self.expect("repeat 3", failed=int(failing_call > 0), failing_call=failing_call)
+            self.assertEqual(len(list(self.root.glob("target/repeat/*/round-*.log"))), rounds)
+            shutil.rmtree(self.root / "target")
