@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::support::{
-    Cluster, Protocol, deadlines, file_at, get, own_address, request, wait_until,
+    Cluster, Protocol, deadlines, file_at, freeze, get, own_address, request, wait_until,
 };
 
 /// Appends to a queue through each of these nodes during `fault`. Every write must succeed, and
@@ -58,12 +58,12 @@ fn a_leader_that_is_killed_or_paused_fails_no_forwarded_write() {
     let (leader, followers) = leader_and_followers(&cluster);
     write_during(&mut cluster, &followers, |cluster| cluster.kill(leader));
     let has_noticed = |node: &usize| cluster.log(*node).contains("has closed its connections");
-    assert!(followers.iter().any(has_noticed));
+    wait_until("a follower has noticed", || followers.iter().any(has_noticed));
 
     cluster.launch(leader);
     cluster.wait_ready(leader);
     let (leader, followers) = leader_and_followers(&cluster);
-    write_during(&mut cluster, &followers, |cluster| cluster.node(leader).signal("STOP"));
+    write_during(&mut cluster, &followers, |cluster| freeze(cluster.node(leader)));
     // What it had received before the pause must not take effect now.
     write_during(&mut cluster, &followers, |cluster| cluster.node(leader).signal("CONT"));
 }
@@ -103,7 +103,7 @@ fn a_leader_with_a_slow_disk_hands_over_and_fails_no_write() {
     let (slow, _) = leader_and_followers(&cluster);
     write_during(&mut cluster, &[0, 1, 2], |cluster| {
         let _strace = cluster.inject_into_syncs(slow, "delay_enter=1000000");
-        wait_until("it hands over", || cluster.log(slow).contains("because its own disk takes"));
+        cluster.wait_for_log(slow, "because its own disk takes");
         wait_until("another node leads", || cluster.leader() != Some(slow));
     });
 }

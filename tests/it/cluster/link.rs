@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::support::campaign::judge;
+use crate::support::wait_for_value;
 use actix::{Actor, Context, Handler, ResponseFuture};
 use actix_web::dev::ServerHandle;
 use actix_web::{App, HttpServer, web};
@@ -158,9 +159,7 @@ async fn each_call_gets_its_own_reply() {
 
 #[actix::test]
 async fn what_finds_no_connection_is_not_sent() {
-    let listener = TcpListener::bind(any_port()).unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    let address = crate::support::REFUSING_ADDRESS.parse().unwrap();
     let refused = hello(&peers(), address, LONG).await;
     assert!(
         matches!(&refused, Err(RpcError::NotSent(why)) if why.contains("refused")),
@@ -173,7 +172,7 @@ async fn what_a_silent_node_has_taken_is_lost() {
     let network = Network::to(any_port());
     network.cut();
     let peers = peers();
-    let lost = hello(&peers, network.address, SHORT).await;
+    let lost = hello(&peers, network.address, LONG).await;
     assert!(matches!(&lost, Err(RpcError::MaybeDelivered(_))), "{lost:?}");
 }
 
@@ -192,18 +191,19 @@ async fn a_node_that_hangs_up_between_calls_loses_none() {
     let connections = Arc::new(AtomicUsize::new(0));
     let count = connections.clone();
     let address = each_connection(move |mut stream| {
-        count.fetch_add(1, Ordering::Relaxed);
         read_request(&stream);
         let body = encode(&BatchReplies::Replica(vec![Reply::Noted]));
         let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
         stream.write_all(&[head.as_bytes(), &body].concat()).unwrap();
         stream.shutdown(Shutdown::Both).unwrap();
+        count.fetch_add(1, Ordering::Relaxed);
     });
     let peers = peers();
     for number in 1..=5 {
         assert!(matches!(hello(&peers, address, LONG).await, Ok(Reply::Noted)));
-        assert_eq!(connections.load(Ordering::Relaxed), number);
-        // The end of the connection may come a little after the reply.
+        // The end of the connection may come long after the reply.
+        wait_for_value(number, || connections.load(Ordering::Relaxed));
+        // The runtime sees that end only when it is idle.
         tokio::time::sleep(SHORT).await;
     }
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use crate::support::campaign::{judge, rounds};
 use crate::support::load::Load;
 use crate::support::{
-    Cluster, Protocol, file_at, get, own_address, program, request, wait_until, write,
+    Cluster, Protocol, file_at, freeze, get, own_address, program, request, wait_until, write,
 };
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -109,6 +109,10 @@ impl Members {
 
     /// All proposers have these acceptors and no others, once and for all.
     fn assert_settled(&self, acceptors: &[&str]) {
+        // A proposer that was down or slow during a step learns of it afterwards.
+        wait_until("the proposers agree", || {
+            (1..3).all(|node| self.configuration(node) == self.configuration(0))
+        });
         let first = self.configuration(0);
         for node in 0..3 {
             let configuration = self.configuration(node);
@@ -245,7 +249,7 @@ fn a_proposer_that_sleeps_through_two_steps_serves_rightly() {
     let (first, third) = (url(0, "k"), url(2, "k"));
     write(&third, b"before");
     // What it keeps of the key would let it write in one round trip.
-    members.cluster.node(2).signal("STOP");
+    freeze(members.cluster.node(2));
     let said = members.run(&["shrink", "a4", "--timeout", "5s"]);
     let complaint = String::from_utf8_lossy(&said.stderr).into_owned();
     assert!(said.status.success(), "{complaint}");
@@ -294,7 +298,12 @@ fn an_acceptor_whose_data_is_gone_is_refused_until_it_is_added_anew() {
             let needle = format!("acceptor {acceptor} is refused");
             said.lines().any(|line| line.contains(&needle) && line.contains("gryadkactl acceptors"))
         });
-        let status = members.status(0, acceptor).expect("it answers");
+        let mut status = None;
+        wait_until("the acceptor responds", || {
+            status = members.status(0, acceptor);
+            status.is_some()
+        });
+        let status = status.unwrap();
         assert_eq!(status["isMember"], false, "{acceptor}: {status}");
         // As the complaint says, and the table.
         let table = members.must(&["dump"]);

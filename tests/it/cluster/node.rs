@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use crate::support::campaign::judge;
 use crate::support::{
-    Cluster, Protocol, TIMEOUT, form_request, get, program, put, request, start, wait_for_end,
-    wait_until, write,
+    Cluster, Protocol, TIMEOUT, form_request, freeze, get, program, put, request, start,
+    wait_for_end, wait_until, write,
 };
 
 on_both_protocols! {
@@ -257,6 +257,8 @@ fn a_stopping_node_serves_a_connection_that_is_in_use(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 1);
     let mut stream = TcpStream::connect(cluster.host(0)).unwrap();
+    // A connection that the node has not accepted yet would be reset.
+    ask(&mut stream);
     stream.write_all(b"PUT /k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n").unwrap();
     cluster.node(0).signal("TERM");
     wait_until("it refuses new connections", || TcpStream::connect(cluster.host(0)).is_err());
@@ -271,7 +273,7 @@ fn a_stopping_node_serves_a_connection_that_is_in_use(protocol: Protocol) {
 fn clients_that_disconnect_return_their_permits(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 3);
-    (1..3).for_each(|peer| cluster.node(peer).signal("STOP"));
+    (1..3).for_each(|peer| freeze(cluster.node(peer)));
     let send = |number| {
         let mut stream = TcpStream::connect(cluster.host(0)).unwrap();
         let head =

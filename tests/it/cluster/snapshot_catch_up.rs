@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use crate::support::campaign::rounds;
-use crate::support::{Cluster, wrk};
+use crate::support::{Cluster, wait_until, wrk};
 use serde_json::{Value, json};
 
 /// How long anything here may take, on a slow machine and in the full form.
@@ -70,10 +70,10 @@ fn a_member_that_is_far_behind_catches_up_by_a_snapshot_and_survives_kills() {
     let mut applied = straggler.kill(&mut cluster, leader);
     let load = wrk(&cluster, leader, "1h", 30_000);
     let changes = || cluster.ask(leader, "/raft").and_then(|state| state["changes"].as_u64());
-    wait_closely("the others are far ahead", || changes().is_some_and(|done| done >= commands));
+    wait_until("the others are far ahead", || changes().is_some_and(|done| done >= commands));
     for kill in 0..kills {
         let moment = MOMENTS[kill as usize % MOMENTS.len()];
-        wait_closely("what it misses is purged", || {
+        wait_until("what it misses is purged", || {
             (0..3).all(|node| {
                 node == straggler.node || log_index(&cluster, node, "purgedIndex") > applied
             })
@@ -82,9 +82,7 @@ fn a_member_that_is_far_behind_catches_up_by_a_snapshot_and_survives_kills() {
         applied = straggler.kill(&mut cluster, leader);
         println!("killed at {moment:?}, before entry {applied}");
     }
-    wait_closely("what it misses is purged", || {
-        log_index(&cluster, leader, "purgedIndex") > applied
-    });
+    wait_until("what it misses is purged", || log_index(&cluster, leader, "purgedIndex") > applied);
     let began = Instant::now();
     straggler.launch_until(&mut cluster, INSTALLED);
     cluster.wait_ready(straggler.node);
@@ -114,9 +112,7 @@ fn a_member_that_lacks_more_bytes_than_are_kept_gets_a_snapshot() {
     let mut straggler = Straggler { node: (leader + 1) % 3, log_read: 0 };
     let applied = straggler.kill(&mut cluster, leader);
     overwrite(&cluster, leader);
-    wait_closely("what it misses is purged", || {
-        log_index(&cluster, leader, "purgedIndex") > applied
-    });
+    wait_until("what it misses is purged", || log_index(&cluster, leader, "purgedIndex") > applied);
     straggler.launch_until(&mut cluster, INSTALLED);
     cluster.wait_ready(straggler.node);
     assert_same_state(&cluster);
@@ -138,7 +134,7 @@ fn a_member_of_a_large_store_gets_only_the_entries_that_it_missed() {
     cluster.wait_ready(straggler.node);
     assert_same_state(&cluster);
     assert!(!straggler.has_said(&cluster, "snapshot"), "{}", cluster.log(straggler.node));
-    wait_closely("the entries go once nobody needs them", || {
+    wait_until("the entries go once nobody needs them", || {
         overwrite(&cluster, leader);
         log_index(&cluster, leader, "purgedIndex") > applied
     });
@@ -148,7 +144,7 @@ fn assert_same_state(cluster: &Cluster) {
     let hashes =
         || -> Option<Vec<Value>> { (0..3).map(|node| cluster.ask(node, "/raft/hash")).collect() };
     let mut last = Vec::new();
-    wait_closely("all have applied the same", || {
+    wait_until("all have applied the same", || {
         last = hashes().expect("all run");
         last.iter().all(|hash| hash["appliedIndex"] == last[0]["appliedIndex"])
     });

@@ -165,13 +165,11 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
         cluster.wait_ready(0);
         assert_eq!(values(&cluster, 0), before, "a rollback is still possible");
     } else if on_redis {
-        wait_until("the old proposer is rejected", || {
-            cluster.log(0).contains("at feature level 6")
-        });
+        cluster.wait_for_log(0, "at feature level 6");
         assert_eq!(put(&format!("{}/k", cluster.url(0)), b"v").status, 503);
     } else {
         assert!(!wait_for_end(cluster.node(0)).success());
-        wait_until("the log says so", || cluster.log(0).contains("format 10"));
+        cluster.wait_for_log(0, "format 10");
     }
     // The previous release opens the store before it rejects the stamp, which must do no harm.
     cluster.kill(0);
@@ -215,7 +213,9 @@ fn a_mixed_cluster_survives_transfers_kills_and_snapshots() {
             wait_until("the log grows", || applied(&cluster) > goal);
             cluster.launch(follower);
             load.expect_service(&cluster, &[follower]);
-            assert!(cluster.log(follower).matches("is installed").count() > installed);
+            wait_until("it installs a snapshot", || {
+                cluster.log(follower).matches("is installed").count() > installed
+            });
 
             load.excuse_death(leader, Some(leader));
             cluster.kill(leader);

@@ -8,7 +8,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use crate::api::redis::{listener, prepare};
-use crate::support::{Cluster, Protocol, TIMEOUT, form_request, get, wait_until};
+use crate::support::{Cluster, Protocol, TIMEOUT, form_request, freeze, get, wait_until};
 
 const LOCK: &str = "/v2/keys/redis/lock";
 const REDIS_RELEASE: &str = "DEL lock\r\n";
@@ -53,12 +53,6 @@ fn holder(cluster: &Cluster) -> serde_json::Value {
     read().json()["node"]["value"].take()
 }
 
-fn freeze(cluster: &mut Cluster, node: usize) {
-    cluster.node(node).signal("STOP");
-    let status = format!("/proc/{}/status", cluster.node(node).id().unwrap());
-    wait_until("it stops", || std::fs::read_to_string(&status).unwrap().contains("(stopped)"));
-}
-
 #[test]
 fn releases_that_waited_at_a_frozen_node_are_rejected() {
     let mut cluster = prepare(3, &[], |_, _| {}).started();
@@ -66,7 +60,7 @@ fn releases_that_waited_at_a_frozen_node_are_rejected() {
     let gone =
         [(&redis, REDIS_RELEASE), (&http, HTTP_RELEASE)].map(|(at, it)| (pooled(at, it), it));
     let staying = pooled(&redis, REDIS_RELEASE);
-    freeze(&mut cluster, 0);
+    freeze(cluster.node(0));
     for (stream, release) in &gone {
         send(stream, release);
         leave(stream);
@@ -86,7 +80,7 @@ fn releases_end_with_their_clients(mut cluster: Cluster, node: usize, clients: &
     let others = [(node + 1) % 3, (node + 2) % 3];
     acquire(&cluster, others[0], "value=a");
     let streams = Vec::from_iter(clients.iter().map(|(at, release)| pooled(at, release)));
-    others.into_iter().for_each(|other| freeze(&mut cluster, other));
+    others.into_iter().for_each(|other| freeze(cluster.node(other)));
     streams.iter().zip(clients).for_each(|(stream, (_, release))| send(stream, release));
     std::thread::sleep(GRACE);
     streams.iter().for_each(leave);
@@ -118,7 +112,7 @@ fn a_release_behind_other_commands_ends_with_its_client() {
     acquire(&cluster, 1, "value=a");
     let pipelines = ["GET lock\r\nDEL lock\r\n", "WATCH lock\r\nMULTI\r\nDEL lock\r\nEXEC\r\n"];
     let streams = pipelines.map(|_| pooled(&listener(&cluster, 0), REDIS_RELEASE));
-    [1, 2].into_iter().for_each(|other| freeze(&mut cluster, other));
+    [1, 2].into_iter().for_each(|other| freeze(cluster.node(other)));
     for (stream, pipeline) in streams.iter().zip(pipelines) {
         send(stream, pipeline);
         leave(stream);

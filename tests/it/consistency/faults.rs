@@ -28,7 +28,8 @@ fn a_listing_waits_for_acceptors_that_come_back() {
         let url = all.clone();
         let asked = std::thread::spawn(move || get(&url).status);
         wait_until("it waits for them", || {
-            cluster.ask(0, "/debug/underWay").is_some_and(|shown| shown["listings"] == 1)
+            asked.is_finished()
+                || cluster.ask(0, "/debug/underWay").is_some_and(|shown| shown["listings"] == 1)
         });
         (1..3).for_each(|index| cluster.launch(index));
         let status = asked.join().expect("it is answered");

@@ -6,10 +6,10 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use crate::support::program;
 use crate::support::require;
+use crate::support::{program, wait_until};
 use gryadka::config::{Cluster, Deployment};
 use tempfile::TempDir;
 
@@ -167,7 +167,6 @@ fn redis_accepts_the_settings() {
     let mut server = Command::new(require("redis-server"));
     server.arg("deployment/a1/redis.conf").current_dir(dir.path());
     let _server = Redis(server.stdout(Stdio::null()).spawn().expect("redis-server is installed"));
-    let deadline = Instant::now() + Duration::from_secs(20);
     for (setting, expected) in [
         ("appendfsync", "always"),
         ("appendonly", "yes"),
@@ -176,13 +175,12 @@ fn redis_accepts_the_settings() {
         ("bind", "127.0.0.1"),
         ("save", ""),
     ] {
-        let answer = loop {
-            if let Some(answer) = ask_redis(port, &format!("CONFIG GET {setting}")) {
-                break answer;
-            }
-            assert!(Instant::now() < deadline, "redis-server does not listen on {port}");
-            std::thread::yield_now();
-        };
+        let mut answer = None;
+        wait_until("redis-server responds", || {
+            answer = ask_redis(port, &format!("CONFIG GET {setting}"));
+            answer.is_some()
+        });
+        let answer = answer.unwrap();
         let pair = [setting, expected].map(|text| format!("${}\r\n{text}\r\n", text.len()));
         assert!(answer.starts_with(&format!("*2\r\n{}", pair.concat())), "{answer:?}");
     }

@@ -54,7 +54,8 @@ impl Drop for Hosts {
 
 impl Hosts {
     fn start() -> Hosts {
-        let dir = tempfile::tempdir().unwrap();
+        // The script writes deployment files beside itself.
+        let dir = crate::support::checkout();
         let at = |name: &str| dir.path().join(name);
         keygen(&at("host_key"));
         keygen(&at("user_key"));
@@ -103,14 +104,7 @@ impl Hosts {
     }
 
     fn run(&self, arguments: &[&str]) -> Output {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        // The script writes deployment files beside itself.
-        let here = self.dir.path().join("checkout");
-        fs::create_dir_all(here.join("bin")).unwrap();
-        for script in ["lib.sh", "autoconfig_remote_servers.sh"] {
-            fs::copy(root.join("bin").join(script), here.join("bin").join(script)).unwrap();
-        }
-        let mut command = Command::new(here.join("bin/autoconfig_remote_servers.sh"));
+        let mut command = Command::new(self.dir.path().join("bin/autoconfig_remote_servers.sh"));
         command.args(arguments).current_dir(self.dir.path());
         command.env("SSH_CONFIG", self.dir.path().join("ssh_config"));
         command.env("REMOTE_DIR", self.dir.path().join("remote"));

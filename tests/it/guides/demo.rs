@@ -84,8 +84,9 @@ fn the_nodes_die_with_a_parent_that_is_killed() {
     let path = dir.path().canonicalize().unwrap();
     let mut parent =
         demo(&path, &["--base-port", &base_port(1)]).stdout(Stdio::piped()).spawn().unwrap();
-    let lines = BufReader::new(parent.stdout.take().unwrap()).lines();
-    let started = lines.map_while(Result::ok).find(|line| line.starts_with("1\t"));
+    // The demo would end if its output were closed.
+    let mut lines = BufReader::new(parent.stdout.take().unwrap()).lines();
+    let started = lines.by_ref().map_while(Result::ok).find(|line| line.starts_with("1\t"));
     assert!(started.is_some() && processes_in(&path) == 4);
     parent.kill().unwrap();
     parent.wait().unwrap();
@@ -143,17 +144,17 @@ fn a_second_demonstration_neither_joins_nor_harms_the_first() {
 fn a_node_that_is_killed_is_told_of_and_the_others_go_on() {
     let dir = crate::support::directory();
     let path = dir.path().canonicalize().unwrap();
-    let mut command = demo(&path, &["--base-port", &base_port(4), "--duration", "5s"]);
+    let mut command = demo(&path, &["--base-port", &base_port(4), "--duration", "2m"]);
     let mut running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut stdout = BufReader::new(running.stdout.take().unwrap()).lines().map_while(Result::ok);
     let guide = stdout.find(|line| line.contains("p2 (pid ")).unwrap();
     let pid = guide.split("p2 (pid ").nth(1).unwrap().split(')').next().unwrap().to_string();
     assert!(stdout.any(|line| line.starts_with("1\t")));
     Command::new(require("kill")).args(["-9", &pid]).status().unwrap();
-    let rows = rows(&stdout.collect::<Vec<_>>().join("\n"));
-    let output = running.wait_with_output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.contains("# p2 ended (signal: 9"), "{said}");
-    let [.., last] = rows.as_slice() else { panic!("no rows") };
-    assert!(last[2] > 0 && last[3] == 0 && last[4] > 0, "{rows:?}");
+    let mut stderr = BufReader::new(running.stderr.take().unwrap()).lines().map_while(Result::ok);
+    assert!(stderr.any(|line| line.contains("# p2 ended (signal: 9")));
+    let others_go_on = |row: &Vec<u64>| row[2] > 0 && row[3] == 0 && row[4] > 0;
+    assert!(stdout.any(|line| rows(&line).iter().any(others_go_on)));
+    Command::new(require("kill")).arg("-INT").arg(running.id().to_string()).status().unwrap();
+    assert!(running.wait().unwrap().success());
 }

@@ -15,13 +15,7 @@ use tempfile::TempDir;
 /// The scripts and a cluster file, on an address of their own.
 fn checkout(config: &str) -> TempDir {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let dir = crate::support::directory();
-    fs::create_dir(dir.path().join("configs")).unwrap();
-    fs::create_dir(dir.path().join("bin")).unwrap();
-    for entry in fs::read_dir(root.join("bin")).unwrap().flatten() {
-        fs::copy(entry.path(), dir.path().join("bin").join(entry.file_name())).unwrap();
-    }
-    fs::copy(root.join("matrix"), dir.path().join("matrix")).unwrap();
+    let dir = crate::support::checkout();
     symlink(root.join("Cargo.toml"), dir.path().join("Cargo.toml")).unwrap();
     let text = fs::read_to_string(root.join("configs").join(config)).unwrap();
     let mut file: Value = serde_json::from_str(&text.replace("127.0.0.1", &own_address())).unwrap();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::support::campaign::{is_campaign, judge};
 use crate::support::{
     Answer, Cluster, FORM, Protocol, TIMEOUT, form_request, get, own_address, put, request,
-    request_with, write,
+    request_with, uninterrupted, write,
 };
 use gryadka::caspaxos::{Age, Call as AcceptorCall, Epoch, MembershipRequest, Request};
 use gryadka::kv::{Command, Key};
@@ -294,7 +294,7 @@ fn answer(stream: &mut TcpStream) -> (u16, String) {
     let mut answer = Vec::new();
     let mut piece = [0; 4096];
     while !answer.windows(4).any(|end| end == b"\r\n\r\n") {
-        match stream.read(&mut piece) {
+        match uninterrupted(|| stream.read(&mut piece)) {
             Ok(length) if length > 0 => answer.extend_from_slice(&piece[..length]),
             ended => panic!("{ended:?} after {:?}", String::from_utf8_lossy(&answer)),
         }

@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use crate::support::campaign::judge;
-use crate::support::{Cluster, Protocol, TIMEOUT, request};
+use crate::support::{Cluster, Protocol, TIMEOUT, freeze, request};
 
 on_both_protocols! {
     a_hot_key_of_a_cluster_recovers_from_an_outage
@@ -17,7 +17,7 @@ fn a_hot_key_of_a_cluster_recovers_from_an_outage(protocol: Protocol) {
     let mut cluster = Cluster::start(protocol, 3);
     let mut load = OpenLoad::of(format!("{}/hot", cluster.url(0)));
     load.run_until("it works before", |load| load.works_since(0));
-    (1..3).for_each(|peer| cluster.node(peer).signal("STOP"));
+    (1..3).for_each(|peer| freeze(cluster.node(peer)));
     let (stopped, first) = (Instant::now(), load.begun());
     load.run_until("the outage is over", |_| stopped.elapsed() >= Duration::from_secs(4));
     (1..3).for_each(|peer| cluster.node(peer).signal("CONT"));

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::support::campaign::judge;
-use crate::support::{Cluster, Protocol, get, put, request, wait_until};
+use crate::support::{Cluster, Protocol, get, put, request, uninterrupted, wait_until};
 use gryadka::caspaxos::{Age, Call as AcceptorCall, Epoch, RegisterRequest, Request};
 use gryadka::identity::ClusterId;
 use gryadka::kv::{Command, Key};
@@ -186,7 +186,7 @@ fn exchange(host: &str, bad: &Bad, timeout: Duration) -> Option<u16> {
         let _ = stream.shutdown(Shutdown::Write);
     }
     let mut answer = [0; 4096];
-    let length = stream.read(&mut answer).unwrap_or(0);
+    let length = uninterrupted(|| stream.read(&mut answer)).unwrap_or(0);
     let text = String::from_utf8_lossy(&answer[..length]).into_owned();
     let status = text.strip_prefix("HTTP/1.1 ").or_else(|| text.strip_prefix("HTTP/1.0 "))?;
     Some(status[..3].parse().expect("a status"))
@@ -201,6 +201,8 @@ fn good_client(url: String, stop: Arc<AtomicBool>, served: Arc<AtomicUsize>) {
         assert_eq!(put(&key, number.to_string().as_bytes()).status, 204);
         assert_eq!(get(&key).text(), number.to_string());
         served.fetch_add(1, Ordering::Relaxed);
+        // Without a pause, it would fill a core for as long as the test runs.
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
 

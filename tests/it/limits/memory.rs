@@ -33,7 +33,7 @@ fn start(protocol: Protocol, budget_mib: usize) -> Cluster {
     let cluster = Cluster::of_file(protocol, &file, address);
     assert_eq!(metric(&cluster, "gryadka_memory_budget_bytes"), budget_mib * MIB);
     let line = format!("{budget_mib} MiB (configured)");
-    wait_until("the log says so", || cluster.log(0).contains(&line));
+    cluster.wait_for_log(0, &line);
     cluster
 }
 
@@ -178,6 +178,7 @@ async fn until_waiting(cluster: &Cluster, name: &str) {
 
 #[tokio::test]
 async fn v3_reads_beyond_the_budget_wait_and_are_all_served() {
+    crate::support::deadlines::lengthen();
     let cluster = start(Protocol::Raft, 64);
     let client = Client::connect(&cluster.url(0)).await.unwrap();
     client.put("large", vec![7; MIB]).await.unwrap();

@@ -5,7 +5,10 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use crate::api::etcd_v2::watcher::{Watcher, done, metric};
-use crate::support::{Cluster, Protocol, TIMEOUT, file_at, get, own_address, program, wait_until};
+use crate::support::{
+    Cluster, Protocol, TIMEOUT, file_at, get, own_address, program, uninterrupted, wait_for_value,
+    wait_until,
+};
 
 const THREADS: [&str; 4] = ["client-1", "client-2", "client-3", "client-4"];
 /// What 448 descriptors allow. Other connections may use the watchers' places.
@@ -44,7 +47,7 @@ fn four_threads_share_the_connections_and_the_limits_of_their_node() {
         node
     };
     let mut cluster = Cluster::with_command(Protocol::Raft, &file, address, limited).started();
-    wait_until("the log says so", || cluster.log(0).contains("threads: 4 (configured"));
+    cluster.wait_for_log(0, "threads: 4 (configured");
     let sockets = || per_thread(&cluster, "connections");
     wait_until("the probes have left", || sockets() == [0.0; 4]);
 
@@ -56,20 +59,21 @@ fn four_threads_share_the_connections_and_the_limits_of_their_node() {
     let use_new = |number| Some(connect(number)).inspect(request).unwrap();
     let oldest = Vec::from_iter((0..8).map(use_new));
     let newer = Vec::from_iter((8..CAP).map(use_new));
-    assert_eq!(sockets().iter().sum::<f64>(), CAP as f64);
+    wait_for_value(CAP as f64, || sockets().iter().sum::<f64>());
     assert!(sockets().iter().all(|count| *count > 0.0), "{:?}", sockets());
 
     // Each further connection displaces the longest idle one, whichever thread has that.
     let newest = Vec::from_iter((0..8).map(use_new));
     for mut connection in &oldest {
-        assert_eq!(connection.read(&mut [0]).unwrap(), 0);
+        assert_eq!(uninterrupted(|| connection.read(&mut [0])).unwrap(), 0);
     }
-    assert_eq!(metric(&cluster, "gryadka_client_connections"), CAP);
+    wait_for_value(CAP, || metric(&cluster, "gryadka_client_connections"));
     newer.iter().chain(&newest).for_each(request);
     let counted = "gryadka_request_duration_seconds_count\
                    {api=\"v2\",method=\"DELETE\",outcome=\"precondition\"}";
-    assert_eq!(metric(&cluster, counted), 2 * CAP + 8);
+    wait_for_value(2 * CAP + 8, || metric(&cluster, counted));
     drop((oldest, newer, newest));
+    wait_for_value([0.0; 4], sockets);
 
     let mut watchers =
         Vec::from_iter((0..WATCH_CAP).map(|_| Watcher::open(&cluster, "k?stream=true")));

@@ -7,8 +7,8 @@ use std::process::Command;
 use crate::consistency::chaos::matrix::Matrix;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request, require,
-    shipped_timeouts, wait_until, write,
+    Cluster, Protocol, file_at, freeze, get, move_to_redis, own_address, program, put, request,
+    require, shipped_timeouts, wait_until, write,
 };
 
 fn wait_for(cluster: &Cluster, path: &str, text: &str) {
@@ -37,7 +37,7 @@ fn a_leader_that_commits_nothing_names_the_members_that_hold_it_up() {
         }
     };
     let url = cluster.url(leader);
-    followers.iter().for_each(|node| cluster.node(*node).signal("STOP"));
+    followers.iter().for_each(|node| freeze(cluster.node(*node)));
     let key = format!("{url}/k");
     let writer = std::thread::spawn(move || crate::support::request("PUT", &key, None).is_ok());
     for node in followers {
@@ -45,7 +45,7 @@ fn a_leader_that_commits_nothing_names_the_members_that_hold_it_up() {
         assert!(metric("lag_seconds", node)(&url) >= Some(10.0));
     }
     assert_eq!(metric("blocks_writes", leader)(&url), Some(0.0));
-    wait_until("the log tells", || cluster.log(leader).contains("writes have waited for 10 s"));
+    cluster.wait_for_log(leader, "writes have waited for 10 s");
     wait_for_status(&cluster, "has not acknowledged its writes");
 
     followers.iter().for_each(|node| cluster.node(*node).signal("CONT"));
@@ -69,7 +69,7 @@ fn a_proposer_that_can_only_read_names_the_acceptors_that_hold_up_its_writes() {
         let _ = request("PUT", &key, None);
         blockers() == 2
     });
-    wait_until("the log tells", || cluster.log(0).contains("stored by acceptor a2 or acceptor a3"));
+    cluster.wait_for_log(0, "stored by acceptor a2 or acceptor a3");
     wait_for_status(&cluster, "acceptor a3 has not acknowledged its writes");
     let health = format!("{}/health", cluster.url(0));
     wait_until("its health check fails", || {
@@ -170,7 +170,7 @@ fn clients_and_operators_get_the_reason_from_redis() {
     move_to_redis(&mut file, &address, 6379);
     let mut cluster = Cluster::prepare(Protocol::Caspaxos, &file, address);
     cluster.launch(0);
-    wait_until("it listens", || cluster.log(0).contains("dashboard at"));
+    cluster.wait_for_log(0, "dashboard at");
     let url = format!("{}/k", cluster.url(0));
     let fails_with = |reason: &str| {
         wait_until(reason, || {
@@ -187,7 +187,7 @@ fn clients_and_operators_get_the_reason_from_redis() {
     redis.command("CONFIG SET maxmemory 1");
     fails_with("maxmemory");
     wait_for_status(&cluster, "maxmemory");
-    assert!(cluster.log(0).contains("maxmemory") && !cluster.log(0).contains("its disk"));
+    assert!(!cluster.wait_for_log(0, "maxmemory").contains("its disk"));
     redis.command("CONFIG SET maxmemory 0");
     wait_until("writes succeed again", || put(&url, b"v").status == 204);
     wait_for(&cluster, "/readyz?verbose", "[+]acceptor a1 ok");

@@ -9,7 +9,8 @@ use std::process::{Command, Stdio};
 
 use crate::support::browser::Browser;
 use crate::support::{
-    Cluster, Process, Protocol, get, own_address, program, require, start, wait_until, write,
+    Cluster, Process, Protocol, get, own_address, program, require, start, wait_for_log,
+    wait_for_value, wait_until, write,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
@@ -64,7 +65,7 @@ fn a_prometheus_reads_all_that_the_board_shows() {
     let (address, directory) = (own_address(), crate::support::directory());
     let clusters = [Protocol::Caspaxos, Protocol::Raft].map(|protocol| Cluster::start(protocol, 3));
     let prometheus = prometheus(directory.path(), &address, &[&clusters[0], &clusters[1]]);
-    wait_until("it listens", || prometheus.log().contains("Server is ready"));
+    wait_for_log(&prometheus, "Server is ready");
     wait_until("it reads all nodes", || {
         for url in clusters.iter().flat_map(Cluster::urls) {
             write(&format!("{url}/k"), b"v");
@@ -111,7 +112,7 @@ fn a_log_for_programs_has_an_object_a_line() {
     command.current_dir(directory.path()).args(["--log-format", "json", "--host", &own_address()]);
     command.args(["--cluster", &format!("http://{}:9021", own_address())]);
     let node = start(command, &directory.path().join("node.log"));
-    wait_until("it serves", || node.log().contains("clients at"));
+    wait_for_log(&node, "clients at");
     let log = node.log();
     let whole = &log[..log.rfind('\n').expect("lines")];
     for line in whole.lines() {
@@ -146,7 +147,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     page.click("[value=apply]");
     shows("from p1 to p3: 25 %, 40~10 ms");
     shows("is active on p1");
-    (0..3).for_each(|node| assert_eq!(lost(node, 0, 2), 0.25));
+    (0..3).for_each(|node| wait_for_value(0.25, || lost(node, 0, 2)));
     // p2 goes to a group of its own and back; p3 is dragged to one.
     (0..2).for_each(|_| page.click("[aria-label^='p2 ']"));
     page.run(
@@ -161,7 +162,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     shows("○ no quorum");
     page.click("#heal");
     shows("from p1 to p3: ok");
-    (0..3).for_each(|node| assert_eq!(lost(node, 2, 0), 0.0));
+    (0..3).for_each(|node| wait_for_value(0.0, || lost(node, 2, 0)));
     wait_until("the banner goes", || !page.content().contains("is active on"));
     cluster.kill(2);
     wait_until("it shows who is away", || {
@@ -235,12 +236,11 @@ fn who_does_not_answer_is_named(protocol: Protocol) {
             |id: &&str| answer.text().contains(&format!("{kind} {id} has not answered for"));
         silent.iter().all(names)
     });
-    wait_until("the log says so", || cluster.log(0).contains("slow: PUT /k took "));
-    let checks = get(&format!("{}/readyz?verbose", cluster.url(0)));
-    assert_eq!(checks.status, 503);
-    for id in silent {
-        assert!(checks.text().contains(&format!("[-]{kind} {id} silent for ")), "{checks:?}");
-    }
-    let status = control(&["status"]);
-    assert!(status.contains(&format!("p1: {kind} {} has not answered it", silent[0])), "{status}");
+    cluster.wait_for_log(0, "slow: PUT /k took ");
+    wait_until("the readiness check names both", || {
+        let checks = get(&format!("{}/readyz?verbose", cluster.url(0)));
+        assert_eq!(checks.status, 503);
+        silent.iter().all(|id| checks.text().contains(&format!("[-]{kind} {id} silent for ")))
+    });
+    health::wait_for_status(&cluster, &format!("p1: {kind} {} has not answered it", silent[0]));
 }

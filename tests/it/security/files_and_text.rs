@@ -7,7 +7,7 @@ use std::process::Command;
 use gryadka::config::Users;
 
 use super::{failure, issue, operate, run, secure_node, text};
-use crate::support::{program, require, start, wait_until};
+use crate::support::{program, require, start, wait_for_log, wait_until};
 
 #[test]
 fn concurrent_user_changes_all_reach_the_linked_file() {
@@ -58,7 +58,7 @@ fn keys_and_values_of_one_user_cannot_control_the_terminal_of_another() {
     let ann = [&common[..], &[("GRYADKA_CERT", "certs/ann.pem"), ("GRYADKA_KEY", "certs/ann.key")]]
         .concat();
     cluster.launch(0);
-    wait_until("it listens", || cluster.log(0).contains("clients at"));
+    cluster.wait_for_log(0, "clients at");
     operate(directory, "put ann/d/a\n\x1b[31m v", &bob);
     operate(directory, "put ann/v \x1b[31m\u{9b}", &bob);
     assert_eq!(operate(directory, "ls ann/d", &ann), r"ann/d/a\n\u001b[31m");
@@ -82,18 +82,16 @@ fn a_running_command_picks_up_renewed_tls_files() {
     let directory = &cluster.dir.path().to_owned();
     let token = operate(directory, "user bob users.json --role admin", &[]);
     cluster.launch(0);
-    wait_until("it listens", || cluster.log(0).contains("clients at"));
+    cluster.wait_for_log(0, "clients at");
     let trusted = directory.join("trusted.pem");
     std::fs::copy(directory.join("certs/ca.pem"), &trusted).unwrap();
     let mut line = Command::new(program("gryadkactl"));
     line.args("backup --follow archive --full-every 1s --cluster cluster.json".split(' '));
     line.current_dir(directory).env("GRYADKA_CACERT", &trusted).env("GRYADKA_TOKEN", token);
     let follower = start(line, &directory.join("follower.log"));
-    wait_until("it has a backup", || follower.log().contains("saved"));
+    wait_for_log(&follower, "saved");
     std::fs::write(&trusted, "half written").unwrap();
-    wait_until("it reads the file", || {
-        follower.log().contains("keeping the previous certificates")
-    });
+    wait_for_log(&follower, "keeping the previous certificates");
     let saved = || follower.log().matches("saved").count();
     let known = saved();
     wait_until("it goes on", || saved() > known);

@@ -48,7 +48,7 @@ fn an_acceptor_in_redis_has_a_password() {
     };
     for wrong in [None, Some("guessed")] {
         let cluster = start(wrong);
-        wait_until("it says so", || cluster.log(0).contains("set GRYADKA_REDIS_PASSWORD"));
+        cluster.wait_for_log(0, "set GRYADKA_REDIS_PASSWORD");
     }
     let cluster = start(Some("secret"));
     cluster.wait_ready(0);
@@ -213,7 +213,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     // The tools of an operator.
     let as_ann = [trust, ("GRYADKA_TOKEN", ann.as_str())];
     assert_eq!(operate(directory, "get --cluster cluster.json k", &as_ann), "v");
-    operate(directory, "status --cluster cluster.json", &as_ann);
+    operate(directory, "status --cluster cluster.json --wait 2m", &as_ann);
     if protocol == Protocol::Caspaxos {
         for step in ["shrink", "wipe", "grow"] {
             operate(directory, &format!("acceptors {step} a3 --cluster cluster.json"), &as_ann);
@@ -238,8 +238,8 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     operate(directory, "user eve users.json --remove", &[]);
     assert_eq!(ask(&eve_asks, 0, "/k").0, "200");
     cluster.node(0).signal("HUP");
-    wait_until("it has read them", || cluster.log(0).contains("2 users in users.json"));
-    wait_until("the log says so", || cluster.log(0).contains("the certificate expires soon"));
+    cluster.wait_for_log(0, "2 users in users.json");
+    cluster.wait_for_log(0, "the certificate expires soon");
     let ask = |who: &str, index: usize, path: &str| {
         curl(directory, &format!("{TRUST} {who}"), &format!("{}{path}", cluster.url(index)))
     };
@@ -254,7 +254,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     std::fs::create_dir(directory.join("certs")).unwrap();
     operate(directory, "certs cluster.json", &[]);
     cluster.launch(2);
-    wait_until("it is refused", || cluster.log(2).contains("invalid peer certificate"));
+    cluster.wait_for_log(2, "invalid peer certificate");
     let health = format!("{}/health", cluster.url(2));
     assert_eq!(curl(directory, TRUST, &health).0, "503");
     let written = curl(
@@ -347,12 +347,12 @@ fn a_user_certificate_is_not_a_node_on_any_listener() {
     let trusted = [&ca, &root].map(|path| std::fs::read(path).unwrap());
     std::fs::write(ca, trusted.concat()).unwrap();
     cluster.launch(0);
-    wait_until("it listens", || cluster.log(0).contains("clients at"));
+    cluster.wait_for_log(0, "clients at");
     for user in ["bob", "p1", "localhost"] {
         operate(directory, &format!("user {user} users.json --role read"), &[]);
     }
     cluster.node(0).signal("HUP");
-    wait_until("it reloads the users", || cluster.log(0).contains("4 users in"));
+    cluster.wait_for_log(0, "4 users in");
     issue(directory, "intermediate", "root", "basicConstraints=CA:TRUE");
     issue(directory, "too-deep", "ca", "basicConstraints=CA:TRUE");
     let peer = format!("https://{}:8101{BATCH_PATH}", cluster.address);
@@ -384,7 +384,7 @@ fn a_user_certificate_is_not_a_node_on_any_listener() {
 
     issue(directory, "p1", "ca", "subjectAltName=DNS:p1");
     cluster.node(0).signal("HUP");
-    wait_until("it keeps its own", || cluster.log(0).contains("p1.pem: not a node certificate"));
+    cluster.wait_for_log(0, "p1.pem: not a node certificate");
     let live = format!("{}/livez", cluster.url(0));
     assert_eq!(curl(directory, "--cacert certs/ca.pem", &live).0, "200");
     cluster.kill(0);

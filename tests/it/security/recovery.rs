@@ -8,7 +8,7 @@ use std::process::Command;
 use tls::Authority;
 
 use super::{curl, failure, issue, operate, with_certificates, write_secure};
-use crate::support::{Protocol, own_address, program, start, wait_until};
+use crate::support::{Protocol, own_address, program, start, wait_for_log, wait_until};
 
 on_both_protocols! {
     the_last_disk_is_verified_and_moves_to_a_new_address
@@ -114,7 +114,7 @@ fn a_member_on_a_volume_is_rebuilt_with_its_certificate() {
     wait_until("it is replaced", || {
         // An election interrupts it, and a rerun resumes.
         if successor.ended().is_some() {
-            wait_until("the log says so", || successor.log().contains("resumes here"));
+            wait_for_log(&successor, "resumes here");
             successor.start().unwrap();
         }
         successor.log().contains(" from now on")

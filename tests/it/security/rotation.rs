@@ -87,7 +87,7 @@ fn a_third_party_ca_is_replaced_without_a_restart(protocol: Protocol) {
     issue(directory, "p1", "ca", "subjectAltName=DNS:p1");
     let lacks_host = format!("subjectAltName lacks {:?}", cluster.address);
     cluster.node(0).signal("HUP");
-    wait_until("it rejects the certificate", || cluster.log(0).contains(&lacks_host));
+    cluster.wait_for_log(0, &lacks_host);
     write_secure(directory, &cluster.url(0), "kept");
     cluster.kill(0);
     for command in ["gryadkactl check", "gryadkactl recover --yes-i-lose", "gryadka"] {

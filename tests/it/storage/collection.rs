@@ -120,10 +120,9 @@ fn wait_until_collected(cluster: &Cluster) -> Duration {
         if left.iter().all(|left| *left == Some(0)) {
             return began.elapsed();
         }
-        let collectors: Vec<_> =
-            (0..3).map(|at| get(&format!("{}/collector", cluster.admin_url(at))).json()).collect();
-        assert!(began.elapsed() < timeout, "{left:?} are left: {collectors:?}");
-        std::thread::sleep(Duration::from_millis(50));
+        let collectors = || [0, 1, 2].map(|at| cluster.ask(at, "/collector"));
+        assert!(began.elapsed() < timeout, "{left:?} are left: {:?}", collectors());
+        std::thread::sleep(Duration::from_millis(100));
     }
 }
 

@@ -47,6 +47,8 @@ struct Shared {
     timeout: Duration,
     /// The least time from the start of a client's operation to the start of its next.
     period: Option<Duration>,
+    /// How many more operations the clients without a period may start without a pause.
+    burst: AtomicUsize,
     stop: AtomicBool,
     history: Mutex<History>,
     errors: Mutex<Vec<String>>,
@@ -58,6 +60,24 @@ struct Shared {
 }
 
 impl Shared {
+    /// Lets the clients run at full speed, so that requests are in flight when a fault begins or ends.
+    fn start_burst(&self) {
+        self.burst.store(BURST, Ordering::Relaxed);
+    }
+
+    /// The least time from the start of a client's next operation to the start of the one after it.
+    fn next_period(&self) -> Option<Duration> {
+        let take = |left: usize| left.checked_sub(1);
+        let is_in_burst =
+            self.burst.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok();
+        if self.period.is_some() || is_in_burst || is_campaign() {
+            return self.period;
+        }
+        // All clients start at the same instants, so that their operations still conflict.
+        let into_period = self.origin.elapsed().as_micros() % WRITE_PERIOD.as_micros();
+        Some(WRITE_PERIOD - Duration::from_micros(into_period as u64))
+    }
+
     /// Why a request sent at `sent` may fail although the test injected no fault.
     fn excuse(&self, error: &ClientError, sent: Instant) -> Option<Excuse> {
         let is_unavailable = matches!(error.kind, ErrorKind::Status { status: 503 | 504, .. });
@@ -82,6 +102,9 @@ struct Client {
 const CLIENTS_PER_NODE: usize = 2;
 /// Keeps writers from using all cores while their test waits for something else.
 const WRITE_PERIOD: Duration = Duration::from_millis(10);
+
+/// How many operations run at full speed after each step of a test.
+const BURST: usize = 1_000;
 
 fn key(name: String) -> Key {
     Key::try_from(name.as_str()).expect("a key")
@@ -171,6 +194,7 @@ impl Load {
             origin: Instant::now(),
             timeout: deadlines::client_timeout(),
             period: None,
+            burst: AtomicUsize::new(BURST),
             stop: AtomicBool::new(false),
             history: Mutex::default(),
             errors: Mutex::default(),
@@ -195,7 +219,7 @@ impl Load {
             actix::System::new().block_on(async {
                 let mut worker = Worker::new(shared, client, number, &urls);
                 while !worker.shared.stop.load(Ordering::Relaxed) {
-                    let pause = worker.shared.period.map(tokio::time::sleep);
+                    let pause = worker.shared.next_period().map(tokio::time::sleep);
                     let (key, command) = next(&mut worker);
                     worker.perform(&key, command).await;
                     futures::future::OptionFuture::from(pause).await;
@@ -220,6 +244,7 @@ impl Load {
     /// Excuses the errors of a node that is about to die and, where it leads,
     /// those of the others too.
     pub fn excuse_death(&self, node: usize, leader: Option<usize>) {
+        self.shared.start_burst();
         for client in &self.clients {
             if client.node == node {
                 *client.excuse.lock().unwrap() = Some(Excuse::Killed);
@@ -231,6 +256,7 @@ impl Load {
 
     /// Excuses the errors of all clients.
     pub fn excuse_all(&self) {
+        self.shared.start_burst();
         for client in &self.clients {
             *client.excuse.lock().unwrap() = Some(Excuse::Killed);
         }
@@ -254,6 +280,7 @@ impl Load {
 
     /// Waits until this many more operations were answered.
     pub fn wait_for_answers(&self, more: usize) {
+        self.shared.start_burst();
         let count = || self.clients.iter().map(|client| client.answered()).sum::<usize>();
         let goal = count() + more;
         wait_until(&format!("{more} operations more are answered"), || count() >= goal);
@@ -261,6 +288,7 @@ impl Load {
 
     /// Waits until a client was answered so many times more.
     pub fn wait_for(&self, client: usize, more: usize) {
+        self.shared.start_burst();
         let goal = self.clients[client].answered() + more;
         let what = format!("client {client} is answered {more} times");
         wait_until(&what, || self.clients[client].answered() >= goal);
@@ -303,6 +331,7 @@ impl Load {
 
     /// Writes a key of its own through a node.
     pub fn write_cold(&mut self, cluster: &Cluster, node: usize) {
+        self.shared.start_burst();
         let number = self.cold_keys.len();
         let key = key(format!("cold{number}"));
         let command = Command::Create("once".into());

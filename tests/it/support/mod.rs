@@ -16,13 +16,14 @@ pub mod load;
 pub mod recorded;
 pub mod redis_server;
 mod requirements;
+mod signals;
 pub mod site;
 mod threads;
+mod waiting;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus};
+use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
 
 pub use self::http::*;
 pub use directory::{directory, memory_directory};
@@ -32,7 +33,9 @@ use gryadka::perseus::cluster::{Cluster as Processes, ClusterError, ends_with_st
 pub use gryadka::perseus::cluster::{Process, Protocol, cluster_file};
 use gryadka::perseus::lab::Host;
 pub use requirements::*;
+pub use signals::{freeze, uninterrupted};
 use tempfile::TempDir;
+pub use waiting::*;
 
 /// Makes a test of each of these functions on each protocol: `caspaxos::NAME`
 /// and `raft::NAME`. Those after `; once:` never reach a protocol, and run only on Raft.
@@ -59,31 +62,6 @@ macro_rules! on_both_protocols {
 
 /// An address that refuses connections: no test may listen there.
 pub const REFUSING_ADDRESS: &str = "127.0.0.1:1";
-
-/// How long anything that a test waits for may take. It ends a test that hangs and says
-/// nothing of the speed of the machine.
-pub const TIMEOUT: Duration = Duration::from_secs(120);
-
-/// Waits for a condition, with a deadline.
-pub fn wait_until(what: &str, mut is_met: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !is_met() {
-        assert!(started.elapsed() < TIMEOUT, "waited {TIMEOUT:?} in vain until {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-/// Repeats a step that makes progress, such as a write or a key press, until it returns true.
-/// A busy machine slows down every step, so the deadline applies only after `enough_steps`.
-pub fn repeat_until(what: &str, enough_steps: usize, mut step: impl FnMut() -> bool) {
-    let (started, mut steps) = (Instant::now(), 0);
-    while !step() {
-        steps += 1;
-        let may_go_on = steps < enough_steps || started.elapsed() < TIMEOUT;
-        assert!(may_go_on, "took {steps} steps and {:?} in vain until {what}", started.elapsed());
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
 
 /// A loopback address that no other test uses: from the process id, which is
 /// unique while the test runs, and a counter. Ports on it can be fixed, and
@@ -116,6 +94,7 @@ pub fn program(name: &str) -> PathBuf {
 pub fn checkout() -> TempDir {
     let dir = directory();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // If this process wrote a script, another test's new child could hold it open, and it could not run.
     let mut copy = Command::new("cp");
     copy.arg("-r").args(["bin", "configs", "matrix"].map(|name| root.join(name))).arg(dir.path());
     assert!(copy.status().expect("cp").success());
@@ -148,16 +127,6 @@ pub fn wrk(cluster: &Cluster, node: usize, duration: &str, keys: u32) -> Process
     let mut wrk = Command::new(require("wrk"));
     wrk.args(["-t1", "-c64", "-d", duration, "-s"]).arg(script).arg(cluster.url(node));
     start(wrk, &cluster.dir.path().join(format!("wrk{node}.log")))
-}
-
-/// Waits for a process to end by itself.
-pub fn wait_for_end(process: &mut Process) -> ExitStatus {
-    let mut status = None;
-    wait_until("the process ends", || {
-        status = process.ended();
-        status.is_some()
-    });
-    status.expect("it ended")
 }
 
 /// A cluster of real processes in a directory of its own.
@@ -294,13 +263,17 @@ impl Cluster {
     }
 
     /// Has strace do something to each sync of a node that runs, as its `inject` says.
+    /// Returns once strace has attached.
     pub fn inject_into_syncs(&mut self, index: usize, what: &str) -> Process {
         require_ptrace();
         let process = self.node(index).id().expect("it runs").to_string();
         let mut strace = Command::new(require("strace"));
         strace.args(["-f", "-q", "-e", "trace=fsync,fdatasync", "-e"]);
         strace.arg(format!("inject=fsync,fdatasync:{what}")).args(["-p", &process]);
-        start(strace, &self.dir.path().join("strace.log"))
+        let strace = start(strace, &self.dir.path().join("strace.log"));
+        let is_traced = |status: &str| !status.contains("TracerPid:\t0\n");
+        signals::wait_for_threads(self.node(index), "strace has attached", is_traced);
+        strace
     }
 
     /// SIGTERM, and waits until it has ended.
@@ -312,6 +285,20 @@ impl Cluster {
 
     pub fn log(&self, index: usize) -> String {
         self.processes.nodes[index].process.log()
+    }
+
+    /// See [`wait_for_log`].
+    #[track_caller]
+    pub fn wait_for_log(&self, index: usize, text: &str) -> String {
+        wait_for_log(&self.processes.nodes[index].process, text)
+    }
+
+    /// Waits until the log of any node contains a text.
+    #[track_caller]
+    pub fn wait_for_any_log(&self, text: &str) {
+        wait_until(&format!("a node logs {text:?}"), || {
+            (0..self.size()).any(|index| self.log(index).contains(text))
+        });
     }
 
     pub fn url(&self, index: usize) -> String {

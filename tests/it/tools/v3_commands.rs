@@ -8,7 +8,8 @@ use futures::future::try_join_all;
 use gryadka::client::v3::Client;
 
 use crate::support::{
-    Cluster, Protocol, REFUSING_ADDRESS, program, require, start, wait_for_end, wait_until,
+    Cluster, Protocol, REFUSING_ADDRESS, program, require, start, wait_for_end, wait_for_log,
+    wait_until,
 };
 
 /// The first endpoint is down, so every command fails over.
@@ -32,7 +33,7 @@ fn keys_are_written_listed_watched_and_compacted() {
     let log = cluster.dir.path().join("watch.log");
     let mut watch = start(command(&cluster, b"watch --prefix a --rev 2 --count 5"), &log);
     output(&cluster, b"put a 1");
-    wait_until("the watch prints", || watch.log().contains("set"));
+    wait_for_log(&watch, "set");
     cluster.kill(0);
     cluster = cluster.started();
 
@@ -91,9 +92,9 @@ fn locks_and_elections_exclude_those_of_etcdctl() {
     let contenders = || output(&cluster, b"ls job/").lines().count();
 
     let observer = ours("elect job --observe");
-    wait_until("nobody leads", || observer.log().contains("none"));
+    wait_for_log(&observer, "none");
     let first = etcdctl("elect job first");
-    wait_until("etcdctl leads", || observer.log().contains("\tfirst"));
+    wait_for_log(&observer, "\tfirst");
     let refused = command(&cluster, b"lock job --ttl 1h --wait 0s -- true").output().unwrap();
     assert_eq!((refused.status.code(), contenders()), (Some(4), 1), "{refused:?}");
 

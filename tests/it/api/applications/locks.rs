@@ -9,10 +9,11 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::timeout;
 
 use super::proxies::impatient;
-use super::{command, output, run, spawn, wait_for_output};
+use super::{command, output, run, spawn};
 use crate::support::fake::Fake;
 use crate::support::{
-    Cluster, Process, Protocol, TIMEOUT, get, put, require, start, wait_for_end, wait_until,
+    Cluster, Process, Protocol, TIMEOUT, freeze, get, put, require, start, wait_for_end,
+    wait_for_log, wait_until,
 };
 
 on_all_servers! {
@@ -98,22 +99,22 @@ fn lost_responses_are_settled(cluster: Cluster) {
 
 fn a_standby_succeeds_the_leader(cluster: Cluster) {
     let observer = spawn(&cluster, "elect e --observe");
-    wait_for_output(&observer, "none\n");
+    wait_for_log(&observer, "none\n");
     let mut leader = spawn(&cluster, "elect e a --ttl 300");
-    wait_for_output(&observer, "\ta\n");
-    wait_for_output(&leader, "\n");
+    wait_for_log(&observer, "\ta\n");
+    wait_for_log(&leader, "\n");
     let standby = spawn(&cluster, "elect e b --ttl 300");
     leader.signal("TERM");
     assert!(wait_for_end(&mut leader).success(), "{}", leader.log());
-    wait_for_output(&standby, "\n");
-    wait_for_output(&observer, &format!("{}\tb\n", standby.log().trim()));
+    wait_for_log(&standby, "\n");
+    wait_for_log(&observer, &format!("{}\tb\n", standby.log().trim()));
 }
 
 fn a_lock_outlives_a_node(protocol: Protocol) {
     let mut cluster = Cluster::start(protocol, 3);
     let script = "trap 'exit 7' USR1; echo started; sleep 300 & wait";
     let mut holder = spawn(&cluster, &format!("lock l --ttl 300 -- {script}"));
-    wait_for_output(&holder, "started");
+    wait_for_log(&holder, "started");
     let mut waiter = spawn(&cluster, "lock l --ttl 300 -- true");
     cluster.kill(0);
     let mut first = None;
@@ -155,7 +156,7 @@ fn the_command_stops_whichever_process_fails() {
     assert_eq!(unguarded.exit_code(), Some(1));
 
     let mut frozen = Holder::start(&cluster, "frozen --ttl 3");
-    frozen.gryadkactl.signal("STOP");
+    freeze(&frozen.gryadkactl);
     wait_until("the commands stop", || !frozen.is_working() && !killed.is_working());
     frozen.gryadkactl.signal("CONT");
     assert_eq!((frozen.exit_code(), killed.exit_code()), (LOST, None));

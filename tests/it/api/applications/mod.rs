@@ -34,7 +34,7 @@ mod watches;
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::support::{Cluster, Process, program, start, wait_until};
+use crate::support::{Cluster, Process, program, start};
 
 /// `gryadkactl` in the cluster's directory. Text after ` -- ` is run as a shell script.
 fn command(cluster: &Cluster, line: &str) -> Command {
@@ -64,8 +64,4 @@ fn spawn(cluster: &Cluster, line: &str) -> Process {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     let log = format!("gryadkactl-{}.log", NEXT.fetch_add(1, Ordering::Relaxed));
     start(command(cluster, line), &cluster.dir.path().join(log))
-}
-
-fn wait_for_output(process: &Process, text: &str) {
-    wait_until(&format!("it prints {text:?}"), || process.log().contains(text));
 }

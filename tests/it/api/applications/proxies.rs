@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 use gryadka::client::{Connection, Retries};
 use tokio::time::timeout;
 
-use super::{output, run, spawn, wait_for_output};
+use super::{output, run, spawn};
 use crate::support::{
-    Cluster, Protocol, REFUSING_ADDRESS, TIMEOUT, file_at, own_address, wait_for_end, wait_until,
+    Cluster, Protocol, REFUSING_ADDRESS, TIMEOUT, file_at, own_address, wait_for_end, wait_for_log,
+    wait_until,
 };
 
 on_both_protocols! {
@@ -163,7 +164,7 @@ fn a_denied_permission_is_not_retried() {
 fn waiting_ends_when_the_cluster_is_replaced(protocol: Protocol) {
     let mut old = Cluster::start(protocol, 1);
     let mut leader = spawn(&old, "elect e a --ttl 300 -- echo leading; exec sleep 300");
-    wait_for_output(&leader, "leading");
+    wait_for_log(&leader, "leading");
     let watches = Arc::new(AtomicUsize::new(0));
     let seen = watches.clone();
     let url = proxy(old.host(0), move |request, forward| {
@@ -174,14 +175,14 @@ fn waiting_ends_when_the_cluster_is_replaced(protocol: Protocol) {
     let observer = spawn(&old, "elect e --observe");
     let nodes = format!("{REFUSING_ADDRESS},{}", old.host(0));
     let watch = spawn(&old, &format!("watch e --initial --endpoints {nodes}"));
-    wait_for_output(&observer, "\ta\n");
-    wait_for_output(&watch, "set\te");
+    wait_for_log(&observer, "\ta\n");
+    wait_for_log(&watch, "set\te");
     wait_until("the standby waits", || watches.load(Ordering::Relaxed) > 0);
     let _new = replace(&mut old);
     assert_eq!(wait_for_end(&mut leader).code(), Some(75), "{}", leader.log());
-    wait_until("the log says so", || leader.log().contains("rejected"));
+    wait_for_log(&leader, "rejected");
     for mut process in [standby, observer, watch] {
         assert_eq!(wait_for_end(&mut process).code(), Some(1), "{}", process.log());
-        wait_until("the log says so", || process.log().contains("cluster ID mismatch"));
+        wait_for_log(&process, "cluster ID mismatch");
     }
 }

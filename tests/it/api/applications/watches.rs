@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use gryadka::client::Connection;
 
-use super::{output, run, spawn, wait_for_output};
-use crate::support::{Cluster, Protocol, TIMEOUT, request, wait_until};
+use super::{output, run, spawn};
+use crate::support::{Cluster, Protocol, TIMEOUT, freeze, request, wait_for_log, wait_until};
 
 on_all_servers! {
     changes_are_printed_one_per_line
@@ -22,10 +22,10 @@ fn changes_are_printed_one_per_line(cluster: Cluster) {
     run(&cluster, "put d/a 1");
     assert_eq!(output(&cluster, "watch d").status.code(), Some(2));
     let watch = spawn(&cluster, "watch d --recursive --initial");
-    wait_for_output(&watch, "set\td/a\t1\n");
+    wait_for_log(&watch, "set\td/a\t1\n");
     run(&cluster, "put d2 outside");
     run(&cluster, "put d/e/b two\nlines\x1b");
-    wait_for_output(&watch, "set\td/e/b\ttwo\\nlines\\u{1b}\n");
+    wait_for_log(&watch, "set\td/e/b\ttwo\\nlines\\u{1b}\n");
     let began = Instant::now();
     run(&cluster, "put d/a 2 --ttl 1");
     // A watcher that had to read again cannot tell the two apart.
@@ -34,7 +34,7 @@ fn changes_are_printed_one_per_line(cluster: Cluster) {
     });
     assert!(began.elapsed() >= Duration::from_secs(1));
     request("DELETE", &format!("{}/v2/keys/d?recursive=true", cluster.url(0)), None).unwrap();
-    wait_for_output(&watch, "delete\td/e/b\n");
+    wait_for_log(&watch, "delete\td/e/b\n");
     assert!(!watch.log().contains("outside"));
 }
 
@@ -73,18 +73,18 @@ fn a_watch_resumes_at_another_node(protocol: Protocol) {
     let lines = ["watch d --recursive --initial", "watch d/a --initial"];
     let mut watches = lines.map(|line| spawn(&cluster, line));
     for watch in &mut watches {
-        wait_for_output(watch, "set\td/a\t1\n");
-        watch.signal("STOP");
+        wait_for_log(watch, "set\td/a\t1\n");
+        freeze(watch);
     }
     cluster.kill(0);
     run(&cluster, "put d/a 2");
     run(&cluster, "del d/b");
     for watch in &mut watches {
         watch.signal("CONT");
-        wait_for_output(watch, "set\td/a\t2\n");
+        wait_for_log(watch, "set\td/a\t2\n");
         assert_eq!(watch.log().matches("set\td/a\t1\n").count(), 1);
     }
-    wait_for_output(&watches[0], "delete\td/b\n");
+    wait_for_log(&watches[0], "delete\td/b\n");
 }
 
 fn a_key_does_not_hide_its_directory_from_a_watcher(protocol: Protocol) {

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Cluster, Protocol, get, request, require};
+use crate::support::{Cluster, Protocol, get, request, require, wait_for_value, wait_until};
 
 fn etcdctl(cluster: &Cluster, arguments: &str) -> String {
     let mut command = Command::new(require("etcdctl"));
@@ -67,6 +67,6 @@ fn etcdctl_changes_raft_directories_and_members() {
     let stats = |name| get(&format!("{}/v2/stats/{name}", cluster.url(0))).json();
     assert_eq!(stats("self")["state"], "StateLeader");
     assert_eq!(stats("self")["leaderInfo"]["leader"], "1");
-    assert!(stats("leader")["followers"]["3"].is_object());
-    assert_eq!(stats("store")["createSuccess"], 2);
+    wait_until("it lists the follower", || stats("leader")["followers"]["3"].is_object());
+    wait_for_value(2, || stats("store")["createSuccess"].take());
 }

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::watcher::{Watcher, done, index, metric, send};
 use crate::support::{
-    Cluster, Protocol, file_at, get, own_address, program, repeat_until, request_with, wait_until,
-    write,
+    Cluster, Protocol, file_at, freeze, get, own_address, program, repeat_until, request_with,
+    wait_for_value, wait_until, write,
 };
 
 on_both_protocols! {
@@ -80,7 +80,7 @@ fn watchers_have_their_own_slots_and_free_them_on_disconnect(protocol: Protocol)
         watcher
     };
     let mut watchers: Vec<Watcher> = (0..65).map(open).collect();
-    assert_eq!(metric(&cluster, "gryadka_watchers"), 64);
+    wait_for_value(64, || metric(&cluster, "gryadka_watchers"));
     done(&cluster, "PUT other?value=v");
     wait_until("they hold no permits", || metric(&cluster, "gryadka_commands_under_way") == 0);
     watchers.truncate(40);
@@ -88,7 +88,7 @@ fn watchers_have_their_own_slots_and_free_them_on_disconnect(protocol: Protocol)
     watchers.extend((40..64).map(open));
     done(&cluster, "PUT k?value=v");
     watchers.iter_mut().for_each(|watcher| assert_eq!(value(watcher.next()), "v"));
-    assert_eq!(metric(&cluster, "gryadka_watch_events_total"), 64);
+    wait_for_value(64, || metric(&cluster, "gryadka_watch_events_total"));
 }
 
 fn a_slow_watcher_is_dropped(protocol: Protocol) {
@@ -150,7 +150,7 @@ fn roles_apply_to_watches_and_recursive_deletes(protocol: Protocol) {
     let writer = user("bob users.json --role write");
     let jobs = user("batch users.json --role write --keys app/jobs");
     cluster.launch(0);
-    wait_until("it listens", || cluster.log(0).contains("clients at"));
+    cluster.wait_for_log(0, "clients at");
     wait_until("it serves", || get(&format!("{url}/health")).status == 200);
     let status = |token: &str, method, path: &str| {
         let headers = [("Authorization", token)];
@@ -192,8 +192,10 @@ fn stalled_watchers_do_not_starve_others() {
     let mut healthy = Watcher::open(&cluster, "k?");
     write(&format!("{}/k", cluster.url(0)), &[b'v'; 50_000]);
     assert_eq!(value(healthy.next()), "v".repeat(50_000));
-    let has_timed_out = metric(&cluster, "gryadka_watchers") < stalled.len();
-    assert!(has_timed_out || metric(&cluster, "gryadka_watchers_dropped_total") > 0);
+    wait_until("a stalled watcher is dropped", || {
+        let has_timed_out = metric(&cluster, "gryadka_watchers") < stalled.len();
+        has_timed_out || metric(&cluster, "gryadka_watchers_dropped_total") > 0
+    });
 }
 
 #[test]
@@ -204,13 +206,13 @@ fn a_watch_ends_rather_than_skip_the_changes_in_a_snapshot() {
         let stream = stream.insert(Watcher::connect(&cluster.host(0)));
         stream.request("k?stream=true", "").status() == 200
     });
-    cluster.node(0).signal("STOP");
+    freeze(cluster.node(0));
     let has_purged = |node| {
         cluster
             .ask(node, "/raft")
             .is_some_and(|raft| raft["log"]["purgedIndex"].as_u64() > Some(100))
     };
-    wait_until("the others have purged their logs", || {
+    repeat_until("the others have purged their logs", 200, || {
         write(&format!("{}/k", cluster.url(1)), b"v");
         has_purged(1) && has_purged(2)
     });

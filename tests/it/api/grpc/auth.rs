@@ -8,7 +8,7 @@ use etcd_proto::{self as pb, Error};
 use serde_json::{Value, json};
 
 use super::{ending, error, etcdctl, watch};
-use crate::support::{Cluster, Protocol, program, request_with, wait_for_end, wait_until};
+use crate::support::{Cluster, Protocol, freeze, program, request_with, wait_for_end, wait_until};
 
 const ROOT: Option<&str> = Some("Bearer root:secret");
 const ANN: Option<&str> = Some("Bearer ann:first");
@@ -65,7 +65,7 @@ async fn permissions_apply_on_every_member_and_to_open_streams() {
     let (hung, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let anonymous = Client::connect(&cluster.url(hung)).await.unwrap();
     let early = watch(&anonymous, "news").await.unwrap();
-    cluster.node(hung).signal("STOP");
+    freeze(cluster.node(hung));
     expect(&cluster, leader, SETUP);
     cluster.node(hung).signal("CONT");
     assert!(status("PUT", &format!("{}/color", cluster.url(hung)), None) >= 400);
@@ -83,7 +83,7 @@ async fn permissions_apply_on_every_member_and_to_open_streams() {
     assert_eq!(error(ann.call(pb::MemberRemoveRequest { id: 3 }).await), Error::PermissionDenied);
     let (mut revoked, mut kept) =
         (watch(&ann, "news").await.unwrap(), watch(&ann, "shop/2").await.unwrap());
-    cluster.node(hung).signal("STOP");
+    freeze(cluster.node(hung));
     let revoke = "--user root:secret role revoke-permission shop news";
     expect(&cluster, other, &[(revoke, "revoked")]);
     root.put("news", "withheld").await.unwrap();

@@ -24,6 +24,8 @@ fn start(users: &Value) -> Cluster {
     let health = format!("{}/health", cluster.url(0));
     let is_ready = || request_with("GET", &health, &[], None).is_ok_and(|it| it.status == 200);
     wait_until("it serves", is_ready);
+    // A late line from its start must not count as a reload.
+    cluster.wait_for_log(0, "clients at");
     cluster
 }
 

@@ -10,7 +10,7 @@ use gryadka::config::Threads;
 use serde_json::Value;
 
 use super::error;
-use crate::support::{Cluster, Protocol, file_at, own_address, program, request, wait_until};
+use crate::support::{Cluster, Protocol, file_at, own_address, program, request};
 
 const TTL: i64 = 9_000;
 const RENEWALS: u64 = 3_000;
@@ -119,14 +119,7 @@ async fn lock_calls_of_unknown_outcome_are_withdrawn_unless_an_earlier_one_holds
     let mut cluster = Cluster::start(Protocol::Raft, 1);
     let client = connect(&cluster, 0, &[1, 2]).await;
     lock(&client, "held", 1).await.unwrap();
-    let threads = format!("/proc/{}/task", cluster.node(0).id().unwrap());
     let mut strace = cluster.inject_into_syncs(0, "delay_enter=600s");
-    wait_until("strace has attached", || {
-        let status =
-            |thread: std::fs::DirEntry| std::fs::read_to_string(thread.path().join("status"));
-        let mut statuses = std::fs::read_dir(&threads).unwrap().flatten().flat_map(status);
-        statuses.all(|status| !status.contains("TracerPid:\t0"))
-    });
     let calls = [("held", 1), ("held", 2), ("once", 1), ("twice", 1), ("twice", 1)];
     for failed in join_all(calls.map(|(name, lease)| lock(&client, name, lease))).await {
         assert_eq!(error(failed), Error::Timeout);

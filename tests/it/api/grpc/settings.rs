@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::error;
 use crate::support::site::Site;
-use crate::support::{Cluster, Protocol, get, own_address, request, wait_until};
+use crate::support::{Cluster, Protocol, get, own_address, request, wait_for_metric, wait_until};
 
 #[tokio::test]
 async fn advertised_urls_limits_probes_and_metrics_follow_etcds_settings() {
@@ -49,13 +49,12 @@ async fn advertised_urls_limits_probes_and_metrics_follow_etcds_settings() {
     let status: etcd_proto::ExtendedStatusResponse = status.unwrap();
     assert_eq!((status.db_size_quota, &*status.storage_version), (1_000_000, "3.5.0"));
     let size = status.db_size;
-    let metrics = get(&format!("{probes}/metrics"));
     for line in [
         "etcd_server_quota_backend_bytes 1000000",
         &format!("etcd_mvcc_db_total_size_in_bytes {size}"),
         r#"grpc_server_handling_seconds_count{grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 2"#,
     ] {
-        assert!(metrics.text().lines().any(|it| it == line), "{line}");
+        wait_for_metric(&probes, line);
     }
 
     let (action, alarm) = (AlarmAction::Activate.into(), AlarmType::Nospace.into());

@@ -68,6 +68,7 @@ fn check_health(cluster: &Cluster, settings: &[u8]) -> TcpStream {
 
 #[tokio::test]
 async fn one_listener_serves_grpc_the_gateway_and_raw_keys() {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(Protocol::Raft, 1);
     assert_eq!(etcdctl(&cluster, 0, "put k v"), "OK\n");
     the_gateway_maps_messages_and_errors(&cluster);
@@ -88,7 +89,9 @@ async fn one_listener_serves_grpc_the_gateway_and_raw_keys() {
     assert_eq!(error(mistyped).code(), Code::InvalidArgument);
     assert_eq!(error(client.clone().authenticate("a", "b").await), Error::AuthNotEnabled);
     sizes_are_limited_as_in_etcd(&client).await;
-    assert!(has_metric(&cluster, &["_count", r#"api="v3",method="Put",outcome="done"} 4"#]));
+    wait_until("the puts are counted", || {
+        has_metric(&cluster, &["_count", r#"api="v3",method="Put",outcome="done"} 4"#])
+    });
 
     ranges_are_streamed(&client).await;
     health_is_reported(&client).await;

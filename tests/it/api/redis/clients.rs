@@ -58,18 +58,17 @@ fn an_admin_sees_and_ends_all_connections_and_a_user_sees_only_its_own() {
 
     let read = || std::fs::read_to_string(&audit).unwrap();
     wait_until("the lines are written", || read().contains("client kill"));
-    let log = read();
     for part in [
         r#""operation":"auth","target":"user shop","keys":[],"revision":null,"loginFailed":true"#,
         r#""operation":"set","keys":[{"action":"write","key":"shop:1"}]"#,
         r#""operation":"del","keys":[{"action":"delete","key":"shop:1"}]"#,
         r#""api":"v2","operation":"PUT","keys":[{"action":"write","key":"/dir/a"}]"#,
     ] {
-        assert!(
-            log.lines().any(|it| it.contains(part) && it.contains(r#""user":"shop""#)),
-            "{part}: {log}"
-        );
+        wait_until(part, || {
+            read().lines().any(|it| it.contains(part) && it.contains(r#""user":"shop""#))
+        });
     }
+    let log = read();
     assert!(!log.contains("secret-") && !log.contains(&tokens[1]), "{log}");
 }
 

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
+use crate::support::{freeze, uninterrupted};
 
 /// What `PING`, `INFO` and `ROLE` say.
 fn checks(cluster: &Cluster, node: usize) -> Vec<String> {
@@ -35,9 +36,9 @@ fn only_a_node_with_a_quorum_names_itself_and_keeps_its_clients() {
         listed.is_ok_and(|it: Vec<BTreeMap<String, String>>| it.len() == 2)
     });
 
-    [1, 2].into_iter().for_each(|node| cluster.node(node).signal("STOP"));
+    [1, 2].into_iter().for_each(|node| freeze(cluster.node(node)));
     wait_for_master(&cluster, 0, false);
-    assert_eq!(idle.read(&mut [0]).unwrap(), 0);
+    assert_eq!(uninterrupted(|| idle.read(&mut [0])).unwrap(), 0);
     assert_eq!(checks(&cluster, 0), ["-MASTERDOWN", "role:slave", "slave"]);
     let mut ports = BTreeSet::new();
     wait_until("retries are sent to the others", || {

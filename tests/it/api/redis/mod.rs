@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, TIMEOUT, file_at, get, move_to_redis, own_address, program, wait_for_end,
-    wait_until,
+    Cluster, Protocol, TIMEOUT, file_at, freeze, get, move_to_redis, own_address, program,
+    wait_for_end, wait_until,
 };
 
 const FIRST_PORT: usize = 8051;
@@ -107,9 +107,8 @@ fn locks_are_registers_that_watches_metrics_and_backups_cover() {
     assert_eq!(ask(&mut client, "DEL lock:a other"), "ERR");
     let binary = &b"_\0/../\xff"[..];
     ::redis::cmd("SET").arg(binary).arg(binary).exec(&mut client).unwrap();
-    let metrics = get(&format!("{url}/metrics"));
     let sets = r#"_count{api="redis",method="set",outcome="done"} 3"#;
-    assert!(metrics.text().contains(sets), "{}", metrics.text());
+    wait_until("the writes are counted", || get(&format!("{url}/metrics")).text().contains(sets));
 
     operate(&cluster, "backup --cluster cluster.json saved");
     let mut target = prepare(1, &["--await-restore"], |file, at| move_to_redis(file, at, 6381));
@@ -173,11 +172,7 @@ fn a_pipeline_that_never_waits_lets_other_connections_run() {
         stream.read_exact(&mut [0; b"+PONG\r\n".len()]).unwrap();
     }
     // The node finds both requests when it wakes up, the long one first.
-    cluster.node(0).signal("STOP");
-    let status = format!("/proc/{}/status", cluster.node(0).id().unwrap());
-    wait_until("the node stops", || {
-        std::fs::read_to_string(&status).unwrap().contains("(stopped)")
-    });
+    freeze(cluster.node(0));
     let exists = format!("SCRIPT EXISTS {}\r\n", Script::new("return 1").get_hash());
     long.write_all((exists.repeat(500) + "QUIT\r\n").as_bytes()).unwrap();
     short.write_all(b"SCRIPT LOAD 'return 1'\r\n").unwrap();

@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 use super::Client;
 use crate::api::redis::{listener, operate, prepare};
 use crate::support::campaign::rounds;
-use crate::support::{Cluster, wait_until};
+use crate::support::{Cluster, freeze, wait_until};
 
 const COUNTERS: usize = 6;
 /// Releases the lock if this client took it in this round or an earlier one. So a release that lands
@@ -163,7 +163,7 @@ fn inject_faults(cluster: &mut Cluster, shared: &Shared) {
         match round % 4 {
             0 => cluster.kill(node),
             1 => cluster.stop(node),
-            2 => cluster.node(node).signal("STOP"),
+            2 => freeze(cluster.node(node)),
             _ => drop(operate(
                 cluster,
                 &format!("chaos isolate p{} --cluster cluster.json", node + 1),

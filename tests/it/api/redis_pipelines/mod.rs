@@ -9,7 +9,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use crate::api::redis::{listener, prepare};
-use crate::support::{Cluster, TIMEOUT, deadlines, get, wait_until};
+use crate::support::{Cluster, TIMEOUT, deadlines, freeze, get, wait_until};
 
 const RELEASE: &str =
     "EVAL \"return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1])\" 1";
@@ -113,7 +113,7 @@ fn keys_commit_concurrently_up_to_a_bound() {
     let mut cluster = start(3, "key");
     let mut client = Client::to(&cluster, 0);
     client.ask(&["INCR first"]);
-    [1, 2].into_iter().for_each(|node| cluster.node(node).signal("STOP"));
+    [1, 2].into_iter().for_each(|node| freeze(cluster.node(node)));
     client.send(&Vec::from_iter((0..1500).map(|key| format!("INCR n{key}"))));
     let in_flight = |cluster: &Cluster| metric(cluster, "gryadka_commands_under_way");
     wait_until("many are in flight", || in_flight(&cluster) >= 1000);
@@ -129,7 +129,7 @@ fn few_commands_start_at_once_if_each_moves_a_large_value() {
     let set = |key| format!("EVAL \"redis.call('set', KEYS[1], ('x'):rep(4e5))\" 1 k{key}");
     (0..30).for_each(|key| assert_eq!(client.ask(&[set(key)]), ["$-1"]));
     assert_eq!(client.ask(&["EXPIRE k0 6000"]), [":1"]);
-    [1, 2].into_iter().for_each(|node| cluster.node(node).signal("STOP"));
+    [1, 2].into_iter().for_each(|node| freeze(cluster.node(node)));
     client.send(&Vec::from_iter((0..30).map(|key| format!("EXPIRE k{key} 7000"))));
     let in_flight = |cluster: &Cluster| metric(cluster, "gryadka_commands_under_way");
     wait_until("some are in flight", || in_flight(&cluster) >= 8);
@@ -238,6 +238,7 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
         }]);
         while client.read().unwrap() != "ok" {}
     }
+    // Only a connection of some age counts as abandoned, and asking over it would renew it.
     std::thread::sleep(Duration::from_millis(400));
     for (client, (_, request, expected)) in clients.iter_mut().zip(&cases) {
         // The request and the end of the stream leave in one packet.

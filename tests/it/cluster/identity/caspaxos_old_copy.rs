@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::world::{World, copy, full_nodes};
+use super::world::{World, full_nodes};
 use crate::support::{Cluster, Protocol, get, own_address, request, wait_until};
 
 impl World {
@@ -99,7 +99,7 @@ fn an_acceptor_with_an_old_copy_of_its_data_is_left_out() {
     let old = world.path("old");
     std::fs::remove_dir_all(&old).unwrap();
     std::fs::create_dir_all(&old).unwrap();
-    copy(&world.path("data/p3"), &old.join("0"));
+    world.copy_running(2, &old.join("0"));
     world.wait_known(copied + 1);
     lost_on_one_and_held_by_one(&mut world);
 }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::world::{Fate, World, full_nodes};
-use crate::support::{Cluster, Protocol, own_address, wait_until};
+use crate::support::{Cluster, Protocol, own_address};
 
 pub fn a_cluster_is_founded_by_all_and_only_as_all_were_told(protocol: Protocol) {
     let address = own_address();
@@ -15,7 +15,7 @@ pub fn a_cluster_is_founded_by_all_and_only_as_all_were_told(protocol: Protocol)
         Protocol::Raft => "no answer from member 3",
     };
     for index in 0..2 {
-        wait_until("a node says whom it waits for", || world.log(index).contains(silent));
+        world.cluster.wait_for_log(index, silent);
     }
     for why in world.refusals(2) {
         assert!(why.contains(silent) && why.contains("needs all of its"), "{why}");
@@ -44,7 +44,7 @@ fn other_members(world: &mut World) {
     let others = "was started with a different member list";
     world.cluster.launch(2);
     for index in 0..2 {
-        wait_until("a founder says it", || world.log(index).contains(others));
+        world.cluster.wait_for_log(index, others);
     }
     let why = world.refusals(3);
     for why in &why[..2] {

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use super::world::{Fate, World, copy, fill, full_nodes};
+use super::world::{Fate, World, fill, full_nodes};
 use crate::support::{Cluster, Protocol, get, own_address, request, wait_for_end, wait_until};
 
 /// The member that is given an older copy, the one that was away while others
@@ -107,7 +107,7 @@ fn a_copy_that_was_taken_while_the_member_was_down() {
 fn a_copy_that_was_taken_while_the_member_ran() {
     let mut world = cluster();
     fs::create_dir_all(world.path("old")).unwrap();
-    copy(&world.path("data/p3"), &world.path("old/0"));
+    world.copy_running(COPIED, &world.path("old/0"));
     let copied = generation(&world, COPIED);
     write_until_noted(&mut world, copied);
     // While the two others serve, they go on doing so: their leader hears nothing of

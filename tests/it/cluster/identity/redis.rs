@@ -418,7 +418,7 @@ fn a_node_starts_beside_a_server_that_is_unsafe() {
     cluster.launch(0);
     cluster.wait_ready(0);
     redis.world.write(0);
-    assert!(redis.world.log(0).contains("acceptor u3 is not used: "), "{}", redis.world.log(0));
+    redis.world.cluster.wait_for_log(0, "acceptor u3 is not used: ");
     // Where there is no quorum without it, nothing is begun.
     let cluster = &mut redis.world.cluster;
     cluster.kill(0);

@@ -9,8 +9,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::support::{
-    Cluster, Process, Protocol, cluster_file, get, program, put, request, start, wait_for_end,
-    wait_until,
+    Cluster, Process, Protocol, cluster_file, freeze, get, program, put, request, start,
+    wait_for_end, wait_until,
 };
 
 /// What becomes of a node that is started.
@@ -77,6 +77,13 @@ impl World {
     pub fn copy_aside(&self, index: usize, name: &str) {
         self.put_aside(index, name);
         self.give(index, &self.path(name));
+    }
+
+    /// Copies the directory of a running node. The node pauses, or a file could vanish under `cp`.
+    pub fn copy_running(&mut self, index: usize, to: &Path) {
+        freeze(self.cluster.node(index));
+        copy(&self.data(index)[0], to);
+        self.cluster.node(index).signal("CONT");
     }
 
     /// Changes the deployment file of a node.

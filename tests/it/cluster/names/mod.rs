@@ -20,7 +20,7 @@ use crate::support::campaign::{is_campaign, judge, rounds};
 use crate::support::hosts::run_on_own_host;
 use crate::support::load::Load;
 use crate::support::{
-    TIMEOUT, deadlines, directory, get, program, require, start, wait_until, write,
+    TIMEOUT, deadlines, directory, get, program, require, start, wait_for_log, wait_until, write,
 };
 
 /// What becomes of the pods that restart.
@@ -176,7 +176,7 @@ fn status_and_the_log_say_what_is_wrong_with_a_name() {
             wait_until(shown, || {
                 String::from_utf8_lossy(&status.output().unwrap().stdout).contains(shown)
             });
-            wait_until(logged, || pods.process(1).log().contains(logged));
+            wait_for_log(pods.process(1), logged);
         };
         pods.kill(2);
         dns.zone().records.remove(&host(2));
@@ -212,7 +212,7 @@ fn lookups_do_not_pile_up_while_the_name_server_is_silent() {
         dns.zone().is_down = true;
         pods.launch(0);
         let why = "cannot resolve pod1: the name server has not responded";
-        wait_until(why, || pods.process(0).log().contains(why));
+        wait_for_log(pods.process(0), why);
         thread::sleep(Duration::from_secs(3));
         let threads =
             fs::read_dir(format!("/proc/{}/task", pods.process(0).id().unwrap())).unwrap();
@@ -248,7 +248,7 @@ fn an_acceptor_follows_its_redis_and_reconnects_without_dns() {
         let mut node = Command::new(program("gryadka"));
         node.args(["p.json", "--exit-with-stdin"]).current_dir(&dir);
         let node = start(node, &dir.path().join("p.log"));
-        wait_until("it listens", || node.log().contains("127.0.0.1:2379"));
+        wait_for_log(&node, "127.0.0.1:2379");
         let url = "http://127.0.0.1:2379/key";
         write(url, b"first");
 

@@ -156,7 +156,7 @@ fn ask_on(cluster: &Cluster, node: usize, timeout: Duration, is_over: impl Fn() 
     std::thread::scope(|scope| {
         (0..48).for_each(|number| drop(scope.spawn(client(number))));
         while !is_over() {
-            std::thread::sleep(Duration::from_millis(20));
+            std::thread::sleep(Duration::from_millis(100));
         }
         stop.store(true, Ordering::Relaxed);
     });

@@ -8,7 +8,8 @@ use crate::support::campaign::{judge, rounds};
 use crate::support::hosts::with_hosts;
 use crate::support::load::Load;
 use crate::support::{
-    Answer, Cluster, Protocol, get, program, put, request, start, wait_for_end, wait_until, write,
+    Answer, Cluster, Protocol, get, program, put, request, start, wait_for_end, wait_for_value,
+    wait_until, write,
 };
 use gryadka::perseus::lab::Host;
 use matrix::Matrix;
@@ -238,7 +239,7 @@ fn a_bridge_to_a_leader_without_a_quorum_serves_with_the_others() {
     connected.iter().for_each(|node| wait_until("a member serves", || write(*node) == 204));
     println!("bridge: the connected members serve after {:.1?}", began.elapsed());
     // It follows the bridge, if that was elected; it does not lead.
-    assert_eq!(raft(&cluster, leader)["role"], "follower");
+    wait_for_value("follower", || raft(&cluster, leader)["role"].take());
     matrix.heal();
     (0..5).for_each(|node| wait_until("a node serves", || write(node) == 204));
 }

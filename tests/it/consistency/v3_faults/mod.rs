@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 
 use crate::consistency::chaos::matrix::Matrix;
 use crate::support::campaign::rounds;
-use crate::support::{Cluster, Protocol, file_at, own_address, wait_until};
+use crate::support::{Cluster, Protocol, file_at, freeze, own_address, wait_until};
 use clients::Clients;
 use history::History;
 
@@ -69,7 +69,7 @@ impl Run {
     }
 
     fn pause(&mut self, node: usize) {
-        self.cluster.node(node).signal("STOP");
+        freeze(self.cluster.node(node));
         self.wait_for_commits();
         self.cluster.node(node).signal("CONT");
     }

@@ -2,7 +2,7 @@
 
 use super::servers::{ETCD, GRYADKA};
 use crate::support::site::Site;
-use crate::support::{request, wait_for_end, wait_until};
+use crate::support::{freeze, request, wait_for_end, wait_for_log, wait_until};
 
 fn add_learner(site: &Site) -> String {
     let add = format!("member add m4 --learner --peer-urls {}", site.peer(4));
@@ -36,7 +36,7 @@ fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
     let mut first = start(1, &format!("--listen-metrics-urls={probes}"));
     etcds[1].kill();
     let mut second = start(2, "");
-    wait_until("it waits for etcd to stop", || second.log().contains("still runs there"));
+    wait_for_log(&second, "still runs there");
     for (path, status) in [("/livez", 200), ("/readyz", 503)] {
         let url = format!("{probes}{path}");
         wait_until(path, || request("GET", &url, None).is_ok_and(|it| it.status == status));
@@ -45,13 +45,13 @@ fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
     site.wait_for(1);
     assert_eq!(site.contents(1, 1), before);
     let watch = site.watch("a");
-    wait_until("the history", || watch.log().contains("late"));
+    wait_for_log(&watch, "late");
 
     // Alone, a member gives its status, and turns other calls away without ending the watch.
     first.kill();
     second.kill();
     let first = start(1, "");
-    wait_until("it has no quorum", || first.log().contains("waiting for a majority"));
+    wait_for_log(&first, "waiting for a majority");
     wait_until("it gives its status", || site.try_ctl(1, "endpoint status", b"").is_ok());
     assert!(site.try_ctl(1, "get a --command-timeout=2s --dial-timeout=2s", b"").is_err());
     let _others = [2, 3].map(|number| start(number, ""));
@@ -59,7 +59,7 @@ fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
     assert_eq!(site.contents(3, 1), before);
     wait_until("etcd's member list", || site.ctl(1, "member list") == members);
     site.ctl(3, "put a last");
-    wait_until("the watch goes on", || watch.log().contains("last"));
+    wait_for_log(&watch, "last");
 
     let _fourth = site.start_as(GRYADKA, 4, &joining);
     let read = || site.try_ctl(4, "get a --consistency=s", b"");
@@ -94,7 +94,9 @@ fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier
     members[1].kill();
     site.shell("rm -r 2").unwrap();
     let emptied = [1, 2].map(start);
-    wait_until("both wait", || emptied.iter().all(|it| it.log().contains("its data is gone")));
+    for member in &emptied {
+        wait_for_log(member, "its data is gone");
+    }
     assert!(!site.path("1/member/snap").exists(), "it has promised nothing");
     members[2].kill();
     site.shell("rm -r 3").unwrap();
@@ -118,7 +120,9 @@ fn a_member_whose_data_contradicts_the_others_is_found_beforehand_and_left_out()
 
     // Two members that disagree cannot tell which of them is right.
     let (mut third, first) = (site.start_as(GRYADKA, 3, ""), site.start_as(GRYADKA, 1, ""));
-    wait_until("both wait", || [&first, &third].iter().all(|it| it.log().contains("data differs")));
+    for member in [&first, &third] {
+        wait_for_log(member, "data differs");
+    }
     let _second = site.start_as(GRYADKA, 2, "");
     assert_eq!(wait_for_end(&mut third).code(), Some(1), "{}", third.log());
     site.wait_for(1);
@@ -135,7 +139,7 @@ fn a_watch_outlasts_a_leader_that_stops_and_finds_no_successor() {
         status["leader"] == status["header"]["member_id"]
     };
     members.swap(0, usize::from((1..=3).find(leads).unwrap_or(1) - 1));
-    members[1..].iter().for_each(|follower| follower.signal("STOP"));
+    members[1..].iter().for_each(freeze);
     members[0].signal("TERM");
     let is_stopping = |log: String| log.contains("handing leadership") || log.contains("SIGTERM");
     wait_until("it stops", || is_stopping(members[0].log()));
@@ -145,5 +149,5 @@ fn a_watch_outlasts_a_leader_that_stops_and_finds_no_successor() {
     let _members = [1, 2, 3].map(|number| site.start_as(GRYADKA, number, ""));
     site.wait_for(1);
     site.ctl(1, "put a later");
-    wait_until("the watch goes on", || watch.log().contains("later"));
+    wait_for_log(&watch, "later");
 }

@@ -9,7 +9,7 @@ use serde_json::json;
 use tokio::net::TcpStream;
 
 use super::{Site, wait_until_ready};
-use crate::support::{get, program, wait_until};
+use crate::support::{get, program, wait_for_log, wait_for_metric, wait_until};
 
 const PROTECTED: &str = "--root-password-file=password --bcrypt-cost=4";
 
@@ -41,13 +41,12 @@ fn every_place_reports_the_chosen_version_and_the_storage_version_stays() {
         let shown = get(&format!("{}/version", site.url(1))).json();
         let shown = ["etcdserver", "etcdcluster", "storage"].map(|field| &shown[field]);
         assert_eq!(shown, [server, cluster, "3.5.0"]);
-        let metrics = get(&format!("{}/metrics", site.url(1)));
         for line in [
             &format!(r#"etcd_server_version{{server_version="{server}"}} 1"#),
             r#"etcd_server_request_duration_seconds_count{success="true",type="Put"} 1"#,
             r#"grpc_server_handled_total{grpc_code="Unavailable",grpc_method="Txn",grpc_service="etcdserverpb.KV",grpc_type="unary"} 0"#,
         ] {
-            assert!(metrics.text().lines().any(|it| it == line), "{line}");
+            wait_for_metric(&site.url(1), line);
         }
     }
 }
@@ -57,7 +56,7 @@ async fn too_high_a_request_limit_is_lowered_and_errors_name_the_real_one() {
     let site = Site::new();
     let member = site.start(1, "--max-request-bytes=104857600");
     wait_until_ready(&member);
-    assert!(member.log().contains("--max-request-bytes: using 10485760"));
+    wait_for_log(&member, "--max-request-bytes: using 10485760");
     let client = Client::connect(&site.url(1)).await.unwrap();
     client.put("k", vec![0; 2 << 20]).await.unwrap();
     for bytes in [10 << 20, 11 << 20] {
@@ -72,7 +71,7 @@ fn a_member_is_ready_only_once_its_password_file_is_usable_which_may_come_from_w
     let file = site.dir.path().join("password");
     fs::write(&file, b"\xff\xfea\0").unwrap();
     let member = site.start(1, PROTECTED);
-    wait_until("it says why", || member.log().contains("save it as UTF-8"));
+    wait_for_log(&member, "save it as UTF-8");
     wait_until("it has joined", || {
         site.call(1, "cluster/member/list", &json!({}))["members"][0]["clientURLs"].is_array()
     });

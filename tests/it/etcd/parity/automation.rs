@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
 use crate::support::{
-    Cluster, Protocol, TIMEOUT, get, put, request, request_with, wait_for_end, wait_until,
+    Cluster, Protocol, TIMEOUT, get, put, request, request_with, wait_for_end, wait_for_value,
+    wait_until,
 };
 
 const PROBES: [&str; 4] = ["/health", "/readyz", "/livez", "/version"];
@@ -168,19 +169,22 @@ async fn the_metrics_of_zabbixs_template_count_messages_and_v2_operations() {
     };
     let client = Client::connect(&url).await.unwrap();
     client.put("k", "v").await.unwrap();
-    assert_eq!(messages("Put"), [1, 1]);
+    wait_for_value([1, 1], || messages("Put"));
     assert!(site.try_call(1, "kv/put", &json!({}))["header"].is_null());
-    assert_eq!(messages("Put"), [2, 1], "an error is not a message");
+    // An error is not a message.
+    wait_for_value([2, 1], || messages("Put"));
     site.call(1, "lease/grant", &json!({ "ID": 7, "TTL": 9000 }));
     let renewals = Some(("application/json", &br#"{"ID":7}{"ID":7}"#[..]));
     request("POST", &format!("{url}/v3/lease/keepalive"), renewals).unwrap();
-    assert_eq!(messages("LeaseKeepAlive"), [2, 2]);
+    wait_for_value([2, 2], || messages("LeaseKeepAlive"));
 
     assert_eq!(sum("etcd_debugging_store_", ""), 0, "v3 keys are not in this store");
     get(&format!("{url}/v2/keys/absent"));
     put(&format!("{url}/v2/keys/brief?value=1&ttl=1"), b"");
-    assert!(sum("etcd_debugging_store_reads_total", "action=\"get\"") > 0);
-    assert!(sum("etcd_debugging_store_writes_total", "action=\"set\"") > 0);
+    wait_until("the read counts", || sum("etcd_debugging_store_reads_total", "action=\"get\"") > 0);
+    wait_until("the write counts", || {
+        sum("etcd_debugging_store_writes_total", "action=\"set\"") > 0
+    });
     wait_until("the expiry counts", || sum("etcd_debugging_store_expires_total", "") == 1);
 }
 

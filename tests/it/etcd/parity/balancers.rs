@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::json;
 
 use super::{Site, wait_until_ready};
-use crate::support::{TIMEOUT, require, start, wait_for_end, wait_until};
+use crate::support::{TIMEOUT, require, start, uninterrupted, wait_for_end, wait_until};
 
 const SETTINGS: u8 = 4;
 const PING: u8 = 6;
@@ -21,7 +21,7 @@ fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
 fn next_ping(socket: &mut TcpStream) -> Option<Vec<u8>> {
     loop {
         let mut head = [0; 9];
-        if socket.read(&mut head[..1]).expect("a frame or the end") == 0 {
+        if uninterrupted(|| socket.read(&mut head[..1])).expect("a frame or the end") == 0 {
             return None;
         }
         socket.read_exact(&mut head[1..]).unwrap();

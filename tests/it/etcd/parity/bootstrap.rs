@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Site;
-use crate::support::{Process, program, wait_until};
+use crate::support::{Process, program, wait_for_log, wait_until};
 
 const THREE: &str =
     "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380";
@@ -11,10 +11,6 @@ const UNKNOWN: &str = "members that its cluster does not have";
 
 fn start(site: &Site, member: u8, more: &str) -> Process {
     site.start(member, &format!("{THREE} --self-repair {more}"))
-}
-
-fn wait_for_line(member: &Process, line: &str) {
-    wait_until(&format!("it logs {line:?}"), || member.log().contains(line));
 }
 
 fn put(site: &Site, member: u8, value: &str) {
@@ -65,7 +61,7 @@ fn a_survivor_keeps_its_data_beside_a_cluster_that_was_restored_without_it() {
     let restored = read(&site, 2);
     assert_eq!(restored.1, "b2xk");
     let survivor = start(&site, 3, "--await-restore");
-    wait_for_line(&survivor, "and this replica to cluster");
+    wait_for_log(&survivor, "and this replica to cluster");
     assert_eq!(read(&site, 1), restored);
 
     drop(members);
@@ -84,7 +80,7 @@ fn a_member_without_await_restore_waits_for_all_and_says_so() {
         let members = [start(&site, 1, flags[0]), start(&site, 2, flags[1])];
         for (member, flag) in members.iter().zip(flags) {
             let needs = if flag.is_empty() { "all members" } else { "the members that are ready" };
-            wait_for_line(member, &format!("waiting for {needs}"));
+            wait_for_log(member, &format!("waiting for {needs}"));
         }
         assert!(members.iter().all(|member| !member.log().contains("has been founded")));
     }
@@ -99,6 +95,6 @@ fn a_lone_member_warns_of_a_longer_initial_cluster() {
     drop(member);
     for state in ["new", "existing"] {
         let member = start(&site, 1, &format!("--initial-cluster-state={state}"));
-        wait_for_line(&member, &format!("{UNKNOWN}: http://{}:1", site.host));
+        wait_for_log(&member, &format!("{UNKNOWN}: http://{}:1", site.host));
     }
 }

@@ -140,7 +140,10 @@ fn clients_are_admitted_as_by_etcd() {
         "{ISSUE} trust ca P-256 $CA; issue server ca P-256 subjectAltName=IP:HOST
          (mkdir forged; cd forged; issue ca ca P-256 $CA)
          {}
-         sleep 2 # Those that are valid for 0 days expire.",
+         # Once this one has expired, so have all that are valid for 0 days.
+        issue last ca P-256 $CLIENT -days 0
+        end=$(date -d \"$(openssl x509 -in last.pem -noout -enddate | cut -d= -f2)\" +%s)
+        until ((EPOCHSECONDS > end)); do sleep 0.1; done",
         Vec::from_iter(cases).join("\n")
     );
     site.shell(&script).unwrap();

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{get, program, request_with, wait_until};
+use crate::support::{get, program, request_with, wait_for_log, wait_until};
 
 fn b64(text: &str) -> String {
     STANDARD.encode(text)
@@ -40,7 +40,7 @@ fn leaked_watchers_stop_only_the_connection_that_leaks_them() {
     assert_eq!([leaks[0].1, leaks[1].1], [0, 10]);
     assert_eq!(watch(&site, "", 100).1, 0);
     let line = r#"the limit on watchers is reached; rejected a request from 127."#;
-    assert!(member.log().contains(line), "{}", member.log());
+    wait_for_log(&member, line);
 }
 
 #[test]

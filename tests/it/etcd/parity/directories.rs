@@ -4,7 +4,7 @@ use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{Process, program, require, wait_for_end, wait_until};
+use crate::support::{Process, freeze, program, require, wait_for_end, wait_for_log, wait_until};
 
 /// The flags of a member that lists the first so many, followed by `more`.
 fn listing(count: u8, more: &str) -> String {
@@ -33,10 +33,6 @@ impl Site {
         let body = json!({ "peerURLs": [format!("http://{}:1{member}380", self.host)], "isLearner": is_learner });
         self.call(1, "cluster/member/add", &body)["member"]["ID"].take()
     }
-}
-
-fn wait_for_line(member: &Process, text: &str) {
-    wait_until(text, || member.log().contains(text));
 }
 
 #[track_caller]
@@ -91,11 +87,11 @@ fn empty_members_wait_for_a_survivor_that_hangs_or_has_been_seen() {
     let wait_for = |members: &[Process], text| {
         wait_until(text, || members.iter().any(|it| it.log().contains(text)))
     };
-    survivor.signal("STOP");
+    freeze(&survivor);
     let empty = start_empty();
     wait_for(&empty, "accepts connections but has not responded");
     survivor.signal("CONT");
-    empty.iter().for_each(|member| wait_for_line(member, "its data is gone"));
+    empty.iter().for_each(|member| _ = wait_for_log(member, "its data is gone"));
     drop((empty, survivor));
     let empty = start_empty();
     wait_for(&empty, "belongs to an existing cluster");
@@ -146,7 +142,7 @@ fn a_member_of_a_new_cluster_does_not_join_the_cluster_that_had_its_url() {
         site.start(member, &format!("--self-repair --name=new{member} --initial-cluster={listed}"))
     };
     let early = start(3, &[3, 4, 5]);
-    wait_for_line(&early, "To join it on purpose");
+    wait_for_log(&early, "To join it on purpose");
     let _others = [4, 5].map(|member| start(member, &[3, 4, 5]));
     assert_eq!(site.get(3), Value::Null);
     site.put(3, "bmV3");

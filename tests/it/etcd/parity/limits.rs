@@ -6,7 +6,7 @@ use etcd_proto::{Error, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCr
 use serde_json::json;
 
 use super::{Site, wait_until_ready};
-use crate::support::{program, wait_until};
+use crate::support::{program, wait_for_log};
 
 const RAISED: &str = "--max-request-bytes=10485760 --max-txn-ops=5000";
 const THREE: &str = "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380 \
@@ -90,6 +90,6 @@ async fn a_large_value_reaches_a_new_member_in_a_snapshot() {
     site.call(1, "cluster/member/add", &json!({ "peerURLs": [url], "isLearner": true }));
     let join = "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380";
     let second = site.start(2, &format!("{join} --initial-cluster-state=existing"));
-    wait_until("it has the snapshot", || second.log().contains("is installed"));
+    wait_for_log(&second, "is installed");
     assert!(value(&site, 2, "large").await == large);
 }

@@ -6,7 +6,7 @@ use gryadka::tls::{Authority, Holder};
 use serde_json::json;
 
 use super::Site;
-use crate::support::{get, wait_until};
+use crate::support::{get, wait_for_log, wait_until};
 
 const PAIR: &str = "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380";
 
@@ -109,7 +109,7 @@ fn a_cluster_with_another_token_takes_over_one_member_at_a_time() {
     let flags = |member| format!("{PAIR} --initial-cluster-token=new --data-dir=new{member}");
     members[0].kill();
     members[0] = site.start(1, &flags(1));
-    wait_until("it waits", || members[0].log().contains("a cluster with other member IDs"));
+    wait_for_log(&members[0], "a cluster with other member IDs");
     members[1].kill();
     members[1] = site.start(2, &flags(2));
     assert!(site.call(1, "kv/range", &json!({ "key": "aw==" }))["kvs"].is_null());
@@ -126,9 +126,9 @@ fn a_learner_becomes_the_cluster_and_says_from_when_writes_may_be_lost() {
     let mut learner = site.start(2, &format!("{PAIR} --initial-cluster-state=existing"));
     let is_recorded = || site.shell("grep -rq 'complete until' m2").is_ok();
     wait_until("the learner has been current", is_recorded);
-    assert!(
+    wait_until("it reports its lag", || {
         get(&format!("{}/metrics", site.url(2))).text().contains("gryadka_learner_lag_seconds ")
-    );
+    });
     learner.kill();
     let stopped = SystemTime::now();
     site.call(1, "kv/put", &json!({ "key": "bG9zdA==" }));
@@ -137,7 +137,7 @@ fn a_learner_becomes_the_cluster_and_says_from_when_writes_may_be_lost() {
     let learner = site.start(2, "--force-new-cluster");
     assert_eq!(site.call(2, "kv/range", &json!({ "key": "a2VwdA==" }))["count"], "1");
     assert!(site.call(2, "kv/range", &json!({ "key": "bG9zdA==" }))["kvs"].is_null());
-    let log = learner.log();
+    let log = wait_for_log(&learner, "acknowledged before ");
     let said = log.split_once("acknowledged before ").and_then(|it| it.1.split_once(','));
     let said = humantime::parse_rfc3339(said.unwrap_or_else(|| panic!("{log}")).0).unwrap();
     assert!((before..=stopped).contains(&said), "{log}");

@@ -16,8 +16,8 @@ mod root_password;
 mod settings;
 
 use crate::support::site::Site;
-use crate::support::{Process, wait_until};
+use crate::support::{Process, wait_for_log};
 
 fn wait_until_ready(member: &Process) {
-    wait_until("it is ready", || member.log().contains("ready to serve client requests"));
+    wait_for_log(member, "ready to serve client requests");
 }

@@ -1,6 +1,7 @@
 //! Members are added, promoted and removed, and harmful changes are rejected.
 
 use super::*;
+use crate::support::{wait_for_log, wait_for_value};
 
 #[test]
 fn a_learner_serves_reads_and_votes_only_once_it_is_promoted() {
@@ -67,7 +68,7 @@ fn a_leader_that_removes_itself_leaves_a_cluster_that_serves() {
     terminals.remove_surely(other, leader);
     assert_eq!(terminals.put(other, "k", "v"), 204);
     terminals.expect_farewell(leader);
-    assert_eq!(terminals.members(other).len(), 2);
+    wait_for_value(2, || terminals.members(other).len());
 }
 
 #[test]
@@ -105,13 +106,15 @@ fn a_member_that_runs_says_that_it_must_be_added_and_then_votes_at_once() {
     terminals.launch(4, &guide("bin/raftexample --id 4"));
     let url = format!("http://{}:42379", terminals.address);
     let told = format!("has no member 4 yet; add it: curl -X POST http://A-MEMBER/4 -d {url}");
-    wait_until("member 4 says so", || terminals.members[&4].log().contains(&told));
+    wait_for_log(&terminals.members[&4], &told);
     let answer = crate::support::put(&format!("{}/k", terminals.url(4)), b"w");
     assert_eq!(answer.status, 503);
     assert!(answer.text().contains(&told), "{}", answer.text());
     assert_eq!(terminals.members(1).len(), 3);
     assert_eq!(terminals.add(1, 4), (String::new(), 204));
     terminals.wait_ready(4);
+    // After a linearizable read, even a follower has applied the change.
+    assert_eq!(terminals.get(1, "k"), "v");
     assert_eq!(terminals.members(1).get(&4), Some(&true));
     assert_eq!(terminals.add(2, 4), (String::new(), 204), "who lost the answer may ask again");
     assert_eq!(terminals.get(4, "k"), "v");

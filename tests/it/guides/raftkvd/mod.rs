@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use crate::support::{
-    Process, checkout, own_address, program, request, start, use_programs, wait_for_end, wait_until,
+    Process, checkout, own_address, program, request, start, use_programs, wait_for_end,
+    wait_for_log, wait_for_value, wait_until,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -42,7 +43,9 @@ impl Terminals {
 
     /// Starts a member with a command of the guide or the Procfile.
     fn launch(&mut self, id: u64, command: &str) {
-        let command = format!("exec {} --host {}", self.here(command), self.address);
+        // The shipped timeout is so short that a busy machine causes elections.
+        let flags = format!("--host {} --election-timeout 2000", self.address);
+        let command = format!("exec {} {flags}", self.here(command));
         let log = self.dir.path().join(format!("{id}.log"));
         self.members.insert(id, start(self.bash(&command), &log));
     }
@@ -206,7 +209,7 @@ fn a_single_member_warns_of_a_longer_list_of_members() {
     let others = "http://127.0.0.1:22379,http://127.0.0.1:32379";
     terminals.start(1, &alone.replace(":12379", &format!(":12379,{others}")));
     let line = format!("{warning}: {}", terminals.here(others).replace(',', ", "));
-    wait_until("it warns", || terminals.members[&1].log().contains(&line));
+    wait_for_log(&terminals.members[&1], &line);
 }
 
 /// etcd's clients ask for the members first.
@@ -261,6 +264,6 @@ fn three_members_one_stopped_one_added_one_removed() {
     let command = procfile().find(|(id, _)| *id == 3).unwrap().1;
     terminals.launch(3, command);
     terminals.expect_farewell(3);
-    assert_eq!(terminals.members(4).into_keys().collect::<Vec<_>>(), [1, 2, 4]);
+    wait_for_value([1, 2, 4], || terminals.members(4).into_keys().collect::<Vec<_>>());
     assert_eq!(terminals.get(1, "my-key"), "four");
 }

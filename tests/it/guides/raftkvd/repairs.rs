@@ -1,6 +1,7 @@
 //! A torn log, a corrupt store, and the loss of all members but one.
 
 use super::*;
+use crate::support::wait_for_log;
 
 #[test]
 fn a_torn_tail_is_cut_and_damage_is_refused() {
@@ -34,8 +35,7 @@ fn a_torn_tail_is_cut_and_damage_is_refused() {
     terminals.start(1, start);
     assert_eq!(verify().0, Some(2), "it runs");
     let line = format!("0000000001.log: cut off at byte {end}: ");
-    let log = terminals.members[&1].log();
-    assert!(log.contains(&line), "no {line:?} in {log}");
+    wait_for_log(&terminals.members[&1], &line);
     assert_eq!(terminals.get(1, "k19"), "some text");
     terminals.members.get_mut(&1).unwrap().kill();
     // A byte in the middle of what was acknowledged.
@@ -92,7 +92,7 @@ fn a_damaged_member_is_rebuilt_by_one_command() {
     assert_eq!(terminals.get(2, "k"), "some text");
     assert!(!store.exists());
     // The former commands start nobody any more, and its log says which one does.
-    let log = terminals.members[&2].log();
+    let log = wait_for_log(&terminals.members[&2], " from now on");
     let (_, options) = log.split_once("start it with ").expect("how it is started");
     let (options, _) = options.split_once(" from now on").expect("how it is started");
     let options = options.to_owned();

@@ -26,12 +26,14 @@ async fn let_it_judge() {
 #[tokio::test]
 async fn only_what_exceeds_the_budget_goes_and_a_restart_discards_no_more() {
     let mut cluster = with_history(1).await;
-    assert!(status(&cluster).contains("undo reaches back to revision 1, or to 2"));
+    wait_until("status shows the history", || {
+        status(&cluster).contains("undo reaches back to revision 1, or to 2")
+    });
     assert_eq!(metric(&cluster, "gryadka_v3_fit_compactions_total"), 0.0);
     let budget_bytes = metric(&cluster, HISTORY_BYTES) * 0.75;
     let kib = ((metric(&cluster, LIVE_BYTES) + budget_bytes) / 0.88) as u64 >> 10;
     set_limit(&mut cluster, 0, kib);
-    wait_until("history goes", || cluster.log(0).contains("memory is short"));
+    cluster.wait_for_log(0, "memory is short");
     let budget = |cluster: &Cluster| {
         let [target_bytes, wall_bytes] = ["target", "wall"].map(|it| {
             metric(cluster, &format!(r#"gryadka_room_{it}_bytes{{limit="memory"}}"#)) as u64

@@ -52,10 +52,6 @@ fn a_lagging_node_writes_nothing_during_a_restore(protocol: Protocol) {
     let current = cluster.leader().unwrap_or(0);
     let lagging = (current + 1) % 3;
     let strace = cluster.inject_into_syncs(lagging, "delay_enter=600s");
-    let status = format!("/proc/{}/status", cluster.node(lagging).id().unwrap());
-    wait_until("its disk hangs", || {
-        !fs::read_to_string(&status).unwrap().contains("TracerPid:\t0\n")
-    });
     start_run(&cluster.url(current), Some(7));
     for (method, path, body) in [
         ("PUT", "/raw", "v"),
@@ -180,7 +176,7 @@ fn a_stray_flag_does_not_stop_a_cluster_in_use(protocol: Protocol) {
     let key = format!("{}/k", cluster.url(1));
     assert_eq!(ask("PUT", &key, Some("live")).status, 204);
     restart(&mut cluster, 0, "--await-restore");
-    wait_until("the node logs the mistake", || cluster.log(0).contains("already in use"));
+    cluster.wait_for_log(0, "already in use");
     assert_awaits(&cluster, 0);
     assert_eq!(ask("GET", &key, None).text(), "live");
     assert!(
@@ -198,6 +194,6 @@ fn a_cluster_whose_keys_were_deleted_is_in_use(protocol: Protocol) {
     assert!(ask("PUT", &format!("{key}?value=held"), None).status < 300);
     assert!([200, 404].contains(&ask("DELETE", &key, None).status));
     restart(&mut cluster, 0, "--await-restore");
-    wait_until("the node logs the mistake", || cluster.log(0).contains("already in use"));
+    cluster.wait_for_log(0, "already in use");
     assert_eq!(ask("GET", &key, None).status, 404);
 }

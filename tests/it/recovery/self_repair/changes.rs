@@ -13,8 +13,8 @@ use super::{Stop, ctl, damage_directory, data, has_set_aside, lock_in_turn, repa
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
 use crate::support::{
-    Cluster, Process, Protocol, file_at, get, own_address, program, request, start, wait_until,
-    write,
+    Cluster, Process, Protocol, file_at, freeze, get, own_address, program, request, start,
+    wait_until, write,
 };
 
 /// The rounds between two restores: a repair beside a fourth member, a move, and two more repairs.
@@ -220,7 +220,7 @@ fn a_member_starts_at_a_new_address_that_only_its_peers_know() {
     let address = switch_port(&cluster, node);
     cluster.kill(node);
     cluster.launch(node);
-    wait_until("it is refused", || cluster.log(node).contains("but the cluster knows it as"));
+    cluster.wait_for_log(node, "but the cluster knows it as");
     cluster.kill(node);
     switch_port(&cluster, node);
     cluster.launch(node);
@@ -232,7 +232,7 @@ fn a_member_starts_at_a_new_address_that_only_its_peers_know() {
         cluster.node(node).signal("CONT");
         cluster.wait_ready(node);
         write(&format!("{}/k", cluster.url(node)), b"before");
-        cluster.node(node).signal("STOP");
+        freeze(cluster.node(node));
         let _ = request("PUT", &url, Some(("application/json", body.as_bytes())));
         // An entry that was appended is applied before this write.
         write(&format!("{}/k", cluster.url(leader)), b"between");
@@ -248,7 +248,7 @@ fn a_member_starts_at_a_new_address_that_only_its_peers_know() {
 /// Copies the volumes one after another.
 fn copy_volumes(cluster: &mut Cluster, era: usize) {
     for node in [0, 1, 2].map(|node| (node + era) % 3) {
-        cluster.node(node).signal("STOP");
+        freeze(cluster.node(node));
         replace(&data(cluster, node), &cluster.dir.path().join(format!("volume{node}")));
         cluster.node(node).signal("CONT");
         std::thread::sleep(Duration::from_millis([20, 100, 700][era / 3 % 3]));
@@ -289,8 +289,8 @@ fn an_empty_member_prefers_its_flags_to_an_old_cluster_that_still_calls_it() {
     [1, 2].into_iter().for_each(|node| new.kill(node));
     old.launch(1);
     new.launch(0);
-    wait_until("it asks the caller", || new.log(0).contains("asks the cluster that calls it"));
-    wait_until("it waits for them", || new.log(0).contains("waits for a quorum of the other"));
+    new.wait_for_log(0, "asks the cluster that calls it");
+    new.wait_for_log(0, "waits for a quorum of the other");
     [1, 2].into_iter().for_each(|node| new.launch(node));
     new.wait_ready(0);
     assert_eq!(get(&url).text(), "new");

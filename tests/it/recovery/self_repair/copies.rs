@@ -10,7 +10,8 @@ use super::{data, outdate_copies, replace, start};
 use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, get, move_to_redis, own_address, request, require, wait_until,
+    Cluster, Protocol, file_at, freeze, get, move_to_redis, own_address, request, require,
+    wait_until,
 };
 
 /// Sets a key of the v2 API, and returns its modified index.
@@ -46,7 +47,7 @@ fn resumes(
     };
     wait_until("all are ready", || (0..3).all(is_ready));
     assert!(set(cluster, "token") > token);
-    assert!((0..3).any(|node| cluster.log(node).contains("have come back from copies")));
+    cluster.wait_for_any_log("have come back from copies");
     assert!((0..3).all(|node| !cluster.log(node).contains("acceptors shrink")));
     cluster.kill(2);
     set(cluster, "token");
@@ -60,7 +61,7 @@ fn volume(cluster: &Cluster, node: usize) -> PathBuf {
 #[test]
 fn embedded_acceptors_resume_although_the_newest_copy_starts_last() {
     let copy = |cluster: &mut Cluster, node| {
-        cluster.node(node).signal("STOP");
+        freeze(cluster.node(node));
         replace(&data(cluster, node), &volume(cluster, node));
         cluster.node(node).signal("CONT");
     };
@@ -68,7 +69,7 @@ fn embedded_acceptors_resume_although_the_newest_copy_starts_last() {
         (0..3).for_each(|node| cluster.kill(node));
         (0..3).for_each(|node| replace(&volume(cluster, node), &data(cluster, node)));
         (0..2).for_each(|node| cluster.launch(node));
-        wait_until("the older copy is refuted", || cluster.log(1).contains("an old copy"));
+        cluster.wait_for_log(1, "an old copy");
         cluster.launch(2);
     });
 }

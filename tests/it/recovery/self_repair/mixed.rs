@@ -43,7 +43,7 @@ fn a_leader_without_self_repair_admits_a_member_with_it() {
     cluster.kill(node);
     fs::remove_dir_all(data(&cluster, node)).unwrap();
     cluster.launch(node);
-    wait_until("it is repaired", || cluster.log(node).contains("the store is repaired"));
+    cluster.wait_for_log(node, "the store is repaired");
     (0..3).for_each(|node| cluster.wait_ready(node));
 }
 

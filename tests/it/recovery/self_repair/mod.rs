@@ -21,7 +21,7 @@ use crate::support::campaign::{judge, rounds};
 use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request,
+    Cluster, Protocol, file_at, freeze, get, move_to_redis, own_address, program, put, request,
     shipped_timeouts, wait_until,
 };
 
@@ -261,11 +261,11 @@ fn redis_acceptors_are_damaged_in_turn_and_heal() {
 #[test]
 fn a_repaired_acceptor_holds_the_keys_that_nobody_writes() {
     let mut cluster = start(Protocol::Caspaxos, true);
-    (0..20).for_each(|key| drop(put(&format!("{}/k{key}", cluster.url(0)), b"v")));
+    (0..20).for_each(|key| _ = crate::support::write(&format!("{}/k{key}", cluster.url(0)), b"v"));
     cluster.kill(2);
     fs::remove_dir_all(data(&cluster, 2)).unwrap();
     cluster.launch(2);
-    wait_until("it is repaired", || (0..3).any(|it| cluster.log(it).contains("a3 is repaired")));
+    cluster.wait_for_any_log("a3 is repaired");
     wait_until("status succeeds", || ctl(&cluster, "status").status.success());
     let keys = || cluster.ask(0, "/acceptors")?[2]["status"]["registers"].as_u64();
     wait_until("it has all keys", || keys() >= Some(20));
@@ -285,7 +285,7 @@ fn status_fails_until_an_acceptor_is_repaired() {
     // again. The repair cannot begin while another node is paused.
     let [file, hidden] = ["deployment/p3.json", "hidden"].map(|name| cluster.dir.path().join(name));
     corrupt(&data(&cluster, 2));
-    cluster.node(1).signal("STOP");
+    freeze(cluster.node(1));
     cluster.launch(2);
     wait_until("it has read the file", || cluster.ask(2, "/debug").is_some());
     fs::rename(&file, &hidden).unwrap();
@@ -315,8 +315,9 @@ fn damaged_acceptors_wait_and_change_nothing_while_no_majority_is_intact() {
     }
     let repair = || cluster.ask(0, "/debug").unwrap_or_default()["repair"].to_string();
     wait_until("it says why they wait", || repair().contains("waits for a quorum"));
-    let status = ctl(&cluster, "status");
-    assert!(String::from_utf8_lossy(&status.stdout).contains("waits for a quorum"), "{status:?}");
+    wait_until("status says so too", || {
+        String::from_utf8_lossy(&ctl(&cluster, "status").stdout).contains("waits for a quorum")
+    });
     assert!((1..3).all(|node| !has_set_aside(&cluster, node)));
 }
 
@@ -330,12 +331,12 @@ fn a_member_is_repaired_while_another_hangs() {
     let [damaged, hung] = [1, 2].map(|other| (leader + other) % 5);
     crate::support::write(&format!("{}/k", cluster.url(damaged)), b"v");
     wait_until("it has a record", || data(&cluster, damaged).join("repair.json").exists());
-    cluster.node(hung).signal("STOP");
+    freeze(cluster.node(hung));
     corrupt(&data(&cluster, damaged));
     let scrub = ["scrub", "--endpoints", &cluster.url(damaged)].map(String::from);
     let output = Command::new(program("gryadkactl")).args(scrub).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
-    wait_until("it is repaired", || cluster.log(damaged).contains("the store is repaired"));
+    cluster.wait_for_log(damaged, "the store is repaired");
     wait_until("it has the key", || get(&format!("{}/k", cluster.url(damaged))).body == b"v");
 }
 
@@ -416,10 +417,13 @@ fn a_state_that_differs_is_repaired_and_without_a_majority_raises_the_alarm() {
     }
     wait_for_records(&cluster);
     diverge(&mut cluster, 2, "first");
+    // The repair may end before the log has the line, and then no further scrub fails.
+    let mut has_failed = false;
     wait_until("a scrub finds it", || {
-        ctl(&cluster, "scrub").status.code() == Some(1) && cluster.log(2).contains("differs")
+        has_failed |= ctl(&cluster, "scrub").status.code() == Some(1);
+        has_failed && cluster.log(2).contains("differs")
     });
-    wait_until("it is repaired", || cluster.log(2).contains("the store is repaired"));
+    cluster.wait_for_log(2, "the store is repaired");
     assert_eq!(delete_kept_stores(&cluster, 2), 1, "a store that can be read is kept");
     diverge(&mut cluster, 1, "second");
     diverge(&mut cluster, 2, "third");

@@ -7,8 +7,8 @@ use super::{data, outdate_copies, replace, start, wait_for_records};
 use crate::support::load::Load;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, request, wait_until,
-    write,
+    Cluster, Protocol, file_at, freeze, get, move_to_redis, own_address, program, request,
+    wait_until, write,
 };
 
 fn status(cluster: &Cluster, arguments: [&str; 2]) -> (bool, String) {
@@ -111,7 +111,7 @@ fn status_says_that_a_repair_waits_for_its_safety_copy() {
         let mut acceptors = acceptors.as_array().into_iter().flatten();
         acceptors.any(|it| it["id"] == "a1" && it["status"]["registers"].as_u64() > Some(0))
     });
-    cluster.node(0).signal("STOP");
+    freeze(cluster.node(0));
     replace(&data(&cluster, 0), &old);
     cluster.node(0).signal("CONT");
     outdate_copies(&cluster, 0);

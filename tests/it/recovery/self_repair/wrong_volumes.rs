@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::{ctl, data, outdate_copies, replace, start};
 use crate::support::load::Load;
-use crate::support::{Cluster, Protocol, get, request, wait_until, write};
+use crate::support::{Cluster, Protocol, freeze, get, request, wait_until, write};
 
 /// The complete safety copies in a node's data directory, earliest first.
 pub fn safety_copies(cluster: &Cluster, node: usize, acceptor: &str) -> Vec<PathBuf> {
@@ -30,7 +30,7 @@ fn start_on_old_volumes(cluster: &mut Cluster) {
     write(&url(cluster), b"old");
     let writers = Load::writers(cluster);
     for node in 0..2 {
-        cluster.node(node).signal("STOP");
+        freeze(cluster.node(node));
         replace(&data(cluster, node), &aside(cluster, "old", node));
         cluster.node(node).signal("CONT");
         outdate_copies(cluster, node);
@@ -60,18 +60,18 @@ fn nothing_is_merged_beside_a_running_acceptor_or_without_a_way_back() {
     fs::write(&obstacle, "").unwrap();
     cluster.kill(2);
     cluster.launch(2);
-    wait_until("it waits", || cluster.log(2).contains("waits until a safety copy can be saved"));
+    cluster.wait_for_log(2, "waits until a safety copy can be saved");
     assert!(request("GET", &url(&cluster), None).unwrap().status >= 500);
     fs::remove_file(obstacle).unwrap();
     wait_until("it has resumed", || ctl(&cluster, "status").status.success());
-    assert!(cluster.log(2).contains("To go back, stop all nodes"));
+    cluster.wait_for_log(2, "To go back, stop all nodes");
     write(&url(&cluster), b"merged");
 
     // A right volume that returns alone looks stale.
     cluster.kill(0);
     replace(&aside(&cluster, "right", 0), &data(&cluster, 0));
     cluster.launch(0);
-    wait_until("it is repaired", || (0..3).any(|it| cluster.log(it).contains("a1 is repaired")));
+    cluster.wait_for_any_log("a1 is repaired");
 
     (0..3).for_each(|node| cluster.kill(node));
     for node in [0, 2] {

@@ -47,7 +47,12 @@ fn an_archive_survives_its_follower_and_restores_any_revision() {
     let (expected, time) = (keys(&cluster, 0), time_between_writes());
     call(&cluster, LeaseRevokeRequest { id: lease });
     run(&cluster, "v3 del --prefix --yes a");
-    std::thread::sleep(Duration::from_secs(1));
+    wait_until("the present is after the archive's end", || {
+        let mut preview =
+            super::command(&cluster, "v3 revert --prefix  --from archive --to 0s+ago");
+        String::from_utf8_lossy(&preview.output().unwrap().stderr)
+            .contains("the archive ends before")
+    });
     has(
         &exits(&cluster, "v3 revert --prefix  --from archive --to 0s+ago --yes", 2),
         "the archive ends before",
@@ -144,6 +149,7 @@ fn a_real_etcd_is_followed() {
 
     follower.kill();
     let missed = put(&etcd, "a", "3", 0);
+    // The outage must be longer than the uncertainty that a restore accepts.
     std::thread::sleep(Duration::from_secs(3));
     let time = time_between_writes();
     follower.start().unwrap();

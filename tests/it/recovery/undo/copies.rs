@@ -8,7 +8,7 @@ use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest};
 
 use super::{call, command, contents, exits, follow, has, put, run, time_between_writes};
 use crate::api::redis::{ask, connect, prepare};
-use crate::support::{Cluster, Process, Protocol, require, start, wait_until};
+use crate::support::{Cluster, Process, Protocol, require, start, wait_for_log, wait_until};
 
 /// Holds a lock with `gryadkactl lock` or `gryadkactl v3 lock`.
 fn hold(cluster: &Cluster, lock: &str) -> Process {
@@ -16,7 +16,7 @@ fn hold(cluster: &Cluster, lock: &str) -> Process {
     command.arg("echo holding; exec sleep 600");
     let log = cluster.dir.path().join(format!("{}.log", rand::random::<u64>()));
     let holder = start(command, &log);
-    wait_until("the lock is held", || holder.log().contains("holding"));
+    wait_for_log(&holder, "holding");
     holder
 }
 

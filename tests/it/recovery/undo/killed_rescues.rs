@@ -18,7 +18,7 @@ use gryadka::perseus::cluster::ends_with_stdin;
 use rand::random_range;
 
 use super::{call, command, put, run, try_call};
-use crate::support::{Cluster, Process, TIMEOUT, get, program, require, start, wait_until};
+use crate::support::{Cluster, Process, TIMEOUT, freeze, get, program, require, start, wait_until};
 
 const ROUNDS: usize = 12;
 const QUOTA_BYTES: usize = 16_000_000;
@@ -224,7 +224,7 @@ fn killed_rescues_finish_and_mislead_no_client() {
 
         run(&cluster, "backup saved");
         // Otherwise the deletion itself would give it the lock.
-        waiter.signal("STOP");
+        freeze(&waiter);
         // With a bump, the restore discards the history.
         kills[1] += restore(&cluster, ["", " --bump-index 1000000"][round % 2]);
         waiter.signal("CONT");

@@ -8,7 +8,8 @@ use etcd_proto::PutRequest;
 use super::archive::{files, restore};
 use super::{call, command, contents, follow, put, run, wait_for_archive};
 use crate::support::{
-    Cluster, Protocol, program, start, wait_until, with_fake_wall_clock, with_own_mounts,
+    Cluster, Protocol, program, start, wait_for_log, wait_until, with_fake_wall_clock,
+    with_own_mounts,
 };
 
 #[test]
@@ -37,11 +38,11 @@ fn changes_that_do_not_fit_are_replaced_by_a_full_backup() {
     line.args(["sh", "-c", script]).arg(program("gryadkactl"));
     line.current_dir(&cluster.dir).env("GRYADKA_ENDPOINTS", cluster.url(0));
     let follower = start(line, &cluster.dir.path().join("follower.log"));
-    wait_until("it has a backup", || follower.log().contains("saved"));
+    wait_for_log(&follower, "saved");
     let value = rand::random_iter::<u8>().take(200_000).collect();
     call(&cluster, PutRequest { key: "burst".into(), value, ..Default::default() });
     let name = format!("saved disk/0002_{:012}_", put(&cluster, "burst", "over", 0));
-    wait_until("a new period has the last write", || follower.log().contains(&name));
+    wait_for_log(&follower, &name);
 }
 
 #[test]

@@ -14,7 +14,8 @@ use ureq::Agent;
 
 use crate::support::hosts::with_hosts;
 use crate::support::{
-    Answer, Process, TIMEOUT, program, request, require, start, use_programs, wait_until,
+    Answer, Process, TIMEOUT, program, request, require, start, use_programs, wait_for_log,
+    wait_until,
 };
 
 /// The release whose data needs `gryadka-migrate`.
@@ -109,7 +110,7 @@ impl Fixture {
     pub fn start_redis(&mut self) {
         self.spawn(|name| name == REDIS);
         for server in &self.processes {
-            wait_until("Redis is ready", || server.log().contains("Ready to accept"));
+            wait_for_log(server, "Ready to accept");
         }
     }
 

@@ -25,13 +25,11 @@ fn leave_behind() -> (Cluster, usize, usize) {
 #[test]
 fn a_leader_sends_a_snapshot_again_until_the_receiver_has_space() {
     let (mut cluster, leader, follower) = leave_behind();
-    wait_until("the leader says why it cannot send", || {
-        (0..3).any(|node| cluster.log(node).contains("MiB are free"))
-    });
+    cluster.wait_for_any_log("MiB are free");
     write(&format!("{}/last", cluster.url(leader)), b"v");
     fs::remove_file(ballast(&mut cluster, follower)).unwrap();
     let url = cluster.url(follower);
     wait_until("it has caught up", || get(&format!("{url}/last")).status == 200);
-    wait_until("the log says so", || cluster.log(follower).contains("is installed"));
+    cluster.wait_for_log(follower, "is installed");
     wait_until("it has the values", || get(&format!("{url}/39")).body == vec![79; 1_000_000]);
 }
