@@ -7,7 +7,7 @@
 use std::time::{Duration, Instant};
 
 use crate::support::campaign::rounds;
-use crate::support::{Cluster, wait_until, wrk};
+use crate::support::{Cluster, Process, freeze, wait_until, wrk};
 use serde_json::{Value, json};
 
 /// How long anything here may take, on a slow machine and in the full form.
@@ -49,6 +49,18 @@ impl Straggler {
         wait_closely(moment, || self.has_said(cluster, moment));
     }
 
+    /// Waits until both others, either of which may lead, have purged the entries after `applied`.
+    /// A leader keeps them for about half a minute, so single writes replace the load meanwhile.
+    fn wait_for_purge(&self, cluster: &Cluster, load: &Process, applied: u64) {
+        let others = [1, 2].map(|step| (self.node + step) % 3);
+        freeze(load);
+        wait_until("what it misses is purged", || {
+            crate::support::write(&format!("{}/k0", cluster.url(others[0])), b"v");
+            others.iter().all(|node| log_index(cluster, *node, "purgedIndex") > applied)
+        });
+        load.signal("CONT");
+    }
+
     /// kill -9, at once; it has applied no more than the other's log holds.
     fn kill(&mut self, cluster: &mut Cluster, other: usize) -> u64 {
         cluster.kill(self.node);
@@ -73,16 +85,12 @@ fn a_member_that_is_far_behind_catches_up_by_a_snapshot_and_survives_kills() {
     wait_until("the others are far ahead", || changes().is_some_and(|done| done >= commands));
     for kill in 0..kills {
         let moment = MOMENTS[kill as usize % MOMENTS.len()];
-        wait_until("what it misses is purged", || {
-            (0..3).all(|node| {
-                node == straggler.node || log_index(&cluster, node, "purgedIndex") > applied
-            })
-        });
+        straggler.wait_for_purge(&cluster, &load, applied);
         straggler.launch_until(&mut cluster, moment);
         applied = straggler.kill(&mut cluster, leader);
         println!("killed at {moment:?}, before entry {applied}");
     }
-    wait_until("what it misses is purged", || log_index(&cluster, leader, "purgedIndex") > applied);
+    straggler.wait_for_purge(&cluster, &load, applied);
     let began = Instant::now();
     straggler.launch_until(&mut cluster, INSTALLED);
     cluster.wait_ready(straggler.node);

@@ -63,9 +63,11 @@ impl Hosts {
         let addresses: Vec<String> = (0..3).map(|_| own_address()).collect();
         let server = |address: &String| {
             let config = at(&format!("sshd-{address}"));
+            // The default key exchange would take most of the CPU time of this test.
             let text = format!(
                 "ListenAddress {address}:{SSH_PORT}\nHostKey {}\nAuthorizedKeysFile {}\n\
-                 PidFile none\nStrictModes no\nUsePAM no\nPasswordAuthentication no\n",
+                 PidFile none\nStrictModes no\nUsePAM no\nPasswordAuthentication no\n\
+                 KexAlgorithms curve25519-sha256\n",
                 at("host_key").display(),
                 at("authorized_keys").display()
             );
