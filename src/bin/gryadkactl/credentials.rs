@@ -172,10 +172,10 @@ impl Credentials {
         let Some(user) = self.user.clone().or_else(|| etcdctls("ETCDCTL_USER")) else {
             return if has_option { Err(Error::NoName) } else { Ok(None) };
         };
-        // As in etcdctl, a name may contain colons if its password is given beside it.
-        let beside =
-            if self.user.is_some() { self.password.clone() } else { etcdctls("ETCDCTL_PASSWORD") };
-        let count = if beside.is_some() { 1 } else { 2 };
+        // As in etcdctl, `--user` is only a name if `--password` is given, unless it repeats that.
+        let is_name = self.user.is_some()
+            && self.password.as_ref().is_some_and(|it| !user.ends_with(&format!(":{it}")));
+        let count = if is_name { 1 } else { 2 };
         let mut parts = user.trim_start_matches('\u{feff}').splitn(count, ':');
         let name = parts.next().unwrap_or_default();
         let password = self.password.clone().or_else(|| parts.next().map(str::to_owned));

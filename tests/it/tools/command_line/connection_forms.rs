@@ -67,7 +67,6 @@ fn we_connect_wherever_etcdctl_does() {
 12379|ETCDCTL_ENDPOINTS=localhost:12379 ETCDCTL_PASSWORD=tulip|--user root
 12379||--endpoints :12379 --user system:p:system
 12379||--endpoints :12379 --user system:a --password p:system:a
-12379|ETCDCTL_USER=system:a ETCDCTL_PASSWORD=p:system:a|--endpoints :12379
 22379||--endpoints https://127.0.0.1:22379 $files
 22379||--endpoints 127.0.0.1:22379 $files
 22379|$variables|--endpoints 127.0.0.1:22379
@@ -84,7 +83,12 @@ fn we_connect_wherever_etcdctl_does() {
 32379||--endpoints https://127.0.0.1:32379 --cacert other.pem --insecure-skip-tls-verify $login
 32379|ETCDCTL_CACERT=other.pem ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true|--endpoints https://127.0.0.1:32379 $login
 END
-        ((count == 34))
+        ((count == 33))
+
+        # These logins work here, although etcdctl rejects them.
+        gryadkactl v3 get k --endpoints :12379 --user root:tulip --password tulip
+        ETCDCTL_USER=root:tulip ETCDCTL_PASSWORD=other gryadkactl v3 get k --endpoints :12379
+        ETCDCTL_USER=system%3Aa ETCDCTL_PASSWORD=p:system:a gryadkactl v3 get k --endpoints :12379
 
         # The releases of etcdctl disagree on whether this option implies TLS, so both work.
         [[ $(gryadkactl v3 get k --insecure-skip-tls-verify) == 2379 ]]
