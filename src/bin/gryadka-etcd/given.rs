@@ -44,15 +44,27 @@ impl Given {
         Ok(())
     }
 
-    /// Sets a value, unless an earlier source has. Warns if the two differ.
-    pub fn fill(&mut self, setting: &Setting, source: &str, text: &str) -> Result<(), String> {
-        if !self.has(setting.name) {
-            return self.set(setting, source, text);
+    /// Adds a value from another source, and warns if the two differ. The earlier value stays,
+    /// unless the new one `overrides` it. A switch that etcd lacks is on if either source says so.
+    pub fn merge(
+        &mut self,
+        setting: &Setting,
+        source: &str,
+        text: &str,
+        overrides: bool,
+    ) -> Result<(), String> {
+        let value = setting.kind.normalize(text).unwrap_or_default();
+        if self.has(setting.name) && self.values[setting.name] != value {
+            let earlier = &self.sources[setting.name];
+            let is_switch = setting.is_added && setting.kind == Kind::Bool;
+            let wins = if is_switch { value == "true" } else { overrides };
+            if !wins {
+                self.warn(format!("{earlier} overrides {source}"));
+                return Ok(());
+            }
+            self.warn(format!("{source} overrides {earlier}"));
         }
-        if setting.kind.normalize(text).as_ref() != Ok(&self.values[setting.name]) {
-            self.warn(format!("{} overrides {source}", self.sources[setting.name]));
-        }
-        Ok(())
+        self.set(setting, source, text)
     }
 
     /// Forgets a setting, and returns whether it was given.

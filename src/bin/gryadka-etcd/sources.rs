@@ -1,15 +1,15 @@
 //! Reads flags, variables and the configuration file, with etcd's precedence: the file replaces
 //! the other two, and a setting may not be both a flag and an `ETCD_` variable.
 //!
-//! A setting that etcd lacks comes from the first source that has it: its flag, the file, its
-//! `ETCD_` variable, or its `GRYADKA_` variable. Whatever is ignored causes a warning, which omits
-//! the value, because that may be a password.
+//! A setting that etcd lacks comes from its flag, else from the file or its `ETCD_` variable, else
+//! from its `GRYADKA_` variable. Whatever is ignored causes a warning, which omits the value,
+//! because that may be a password.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
-use gryadka::config::ReportedVersion;
+use gryadka::config::{ReportedVersion, Threads};
 
 use crate::given::{Given, invalid};
 use crate::settings::{Setting, WITHOUT_FLAG};
@@ -67,7 +67,7 @@ pub fn read(
         if variable.is_etcds() && spelled.contains(&flag) {
             return Err(format!("{name} conflicts with --{flag}; remove one of them"));
         }
-        variable.apply(&mut given)?;
+        variable.apply(&mut given, false)?;
     }
     if given.has("listen-client-urls") && !given.has("advertise-client-urls") {
         return Err(invalid("advertise-client-urls", "is required with --listen-client-urls"));
@@ -75,25 +75,27 @@ pub fn read(
     Ok(Request::Serve(given))
 }
 
-/// Adds the flags and variables that etcd lacks to a configuration file, which replaces the others.
+/// Adds the flags and variables that a configuration file does not replace.
 fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Result<Given, String> {
-    let is_replaced = |setting: &Setting| !setting.is_added && setting.name != "config-file";
     let mut replaced = Vec::new();
     for (setting, value) in flags.iter().filter(|(_, value)| !value.is_empty()) {
         let flag = format!("--{}", setting.name);
-        if is_replaced(setting) {
+        // The file alone decides which ports are open.
+        if setting.is_added && !setting.name.starts_with("listen-") {
+            file.merge(setting, &flag, value, true)?;
+        } else if setting.name != "config-file" {
             replaced.push(flag);
-            continue;
         }
-        if file.has(setting.name) && file.text(setting.name) != value {
-            file.warn(format!("{flag} overrides the configuration file"));
-        }
-        file.set(setting, &flag, value)?;
     }
     for variable in variables {
-        match variable.is_etcds() && Setting::find(&variable.flag()).is_some_and(is_replaced) {
-            true => replaced.push(variable.name()),
-            false => variable.apply(&mut file)?,
+        let is_replaced = variable.is_etcds() && Setting::find(&variable.flag()).is_some();
+        match variable.name().as_str() {
+            "ETCD_CONFIG_FILE" => {}
+            // The file must not open a member that was meant to be protected.
+            "ETCD_ROOT_PASSWORD_FILE" => variable.apply(&mut file, true)?,
+            Threads::VARIABLE => variable.apply(&mut file, !flags.has("threads"))?,
+            name if is_replaced => replaced.push(name.to_owned()),
+            _ => variable.apply(&mut file, false)?,
         }
     }
     if !replaced.is_empty() {
@@ -105,7 +107,7 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
 /// What `--version` reports. As in etcd, it does not read the configuration file.
 fn version(mut given: Given, variables: &[Variable]) -> Result<ReportedVersion, String> {
     for variable in variables.iter().filter(|it| it.flag() == "reported-version") {
-        variable.apply(&mut given)?;
+        variable.apply(&mut given, false)?;
     }
     Ok(given.parsed("reported-version")?.unwrap_or_default())
 }
@@ -191,20 +193,24 @@ impl Variable {
 
     /// An unknown name never stops the start, because Kubernetes derives variables from the names
     /// of services.
-    fn apply(&self, given: &mut Given) -> Result<(), String> {
+    fn apply(&self, given: &mut Given, overrides: bool) -> Result<(), String> {
         let (name, suffix) = (self.name(), self.suffix.as_str());
         let text = self.value.to_str().ok_or(format!("{name} is not UTF-8"));
         if let Some((_, kind)) = WITHOUT_FLAG.iter().find(|(known, _)| *known == suffix) {
-            let value = kind.normalize(text?).map_err(|why| format!("{name}: {why}"))?;
-            let first = given.variables.entry(format!("GRYADKA_{suffix}")).or_insert(value.clone());
-            if *first != value {
-                given.warn(format!("ETCD_{suffix} overrides {name}"));
+            match kind.normalize(text?) {
+                Ok(value) => {
+                    let etcds = given.variables.insert(format!("GRYADKA_{suffix}"), value.clone());
+                    if etcds.is_some_and(|it| it != value) {
+                        given.warn(format!("{name} overrides ETCD_{suffix}"));
+                    }
+                }
+                Err(why) => given.warn(format!("ignoring {name}: {why}")),
             }
             return Ok(());
         }
         match Setting::find(&self.flag()) {
             Some(setting) if self.is_etcds() || setting.is_added => {
-                given.fill(setting, &name, text?)?
+                given.merge(setting, &name, text?, overrides)?
             }
             Some(_) => given.warn(format!("ignoring {name}; etcd's setting is ETCD_{suffix}")),
             None if !self.is_etcds() && OF_TOOLS.contains(&suffix) => {}

@@ -107,42 +107,84 @@ fn a_gate_turns_on_the_check_after_compactions() {
 }
 
 #[test]
-fn a_setting_that_etcd_lacks_comes_from_the_first_source_that_has_it() {
-    for setting in SETTINGS.iter().filter(|it| it.is_added) {
-        let (name, suffix) = (setting.name, setting.name.to_uppercase().replace('-', "_"));
-        let (a, b) = if setting.kind == Kind::Bool { ("true", "false") } else { ("2", "3") };
-        let (etcds, ours) = (format!("ETCD_{suffix}"), format!("GRYADKA_{suffix}"));
-        for (first, second) in [(a, b), (b, a)] {
-            for (line, in_file, loser) in [
-                (format!("{etcds}={first} {ours}="), None, None),
-                (format!("{etcds}= {ours}={first}"), None, None),
-                (format!("{etcds}={first} {ours}={first}"), None, None),
-                (format!("{ours}={second} {etcds}={first}"), None, Some(&*ours)),
-                (format!("{ours}={second} --{name}={first}"), None, Some(&ours)),
-                (format!("--config-file=f --{name}={first}"), None, None),
-                (format!("--config-file=f {etcds}={first}"), None, None),
-                (format!("--config-file=f {ours}={first}"), None, None),
-                (format!("--config-file=f {etcds}={second}"), Some(first), Some(&etcds)),
-                (format!("--config-file=f {ours}={second}"), Some(first), Some(&ours)),
-                (
-                    format!("--config-file=f --{name}={first}"),
-                    Some(second),
-                    Some("the configuration file"),
-                ),
-            ] {
-                let file = in_file.map_or("name: a".into(), |value| format!("{name}: {value}"));
-                let given = given(&line, &file).unwrap();
-                assert_eq!(given.text(name), first, "{line}");
-                let losers = given.notes.iter().flat_map(|it| it.1.split(" overrides ").last());
-                assert_eq!(Vec::from_iter(losers), loser.as_slice(), "{line}");
-            }
-        }
+fn the_reported_version_comes_from_the_flag_then_the_file() {
+    for (line, expected) in [
+        ("ETCD_REPORTED_VERSION=v3.4.31", "3.4.31"),
+        ("--config-file f", "3.5.30"),
+        ("--config-file f --reported-version 3.7", etcd_proto::SERVER_VERSION),
+    ] {
+        let plan = Plan::new(&given(line, "reported-version: 3.5").unwrap()).unwrap();
+        assert_eq!(plan.api.reported_version.unwrap().to_string(), expected);
+        assert!(plan.notes.iter().all(|it| it.1.contains(" overrides ")), "{line}");
     }
-    let version = plan("ETCD_REPORTED_VERSION=v3.4.31").api.reported_version;
-    assert_eq!(version.unwrap().to_string(), "3.4.31");
-    assert_eq!(plan("GRYADKA_THREADS=x --threads 2").node.threads.unwrap().get(), 2);
+}
+
+#[test]
+fn threads_come_from_the_flag_then_the_variable_then_the_file() {
+    for (line, expected) in [
+        ("", None),
+        ("GRYADKA_THREADS=3", Some(3)),
+        ("GRYADKA_THREADS=x --threads 2", Some(2)),
+        ("GRYADKA_THREADS=3 ETCD_THREADS=5", Some(5)),
+        ("--config-file f", Some(4)),
+        ("GRYADKA_THREADS=3 --config-file f", Some(3)),
+        ("GRYADKA_THREADS=3 --config-file f --threads 2", Some(2)),
+    ] {
+        let plan = Plan::new(&given(line, "threads: 4").unwrap()).unwrap();
+        assert_eq!(plan.node.threads.map(|it| it.get()), expected, "{line}");
+        assert!(plan.notes.iter().all(|it| it.1.contains(" overrides ")), "{line}");
+    }
     assert!(error("--threads 0", "").starts_with("--threads: 0 is not valid"));
     assert!(error("GRYADKA_THREADS=x", "").starts_with("GRYADKA_THREADS: x is not valid"));
+}
+
+#[test]
+fn a_setting_that_etcd_lacks_takes_both_prefixes() {
+    for setting in SETTINGS.iter().filter(|it| it.is_added) {
+        let suffix = setting.name.to_uppercase().replace('-', "_");
+        for line in [
+            "ETCD_*=1 GRYADKA_*=",
+            "ETCD_*= GRYADKA_*=1",
+            "ETCD_*=1 GRYADKA_*=1",
+            "GRYADKA_*=1 --config-file=f",
+        ] {
+            let given = given(&line.replace('*', &suffix), "name: a").unwrap();
+            assert_eq!(
+                given.text(setting.name),
+                setting.kind.normalize("1").unwrap(),
+                "{suffix}: {line}"
+            );
+            assert!(given.notes.is_empty(), "{suffix}: {line}");
+        }
+    }
+}
+
+/// Releases have had these results, so they must not change.
+#[test]
+fn a_source_that_loses_causes_a_warning() {
+    for (name, line, in_file, expected) in [
+        ("audit-log", "GRYADKA_*=a ETCD_*=b", None, "b"),
+        ("audit-log", "GRYADKA_*=a --audit-log=b", None, "b"),
+        ("audit-log", "GRYADKA_*=a", Some("b"), "b"),
+        ("audit-log", "--audit-log=a", Some("b"), "a"),
+        ("audit-log", "GRYADKA_*=a ETCD_*=b", Some(""), "a"),
+        ("threads", "GRYADKA_*=2", Some("3"), "2"),
+        ("root-password-file", "ETCD_*=a", Some("b"), "a"),
+        ("root-password-file", "ETCD_*=a --root-password-file=b", Some(""), "a"),
+        ("root-password-file", "GRYADKA_*=a", Some("b"), "b"),
+        ("self-repair", "GRYADKA_*=true ETCD_*=false", None, "true"),
+        ("self-repair", "GRYADKA_*=false ETCD_*=true", None, "true"),
+        ("self-repair", "GRYADKA_*=true --self-repair=false", None, "true"),
+        ("self-repair", "GRYADKA_*=true", Some("false"), "true"),
+        ("self-repair", "ETCD_*=true", Some(""), "false"),
+        ("await-restore", "--await-restore=false", Some("true"), "true"),
+        ("listen-dashboard-urls", "--listen-dashboard-urls=a", Some("b"), "b"),
+    ] {
+        let mut line = line.replace('*', &name.to_uppercase().replace('-', "_"));
+        line.extend(in_file.and(Some(" --config-file=f")));
+        let given = given(&line, &format!("{name}: {}", in_file.unwrap_or_default())).unwrap();
+        assert_eq!((given.text(name), given.notes.len()), (expected, 1), "{line}");
+    }
 }
 
 #[test]
@@ -165,7 +207,11 @@ fn a_variable_without_effect_causes_a_warning_unless_it_is_for_the_tools() {
         ("ETCD_TOKEN=secret", "ignoring the unknown variable \"ETCD_TOKEN\""),
         ("GRYADKA_NAME=a", "ignoring GRYADKA_NAME; etcd's setting is ETCD_NAME"),
         ("GRYADKA_STAY_DOWN=1 ETCD_STAY_DOWN=true", ""),
-        ("GRYADKA_STAY_DOWN=1 ETCD_STAY_DOWN=0", "ETCD_STAY_DOWN overrides GRYADKA_STAY_DOWN"),
+        ("GRYADKA_STAY_DOWN=1 ETCD_STAY_DOWN=0", "GRYADKA_STAY_DOWN overrides ETCD_STAY_DOWN"),
+        (
+            "GRYADKA_STAY_DOWN=no",
+            "ignoring GRYADKA_STAY_DOWN: invalid value \"no\"; expected true or false",
+        ),
     ] {
         for flags in ["", "--config-file=f"] {
             let given = given(&format!("{variables} {flags}"), "name: default").unwrap();
