@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::support::fake::{Behaviour, Fake};
-use crate::support::{Cluster, Protocol, REFUSING_ADDRESS, TIMEOUT, put};
+use crate::support::{self, Cluster, Protocol, REFUSING_ADDRESS, put};
 use gryadka::client::{
     ClientError, Conflict, ConflictReason, Connection, Endpoint, ErrorKind, Expected, KeyNode,
     MAX_ANSWER_BYTES, Retries, StatedOutcome, Written,
@@ -19,6 +19,7 @@ on_both_protocols! {
     a_lost_answer_is_asked_for_elsewhere
 }
 
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// For a server that never answers.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -49,7 +50,7 @@ fn operations_on_a_cluster(protocol: Protocol) {
 }
 
 async fn operations(url: &str) -> Result<(), ClientError> {
-    let mut connection = Connection::new(url, TIMEOUT);
+    let mut connection = Connection::new(url, support::TIMEOUT);
 
     assert_eq!(connection.get("k").await?, None);
     let created = done(connection.create("k", "1").await?);
@@ -106,7 +107,7 @@ fn any_text_is_a_key_and_a_value_of_a_cluster(protocol: Protocol) {
 }
 
 async fn any_text(url: &str) -> Result<(), ClientError> {
-    let mut connection = Connection::new(url, TIMEOUT);
+    let mut connection = Connection::new(url, support::TIMEOUT);
     let texts = ["a b", "a?b=c&d", "a#b", "50%", "a+b", "dir/ключ", "semi;colon", "\"quoted\""];
     for text in texts {
         assert_eq!(done(connection.set(text, text).await?).value, text);
@@ -124,7 +125,7 @@ fn bytes_come_back_as_they_are(protocol: Protocol) {
     let cluster = Cluster::start(protocol, 1);
     let large = vec![0; 1 << 20];
     actix::System::new().block_on(async {
-        let mut connection = Connection::new(&cluster.url(0), TIMEOUT);
+        let mut connection = Connection::new(&cluster.url(0), support::TIMEOUT);
         for (key, value) in [("b", &b"\xff\0\x80"[..]), ("large", &large), ("empty", b"")] {
             // The second answer shows both values.
             for _ in 0..2 {

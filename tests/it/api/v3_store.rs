@@ -26,7 +26,6 @@ fn put(key: String, value_bytes: usize) -> Request {
 
 #[tokio::test]
 async fn a_follower_returns_a_large_deletion_and_all_members_compact_it() {
-    crate::support::deadlines::lengthen();
     let (keys, value_bytes) = rounds((1_000, 2_500), (1_000_000, 100));
     let mut cluster = Cluster::replicas(json!({ "auto_compaction": { "retention": "1s" } }));
     let (follower, term) = ((cluster.leader().unwrap() + 1) % 3, cluster.term());

@@ -172,7 +172,7 @@ async fn what_a_silent_node_has_taken_is_lost() {
     let network = Network::to(any_port());
     network.cut();
     let peers = peers();
-    let lost = hello(&peers, network.address, LONG).await;
+    let lost = hello(&peers, network.address, SHORT).await;
     assert!(matches!(&lost, Err(RpcError::MaybeDelivered(_))), "{lost:?}");
 }
 

@@ -178,7 +178,6 @@ async fn until_waiting(cluster: &Cluster, name: &str) {
 
 #[tokio::test]
 async fn v3_reads_beyond_the_budget_wait_and_are_all_served() {
-    crate::support::deadlines::lengthen();
     let cluster = start(Protocol::Raft, 64);
     let client = Client::connect(&cluster.url(0)).await.unwrap();
     client.put("large", vec![7; MIB]).await.unwrap();

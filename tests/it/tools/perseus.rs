@@ -106,7 +106,6 @@ async fn totals_of_a_real_etcd_add_up() {
 }
 
 fn totals_of_a_cluster_add_up(protocol: Protocol) {
-    crate::support::deadlines::lengthen();
     assert_totals_add_up(&Cluster::start(protocol, 3).urls());
 }
 
@@ -164,7 +163,6 @@ async fn counters_of_a_real_etcd_agree_in_every_line() {
 }
 
 fn counters_of_a_cluster_agree_in_every_line(protocol: Protocol) {
-    crate::support::deadlines::lengthen();
     assert_counters_agree_in_every_line(&Cluster::start(protocol, 3).urls());
 }
 

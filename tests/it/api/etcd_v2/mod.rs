@@ -169,7 +169,6 @@ fn the_originals_api_tells_its_configuration() {
 }
 
 fn absent_keys_can_be_read_by_many_at_once(protocol: Protocol) {
-    crate::support::deadlines::lengthen();
     let cluster = Cluster::start(protocol, 3);
     let readers = (0..32).map(|i| {
         let url = format!("{}/v2/keys/absent{i}", cluster.url(0));
@@ -313,7 +312,6 @@ fn what_is_not_stored_is_not_acknowledged_and_other_apis_are_not_keys(protocol: 
 fn a_directory_of_many_pages_of_short_keys_is_listed(protocol: Protocol) {
     // Some five pages.
     const KEYS: usize = 2_500;
-    crate::support::deadlines::lengthen();
     let cluster = Cluster::start(protocol, 3);
     let writers = (0..16).map(|writer| {
         let url = cluster.url(writer % 3);

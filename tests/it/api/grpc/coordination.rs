@@ -14,7 +14,6 @@ const LONG_TTL: i64 = 9_000;
 
 #[tokio::test]
 async fn clients_coordinate_through_one_node() {
-    crate::support::deadlines::lengthen();
     let cluster = Cluster::start(Protocol::Raft, 1);
     let client = Client::connect(&cluster.url(0)).await.unwrap();
     let scenarios = async {

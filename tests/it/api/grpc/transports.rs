@@ -68,7 +68,6 @@ fn check_health(cluster: &Cluster, settings: &[u8]) -> TcpStream {
 
 #[tokio::test]
 async fn one_listener_serves_grpc_the_gateway_and_raw_keys() {
-    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(Protocol::Raft, 1);
     assert_eq!(etcdctl(&cluster, 0, "put k v"), "OK\n");
     the_gateway_maps_messages_and_errors(&cluster);

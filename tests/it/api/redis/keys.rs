@@ -42,7 +42,6 @@ fn transactions_and_scripts_through_all_nodes_lose_no_increment() {
 
 #[test]
 fn operators_scan_and_count_one_database() {
-    crate::support::deadlines::lengthen();
     let cluster = prepare(1, &[], |_, _| {}).started();
     let mut client = connect(&cluster, 0);
     let names = BTreeSet::from_iter((0..510).map(|number| format!("a/{number}")));

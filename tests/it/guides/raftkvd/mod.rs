@@ -43,9 +43,7 @@ impl Terminals {
 
     /// Starts a member with a command of the guide or the Procfile.
     fn launch(&mut self, id: u64, command: &str) {
-        // The shipped timeout is so short that a busy machine causes elections.
-        let flags = format!("--host {} --election-timeout 2000", self.address);
-        let command = format!("exec {} {flags}", self.here(command));
+        let command = format!("exec {} --host {}", self.here(command), self.address);
         let log = self.dir.path().join(format!("{id}.log"));
         self.members.insert(id, start(self.bash(&command), &log));
     }

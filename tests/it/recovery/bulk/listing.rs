@@ -29,7 +29,6 @@ fn all_pages(cluster: &Cluster, query: &str) -> String {
 }
 
 fn any_directory_is_listed_and_deleted(protocol: Protocol) {
-    crate::support::deadlines::lengthen();
     let cluster = Cluster::start(protocol, 1);
     let put = |key: &str, value: &[u8]| write(&format!("{}/{key}", cluster.url(0)), value);
     let deep = format!("{}k", "d/".repeat(200));

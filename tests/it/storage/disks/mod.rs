@@ -149,7 +149,6 @@ fn no_write_is_rejected_while_a_full_leader_hands_over() {
 }
 
 fn deletes_and_expiries_free_a_full_disk(protocol: Protocol) {
-    crate::support::deadlines::lengthen();
     let mut cluster = on_small_disks(protocol, 1, "96m");
     let url = cluster.url(0);
     let v2 =
