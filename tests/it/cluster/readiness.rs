@@ -9,8 +9,8 @@ use serde_json::json;
 
 use crate::support::site::Site;
 use crate::support::{
-    Cluster, Process, Protocol, TIMEOUT, file_at, get, own_address, program, start, wait_until,
-    write,
+    Cluster, Process, Protocol, TIMEOUT, file_at, get, own_address, program, start, uninterrupted,
+    wait_until, write,
 };
 
 const THREE: &str =
@@ -56,7 +56,7 @@ impl Unit {
     fn until(self, text: &str) -> Unit {
         let mut buffer = [0; 4096];
         wait_until(&format!("systemd gets {text:?}"), || {
-            let length = self.systemd.recv(&mut buffer).expect(text);
+            let length = uninterrupted(|| self.systemd.recv(&mut buffer)).expect(text);
             let message = String::from_utf8_lossy(&buffer[..length]);
             print!("{message}");
             assert!(self.may_be_ready || !message.contains("READY"), "expected {text:?}");

@@ -23,7 +23,8 @@ use serde_json::{Value, json};
 use crate::support::browser::Browser;
 use crate::support::campaign::{is_campaign, judge, rounds};
 use crate::support::{
-    Process, own_address, program, repeat_until, request, request_with, require, start, wait_until,
+    Process, own_address, program, repeat_until, request, request_with, require, start,
+    wait_for_log, wait_until,
 };
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
@@ -253,7 +254,7 @@ fn notifies(page: &Browser, notice: &str) {
 
 #[test]
 fn an_operator_edits_keys_and_puts_them_back() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let node = Node::raftkvd(directory.path(), WRITES);
     let page = Browser::open(&format!("http://{}:18200/#keys", node.host));
     keep_notices(&page);
@@ -271,7 +272,7 @@ fn thousands(count: usize) -> String {
 
 #[test]
 fn an_operator_finds_who_holds_a_lock_and_what_fills_the_store() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let node = Node::raftkvd(directory.path(), "");
     // Scans take more than one page.
     let count = rounds(5_100, 100_000);
@@ -390,7 +391,7 @@ fn find_lock_holders(page: &Browser, node: &Node, directory: &Path) {
     let etcdctl = |line: &str, log: &str| node.client("etcdctl", line, &directory.join(log));
     let holder = etcdctl("lock --ttl=600 /locks/deploy", "holder.log");
     let key = |process: &Process| {
-        wait_until("it has the lock", || process.log().contains("/locks/deploy/"));
+        wait_for_log(process, "/locks/deploy/");
         process.log().split_whitespace().find(|it| it.starts_with("/locks/")).unwrap().to_owned()
     };
     let (first, began) = (key(&holder), Instant::now());

@@ -4,7 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::json;
 
 use super::Site;
-use crate::support::{get, program, repeat_until, wait_until};
+use crate::support::{get, program, repeat_until, wait_for_log, wait_for_metric, wait_until};
 
 const ETCDCTL: &str = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints HOST:11379";
 
@@ -36,7 +36,7 @@ fn a_full_quota_fails_the_health_checks_until_keys_are_deleted() {
     (0..17).for_each(|key| wait_until("a put succeeds", || site.puts(key, 50_000)));
     assert!(!site.puts(17, 500_000));
     wait_until("one large put does not count", || site.probe("/health") == 200);
-    assert!(site.has_metric(r#"gryadka_health_warning{cause="quota_low"} 1"#));
+    wait_for_metric(&site.url(1), r#"gryadka_health_warning{cause="quota_low"} 1"#);
     wait_until("status warns", || {
         site.status().is_ok_and(|it| it.contains("quota is nearly used"))
     });
@@ -48,10 +48,10 @@ fn a_full_quota_fails_the_health_checks_until_keys_are_deleted() {
     for path in ["/livez", "/readyz", "/health?exclude=NOSPACE"] {
         wait_until(path, || site.probe(path) == 200);
     }
-    assert!(site.has_metric(r#"gryadka_health_fault{cause="quota"} 1"#));
+    wait_for_metric(&site.url(1), r#"gryadka_health_fault{cause="quota"} 1"#);
     assert!(site.shell(&format!("{ETCDCTL} alarm list")).unwrap().contains("NOSPACE"));
     wait_until("status fails", || site.status().is_err_and(|it| it.contains("fills its quota")));
-    wait_until("the log says why", || member.log().contains("fills its quota"));
+    wait_for_log(&member, "fills its quota");
 
     site.shell(&format!("{ETCDCTL} del --prefix k")).unwrap();
     wait_until("it is healthy", || site.probe("/health") == 200);

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::{Site, wait_until_ready};
 use crate::support::hosts::run_on_own_host;
-use crate::support::{program, request, request_with, wait_until};
+use crate::support::{program, request, request_with, wait_for_log, wait_until};
 
 const FLAGS: &str = "--root-password-file=password --bcrypt-cost=4";
 
@@ -39,7 +39,7 @@ fn an_empty_member_serves_nobody_until_it_has_turned_authentication_on() {
     let site = Site::new();
     let member = site.start(1, FLAGS);
     site.call(1, "cluster/member/list", &json!({ "linearizable": true }));
-    wait_until("it says why", || member.log().contains("--root-password-file: password:"));
+    wait_for_log(&member, "--root-password-file: password:");
     assert_is_closed(&site);
     assert!(!is_ready(&site));
 

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
 use crate::support::{
-    TIMEOUT, get, program, put, request, require, start, wait_for_end, wait_until,
+    TIMEOUT, get, program, put, request, require, start, uninterrupted, wait_for_end, wait_for_log,
+    wait_for_metric, wait_until,
 };
 
 #[test]
@@ -30,7 +31,7 @@ fn a_launcher_gets_any_port_a_unix_socket_and_both_signs_of_readiness() {
     let mut message = [0; 8];
     systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
     while &message != b"READY=1\n" {
-        systemd.recv(&mut message).unwrap();
+        uninterrupted(|| systemd.recv(&mut message)).unwrap();
     }
     wait_until_ready(&member);
 
@@ -84,8 +85,7 @@ fn indices_leases_and_metrics_read_as_in_etcd() {
     site.call(1, "kv/range", &json!({ "key": "aw==" }));
     let header = site.call(1, "kv/put", &json!({ "key": "aw==" }))["header"].clone();
     let id: u64 = header["member_id"].as_str().unwrap().parse().unwrap();
-    let (metrics, version) =
-        (get(&format!("{url}/metrics")), get(&format!("{url}/version")).json());
+    let version = get(&format!("{url}/version")).json();
     for line in [
         format!("etcd_server_version{{server_version={}}} 1", version["etcdserver"]),
         format!("etcd_server_id{{server_id=\"{id:x}\"}} 1"),
@@ -95,7 +95,7 @@ fn indices_leases_and_metrics_read_as_in_etcd() {
         "etcd_debugging_lease_granted_total 4".into(),
         "etcd_debugging_lease_revoked_total 1".into(),
     ] {
-        assert!(metrics.text().lines().any(|it| it == line), "{line}");
+        wait_for_metric(&url, &line);
     }
     let log = member.log();
     assert!(log.contains(&format!("member {id:x}")) && !log.contains(&id.to_string()), "{log}");
@@ -121,7 +121,7 @@ fn members_are_listed_before_a_login_and_only_a_new_password_ends_a_watch() {
     let mut watch = start(command, &site.dir.path().join("watch.log"));
     for value in ["before", "after"] {
         site.shell(&format!("{root} put k {value}")).unwrap();
-        wait_until(value, || watch.log().contains(value));
+        wait_for_log(&watch, value);
         site.shell(&format!("echo secret | {root} user passwd root --interactive=false")).unwrap();
     }
     site.shell(&format!("echo other | {root} user passwd root --interactive=false")).unwrap();
@@ -214,7 +214,7 @@ fn a_stray_await_restore_does_not_hold_a_cluster_that_has_only_users_or_leases()
         site.call(1, path, &body);
         drop(member);
         let member = site.start(1, "--await-restore");
-        wait_until("it finds the cluster in use", || member.log().contains("already in use"));
+        wait_for_log(&member, "already in use");
         drop(member);
         let _member = site.start(1, "");
         site.call(1, "kv/put", &json!({ "key": "aw==" }));

@@ -62,7 +62,7 @@ pub fn other_sites_cannot_write(node: &Node) {
 
 #[test]
 fn users_see_only_their_own_keys() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let users = json!({
         "root": { "role": "admin", "token": Token::of("secret") },
         "ann": { "role": "read", "keys": "shop", "token": Token::of("first") },

@@ -17,7 +17,7 @@ fn warnings(page: &Browser, space: &str, key: &str) -> [bool; 2] {
 
 #[test]
 fn every_key_that_expires_may_be_a_lock() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let node = Node::raftkvd(directory.path(), WRITES);
     node.put_leased("leader", 1);
     node.put("leader-notes", "x");

@@ -67,7 +67,7 @@ fn redis_keys_and_locks_have_their_own_names() {
 /// The user may use `shop:color` through the Redis API, but not through the v2 API.
 #[test]
 fn a_limited_user_learns_why_its_redis_keys_are_missing() {
-    let (address, directory) = (own_address(), tempfile::tempdir().unwrap());
+    let (address, directory) = (own_address(), crate::support::directory());
     let users = json!({
         "ann": { "role": "read", "token": Token::of("first") },
         "shop": { "role": "write", "keys": "shop", "token": Token::of("second") },

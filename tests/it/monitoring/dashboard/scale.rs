@@ -21,7 +21,7 @@ fn first_page(page: &Browser, what: &str, fragment: &str, (selector, expected): 
 
 #[test]
 fn first_pages_do_not_read_the_whole_store() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let node = Node::raftkvd(directory.path(), "");
     // Even the smaller number of keys is too large for a search in the index.
     let (keys, shown) = rounds((15_000, "15,000"), (1_000_000, "1,000,000"));

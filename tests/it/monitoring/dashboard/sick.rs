@@ -22,7 +22,7 @@ fn status_says(node: &Node, expected: &str, code: i32) {
 
 #[test]
 fn alarms_and_the_quota_are_shown() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let flags = format!("{ETCD} --quota-backend-bytes=3000000");
     let etcd = Node::start(directory.path(), "gryadka-etcd", &flags);
     let raftkvd = Node::raftkvd(directory.path(), "");
@@ -101,7 +101,7 @@ fn full_members_still_form_a_quorum(page: &Browser) {
 
 #[test]
 fn root_sees_the_members_by_name_without_a_quorum() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let first = Node::start(directory.path(), "gryadka-etcd", ETCD);
     let host = &first.host;
     let peer = format!("http://{host}:22380");
@@ -141,7 +141,7 @@ fn root_sees_the_members_by_name_without_a_quorum() {
 
 #[test]
 fn status_finds_an_alarm_without_a_token() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let users = json!({ "root": { "role": "admin", "token": Token::of("secret") } });
     std::fs::write(directory.path().join("users.json"), users.to_string()).unwrap();
     let node = Node::raftkvd(directory.path(), " --users users.json");

@@ -72,7 +72,7 @@ fn preview_line_breaks(page: &Browser, node: &Node) {
 
 #[test]
 fn headings_stay_whole_on_a_phone() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let node = Node::raftkvd(directory.path(), WRITES);
     node.put("/color", "green");
     node.put("/color", "blue");

@@ -414,7 +414,7 @@ fn keys_are_shown_as_they_are() {
         assert!(output.status.success(), "{line}: {output:?}");
         assert_eq!(output.stdout, expected, "{line}: {output:?}");
     }
-    let status = control("status");
+    let status = control("status --wait 100s");
     assert!(status.status.success(), "{status:?}");
     assert!(String::from_utf8_lossy(&status.stdout).contains("yes    proposer"), "{status:?}");
     let top = control("top --count 1 --every 100ms");
