@@ -25,6 +25,7 @@ use crate::v3_data::spool::explain;
 use crate::v3_data::when::Time;
 
 pub struct DeletedKeys {
+    target: ClusterHandle,
     nodes: Nodes,
     cluster_id: String,
     /// How the names of this restore's files begin.
@@ -46,7 +47,9 @@ impl DeletedKeys {
         let cluster_id = target.id().await.ok_or_else(unread_id)?;
         let nodes = connect_v3(target).await?;
         let name = name(&cluster_id, digest);
-        let mut deleted = DeletedKeys { nodes, cluster_id, name, watch: None, revision: first };
+        let target = target.clone();
+        let mut deleted =
+            DeletedKeys { target, nodes, cluster_id, name, watch: None, revision: first };
         deleted.save_up_to(last).await.map(|()| deleted)
     }
 
@@ -61,11 +64,8 @@ impl DeletedKeys {
         keys.try_for_each(|pair| draft.push(pair?)).map_err(unspooled)?;
         // An earlier run's file must stay, because the history may have lost keys since.
         let name = format!("{}{}-{}", self.name, Time::now().0, self.revision);
-        announce(
-            &draft
-                .save(&name)
-                .map_err(|why| unsaved(&why, "Set XDG_STATE_HOME to a directory with room"))?,
-        );
+        let remedy = "Set XDG_STATE_HOME to a directory with room";
+        announce(&self.target, &draft.save(&name).map_err(|why| unsaved(&why, remedy))?);
         Ok(())
     }
 
@@ -113,7 +113,9 @@ fn to_save(event: Event) -> KeyValue {
 /// Names the files that earlier runs have saved, for a resumed restore.
 pub async fn announce_earlier(target: &ClusterHandle, digest: u64) {
     if let Some(cluster_id) = target.id().await {
-        saved_keys::list(&name(&cluster_id, digest)).values().for_each(|path| announce(path));
+        saved_keys::list(&name(&cluster_id, digest))
+            .values()
+            .for_each(|path| announce(target, path));
     }
 }
 
@@ -121,12 +123,16 @@ fn name(cluster_id: &str, digest: u64) -> String {
     format!("deleted-{:x}-{digest:016x}-", parse_id(Some(cluster_id.into())))
 }
 
-fn announce(path: &Path) {
+/// The command names the nodes, because the user's variables may name another cluster.
+fn announce(target: &ClusterHandle, path: &Path) {
+    let quote = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
     warn(format!(
-        "note: the last values of the deleted v3 keys are saved in a file. If they are newer than \
-         the backup's, bring them back after the restore, with the same connection \
-         flags:\n  gryadkactl restore '{}' --merge replace",
-        path.display().to_string().replace('\'', r"'\''")
+        "note: the last values of the deleted v3 keys are saved in a file, including keys that \
+         were deleted on purpose. Copy the file if it is in a container or a temporary directory. \
+         To write these values over the backup's, run this after the restore, and add your login \
+         and TLS options:\n  gryadkactl restore {} --merge replace --endpoints {}",
+        quote(&path.to_string_lossy()),
+        quote(&target.urls().join(","))
     ));
 }
 

@@ -2,21 +2,20 @@
 
 use etcd_proto::KeyValue;
 
-use super::comparison::{compare, unread};
-use super::hold::Merges;
+use super::comparison::compare;
 use super::input::Input;
 use super::plan::Plan;
 use super::writes::{Merge, connect_v3};
 use crate::ControlError;
 use crate::handle::ClusterHandle;
-use crate::room::{Growth, Members, history};
+use crate::room::{Growth, Members};
 
 /// How much of a history that stays also fits beside the restored keys.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Extent {
     Whole,
-    From(i64),
-    Unchecked,
+    /// `fit` may discard any part of it.
+    AsFarAsItFits,
 }
 
 pub struct Fitting<'a> {
@@ -71,40 +70,7 @@ impl<'a> Fitting<'a> {
         )))
     }
 
-    /// For a cluster whose keys were deleted. Fails if `fit` would discard their only copy.
-    pub async fn check_history(
-        &self,
-        revisions: Merges,
-        ignores_limits: bool,
-    ) -> Result<Extent, ControlError> {
-        if !self.members.discard(self.growth) {
-            return Ok(Extent::Whole);
-        } else if ignores_limits {
-            return Ok(Extent::Unchecked);
-        }
-        let mut first = revisions.oldest();
-        if self.plan.saved_revision < revisions.revision {
-            first = first.max(self.plan.saved_revision);
-        }
-        let mut nodes = connect_v3(self.target).await?;
-        let found = history::since_deletion(&mut nodes, first, revisions.revision).await;
-        let (revision, since, last_put) = found.map_err(|status| unread(&nodes, &status))?;
-        let Some(shortage) = self.members.push_out(self.growth, since) else {
-            return Ok(Extent::From(revision));
-        };
-        // Only a whole backup is known to come from this history.
-        let is_whole = self.plan.origin.cluster_id.is_some() && !self.plan.is_partial();
-        let is_saved = is_whole && revision == self.plan.saved_revision;
-        if is_saved && last_put <= revision {
-            return Ok(Extent::Unchecked);
-        }
-        let newer = if is_saved { last_put } else { revision };
-        Err(ControlError::Refused(format!(
-            "{shortage} to keep revision {revision}. The history may have the only copy of keys \
-             that are newer than the backup. No key was written. Raise the limit, or bring those \
-             keys back with `gryadkactl revert --prefix '' --to {newer} --ignore-limits --yes`, \
-             which ends undo, and then restore with --merge keep. To save them in a file instead, \
-             pass `restore` the option --ignore-limits"
-        )))
+    pub fn extent(&self) -> Extent {
+        if self.members.discard(self.growth) { Extent::AsFarAsItFits } else { Extent::Whole }
     }
 }

@@ -164,11 +164,7 @@ impl Restore<'_> {
                 history.revision
             ));
         } else if self.options.merge.is_none() || self.method.holds_clients() {
-            let extent = match extent {
-                Extent::Whole => String::new(),
-                Extent::From(revision) => format!(" from revision {revision} on"),
-                Extent::Unchecked => " as far as it fits".into(),
-            };
+            let extent = if extent == Extent::Whole { "" } else { " as far as it fits" };
             warn(format!(
                 "note: the cluster's v3 history stays{extent}, so the v3 keys get new revisions"
             ));
@@ -198,12 +194,11 @@ impl Restore<'_> {
         Ok(())
     }
 
-    /// Fails if the keys do not fit, or would push the deleted keys out of the history. A resumed
-    /// restore has passed this check.
+    /// Fails if the keys do not fit. A resumed restore has passed this check.
     async fn check_room(&self, input: &mut Input) -> Result<Extent, ControlError> {
         let is_checked = matches!(self.method, Method::Hold | Method::Online);
         let Some(status) = self.status.as_ref().filter(|_| is_checked) else {
-            return Ok(Extent::Unchecked);
+            return Ok(Extent::AsFarAsItFits);
         };
         let is_empty = self.method == Method::Hold || status.empty;
         let growth = if is_empty { self.plan.growth } else { self.plan.growth.of_v3() };
@@ -218,10 +213,7 @@ impl Restore<'_> {
             }
             fitting.check(!keeps_history)?;
         }
-        match status.history().filter(|_| is_empty && keeps_history) {
-            Some(revisions) => fitting.check_history(revisions, self.options.ignores_limits).await,
-            None => Ok(Extent::Whole),
-        }
+        Ok(if is_empty { fitting.extent() } else { Extent::Whole })
     }
 
     /// Saves the deleted keys. A failure ends the restore, unless the whole history stays.

@@ -52,7 +52,7 @@ fn older_history_makes_room_for_a_revert_and_a_restore() {
     let good = put(&site, "/today", 1);
     delete_all(&site);
     let preview = operate(&site, 1, "restore saved --dry-run").unwrap();
-    assert!(preview.contains(&format!("history stays from revision {good} on")), "{preview}");
+    assert!(preview.contains("would first be saved"), "{preview}");
     operate(&site, 1, &format!("revert --prefix / --to {good} --yes")).unwrap();
     assert_eq!([count(&site, 1, "current"), count(&site, 1, &good)], [2, 2]);
     // What a merge replaces is no longer live.
@@ -61,44 +61,34 @@ fn older_history_makes_room_for_a_revert_and_a_restore() {
 }
 
 #[test]
-fn a_rescue_that_would_push_out_the_deleted_keys_writes_nothing() {
+fn a_revert_that_would_push_out_the_deleted_keys_writes_nothing() {
     let site = Site::new();
     let _member = site.start(1, FIT);
     put(&site, "/shop", 450_000);
-    operate(&site, 1, "backup saved").unwrap();
     let good = put(&site, "/today", 1);
     delete_all(&site);
     let revert = format!("revert --prefix /shop --to {good} --yes");
-    for line in [&revert, "restore saved --dry-run", "restore saved", "restore saved --merge keep"]
-    {
-        let error = operate(&site, 1, line).unwrap_err();
-        assert!(error.contains(&format!("to keep revision {good}")), "{error}");
-    }
+    let error = operate(&site, 1, &revert).unwrap_err();
+    assert!(error.contains(&format!("to keep revision {good}")), "{error}");
     assert_eq!([count(&site, 1, "current"), count(&site, 1, &good)], [0, 2]);
-    let forced = operate(&site, 1, "restore saved --ignore-limits").unwrap();
-    assert!(forced.contains("stays as far as it fits"), "{forced}");
-    let merge = forced.lines().find_map(|line| line.strip_prefix("  gryadkactl ")).unwrap();
-    let preview = operate(&site, 1, &format!("{merge} --prefix /today --dry-run --ignore-limits"));
-    assert!(preview.unwrap().contains("would create 1,"));
 }
 
 #[test]
-fn a_restore_may_push_out_its_own_revision_and_otherwise_names_a_revert_that_works() {
-    let site = Site::new();
-    let _member = site.start(1, FIT);
-    put(&site, "/shop", 450_000);
-    operate(&site, 1, "backup earlier").unwrap();
-    put(&site, "/today", 1);
-    operate(&site, 1, "backup saved").unwrap();
-    delete_all(&site);
-    let preview = operate(&site, 1, "restore saved --dry-run").unwrap();
-    assert!(preview.contains("stays as far as it fits"), "{preview}");
-
-    let error = operate(&site, 1, "restore earlier").unwrap_err();
-    let advice = error.split('`').nth(1).unwrap().strip_prefix("gryadkactl ").unwrap();
-    operate(&site, 1, advice).unwrap();
-    operate(&site, 1, "restore earlier --merge keep").unwrap();
-    assert_eq!(count(&site, 1, "current"), 2);
+fn a_restore_that_pushes_out_the_deleted_keys_prints_a_merge_that_fits() {
+    for line in ["restore saved", "restore saved --merge keep", "restore saved --ignore-limits"] {
+        let site = Site::new();
+        let _member = site.start(1, FIT);
+        put(&site, "/shop", 450_000);
+        operate(&site, 1, "backup saved").unwrap();
+        put(&site, "/today", 1);
+        delete_all(&site);
+        let output = operate(&site, 1, line).unwrap();
+        operate(&site, 1, "v3 compact current").unwrap();
+        let merge = output.lines().find_map(|line| line.strip_prefix("  gryadkactl ")).unwrap();
+        site.shell(&format!("GRYADKA_TIMEOUT=2m {} {merge}", program("gryadkactl").display()))
+            .unwrap();
+        assert_eq!(count(&site, 1, "current"), 2, "{line}");
+    }
 }
 
 #[test]

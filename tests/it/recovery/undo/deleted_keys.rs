@@ -37,12 +37,13 @@ fn stderr_of(command: &mut Command) -> String {
     String::from_utf8(output.stderr).unwrap()
 }
 
-/// Gives a shell the commands that a restore has printed.
+/// Gives a shell the commands that a restore has printed. Its variable names another address.
 fn run_printed(cluster: &Cluster, output: &str) {
     for line in output.lines().filter_map(|line| line.strip_prefix("  gryadkactl ")) {
         let mut shell = Command::new("sh");
         shell.args(["-c", &format!("\"$0\" {line}")]).arg(program("gryadkactl"));
-        stderr_of(shell.env("GRYADKA_ENDPOINTS", cluster.url(0)).env("GRYADKA_TIMEOUT", "2m"));
+        shell.env("GRYADKA_ENDPOINTS", format!("{}:1", cluster.address));
+        stderr_of(shell.env("GRYADKA_TIMEOUT", "2m"));
     }
 }
 
