@@ -214,9 +214,12 @@ impl Endpoint {
             error = &mut interrupt => return Err(error),
             responses = (self.method.handler)(call.clone(), requests) => responses?,
         };
-        if let Access::Keys(_) = self.method.access {
-            // Even a method that needs only the read role, such as Txn, may have written.
-            call.state().check_no_restore_began(false).map_err(api_error)?;
+        // Even a method that needs only the read role, such as Txn, may have written.
+        if let Access::Keys(_) = self.method.access
+            && let Err(refusal) = call.state().check_no_restore_began(false)
+            && !self.watches_emptied_store()
+        {
+            return Err(api_error(refusal));
         }
         let mut output = Output::default();
         Ok(match responses {
@@ -288,10 +291,22 @@ impl Endpoint {
             Access::Keys(role) => {
                 call.require_role(role)?;
                 call.state().require_keyspace().await.map_err(api_error)?;
-                call.state().check_not_restoring().await.map_err(api_error)?;
+                if let Err(refusal) = call.state().check_not_restoring().await
+                    && !self.watches_emptied_store()
+                {
+                    return Err(api_error(refusal));
+                }
             }
         }
         Ok(call)
+    }
+
+    /// A restore must read the history of a store without keys, to save the deleted ones, even
+    /// while clients are held off. Such a watch sees no more than one that was already open.
+    fn watches_emptied_store(&self) -> bool {
+        let status = self.node.v3.status();
+        let has_history = status.revision > status.compacted.max(1);
+        self.method.path == "/etcdserverpb.Watch/Watch" && status.keys == 0 && has_history
     }
 }
 

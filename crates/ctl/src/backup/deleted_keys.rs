@@ -30,7 +30,7 @@ pub struct DeletedKeys {
     cluster_id: String,
     /// How the names of this restore's files begin.
     name: String,
-    /// It stays open, because a cluster that holds clients off accepts no new watch.
+    /// It stays open, because release 0.8.0 accepts no new watch while it holds clients off.
     watch: Option<Fragments>,
     /// The changes up to this revision have been read.
     revision: i64,

@@ -213,29 +213,25 @@ impl Restore<'_> {
             }
             fitting.check(!keeps_history)?;
         }
-        Ok(if is_empty { fitting.extent() } else { Extent::Whole })
+        Ok(fitting.extent())
     }
 
     /// Saves the deleted keys. A failure ends the restore, unless the whole history stays.
     async fn save_deleted(&self, extent: Extent) -> Result<Option<DeletedKeys>, ControlError> {
         let digest = self.plan.origin.digest;
+        let compacts = self.history == History::Goes && self.plan.revision > 0;
         if matches!(self.method, Method::ResumeCheck | Method::Resume) {
             deleted_keys::announce_earlier(self.target, digest).await;
-            return Ok(None);
+            // A run that was killed during its check may have missed the latest deletions.
+            if self.method == Method::Resume || !compacts {
+                return Ok(None);
+            }
         }
-        let compacts = self.history == History::Goes && self.plan.revision > 0;
         let is_at_risk = compacts || extent != Extent::Whole;
         let is_own_backup = self.method == Method::Hold && self.history == History::Stays;
         let status = self.status.as_ref().filter(|_| is_at_risk || is_own_backup);
         let Some(history) = status.and_then(Status::history) else { return Ok(None) };
-        if status.is_some_and(|status| status.awaited) {
-            return Err(ControlError::Refused(
-                "the history may have the only copy of the deleted v3 keys, and they cannot be \
-                 saved while the cluster awaits a restore. No key was written. Stop the clients, \
-                 run `gryadkactl abort-restore`, and repeat this command"
-                    .into(),
-            ));
-        } else if self.options.is_dry_run {
+        if self.options.is_dry_run {
             warn("note: the deleted v3 keys would first be saved in a file");
             return Ok(None);
         }

@@ -75,13 +75,22 @@ fn a_revert_that_would_push_out_the_deleted_keys_writes_nothing() {
 
 #[test]
 fn a_restore_that_pushes_out_the_deleted_keys_prints_a_merge_that_fits() {
-    for line in ["restore saved", "restore saved --merge keep", "restore saved --ignore-limits"] {
+    for line in [
+        "restore saved",
+        "restore saved --merge keep",
+        "restore saved --ignore-limits",
+        "restore saved --merge replace",
+    ] {
         let site = Site::new();
         let _member = site.start(1, FIT);
         put(&site, "/shop", 450_000);
         operate(&site, 1, "backup saved").unwrap();
         put(&site, "/today", 1);
         delete_all(&site);
+        // The last merge finds a cluster that is not empty.
+        if line.ends_with("replace") {
+            put(&site, "/shop", 1);
+        }
         let output = operate(&site, 1, line).unwrap();
         operate(&site, 1, "v3 compact current").unwrap();
         let merge = output.lines().find_map(|line| line.strip_prefix("  gryadkactl ")).unwrap();

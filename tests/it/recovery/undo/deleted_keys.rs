@@ -8,9 +8,7 @@ use std::sync::{Arc, Once};
 use etcd_proto::{DeleteRangeRequest, LeaseGrantRequest, PutRequest};
 
 use super::gate::{kill_before, relay};
-use super::{
-    call, command, contents, exits, follow, has, keys, put, run, try_call, wait_for_archive,
-};
+use super::{call, command, contents, exits, follow, has, put, run, try_call, wait_for_archive};
 use crate::support::{Cluster, Protocol, TIMEOUT, get, program, request, start, wait_until};
 
 const DELETE_ALL: &str = "v3 del --prefix --yes ";
@@ -157,7 +155,7 @@ fn a_deletion_of_several_fragments_is_saved_whole() {
 }
 
 #[test]
-fn a_used_cluster_that_awaits_a_restore_keeps_its_history_until_that_can_be_read() {
+fn a_used_cluster_that_awaits_a_restore_serves_only_its_history() {
     let mut cluster = emptied_cluster();
     cluster.kill(0);
     let mut node = Command::new(program("gryadka"));
@@ -165,9 +163,17 @@ fn a_used_cluster_that_awaits_a_restore_keeps_its_history_until_that_can_be_read
     let _node = start(node, &cluster.dir.path().join("awaiting.log"));
     let url = format!("{}/v2/admin/restore", cluster.url(0));
     wait_until("it responds", || request("GET", &url, None).is_ok_and(|it| it.status == 200));
-    has(&exits(&cluster, RESTORE, 3), "abort-restore");
-    run(&cluster, "abort-restore");
-    assert_eq!(keys(&cluster, 2)[0].value, "new");
+    let read = etcd_proto::RangeRequest { key: "b".into(), ..<_>::default() };
+    has(try_call(&cluster.url(0), read, TIMEOUT).unwrap_err().message(), "a restore is awaited");
+    run_printed(&cluster, &run(&cluster, RESTORE));
+    assert_eq!(contents(&cluster), "a=old b=new");
+}
+
+#[test]
+fn a_restore_that_was_killed_as_its_hold_began_saves_the_keys_again() {
+    let cluster = emptied_cluster();
+    kill_before(&cluster, command(&cluster, RESTORE), "rename");
+    fs::remove_dir_all(cluster.dir.path().join("gryadka")).unwrap();
     run_printed(&cluster, &run(&cluster, RESTORE));
     assert_eq!(contents(&cluster), "a=old b=new");
 }
