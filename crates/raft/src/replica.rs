@@ -79,6 +79,8 @@ pub struct Inner {
     pub(super) placement: Placement,
     /// What further refreshes may write to a full disk.
     pub(super) refresh_bytes: tokio::sync::Semaphore,
+    /// The leader's commit index, and when this follower first got entries with it while it was full.
+    pub(super) commit_seen: std::sync::Mutex<Option<(Option<u64>, tokio::time::Instant)>>,
     /// Held while members change: one change at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
     pub(super) warnings: Warnings,

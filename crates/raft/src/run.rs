@@ -168,6 +168,7 @@ impl Replica {
                 leader_contact,
                 participation,
                 discovery: Default::default(),
+                commit_seen: Default::default(),
                 refresh_bytes: tokio::sync::Semaphore::new(REFRESH_BYTES as usize),
                 changing: Default::default(),
                 warnings: Default::default(),

@@ -111,8 +111,20 @@ impl Replica {
     }
 
     /// The replicas without space for entries, if the others are no quorum. No leader takes
-    /// commands then, except deletes.
+    /// commands then, except deletes. Only a leader leaves out the voters that it cannot reach,
+    /// because those may still serve the leader of a follower that cannot.
     pub(crate) fn full_quorum(&self) -> Option<BTreeSet<ReplicaId>> {
+        self.full_quorum_among(|id| {
+            self.leader() != Some(self.settings.id)
+                || self.quorum.reachability.reaches(Instant::now(), id)
+        })
+    }
+
+    /// The same, given which voters are running.
+    pub(super) fn full_quorum_among(
+        &self,
+        runs: impl Fn(ReplicaId) -> bool,
+    ) -> Option<BTreeSet<ReplicaId>> {
         let mut full = self.quorum.reachability.full(Instant::now());
         if self.state.disk().rejects_growth() {
             full.insert(self.settings.id);
@@ -120,9 +132,9 @@ impl Replica {
         if full.is_empty() {
             return None;
         }
-        let has_quorum = self.consensus.with_membership(|membership| {
-            is_quorum(&membership.voter_ids().filter(|id| !full.contains(id)).collect(), membership)
-        });
+        let membership = self.consensus.with_membership(Clone::clone);
+        let with_room = membership.voter_ids().filter(|id| !full.contains(id) && runs(*id));
+        let has_quorum = is_quorum(&with_room.collect(), &membership);
         (!has_quorum).then_some(full)
     }
 

@@ -286,7 +286,7 @@ impl Replica {
         let costs = costs_of(&rpc.entries[first..]);
         let Some(cost) = costs.iter().copied().reduce(|sum, cost| sum + cost) else { return true };
         let disk = self.state.disk();
-        let is_quorum_full = self.full_quorum().is_some();
+        let is_quorum_full = self.full_quorum().is_some() || self.is_needed_for(rpc, cost);
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let is_committed = last <= rpc.leader_commit.map(|id| id.index);
         let frees_many = costs.iter().any(|cost| cost.effect == Effect::FreesMany);
@@ -299,6 +299,20 @@ impl Replica {
             }
             Ok(Source::Reserve) => disk.has_space_for_deletes(bytes),
         }
+    }
+
+    /// Whether the leader needs this full follower because other voters are down. A voter that only
+    /// the follower cannot reach looks the same, so the commit index must also stand still for an
+    /// election timeout. A refresh adds no data, and cannot wait that long.
+    fn is_needed_for(&self, rpc: &AppendRequest, cost: Cost) -> bool {
+        let (now, committed) = (Instant::now(), rpc.leader_commit.map(|id| id.index));
+        let seen_at = {
+            let mut seen = lock(&self.commit_seen);
+            seen.take_if(|(index, _)| *index != committed);
+            seen.get_or_insert((committed, now)).1
+        };
+        (cost.effect == Effect::Rewrites || now - seen_at >= self.election_timeout())
+            && self.full_quorum_among(|id| self.quorum.reachability.reaches(now, id)).is_some()
     }
 
     /// Whether a follower takes a snapshot of this size.

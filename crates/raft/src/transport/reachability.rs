@@ -172,7 +172,8 @@ impl Reachability {
         membership: &Membership,
     ) -> bool {
         let lasting = full - &self.said_lately(now, |said| said.is_full && said.is_eligible);
-        is_quorum(&membership.voter_ids().filter(|id| !lasting.contains(id)).collect(), membership)
+        let has_room = |id: &ReplicaId| !lasting.contains(id) && self.reaches(now, *id);
+        is_quorum(&membership.voter_ids().filter(has_room).collect(), membership)
     }
 
     /// Who said lately that it is not eligible. Nobody is while a quorum is unreachable, so then

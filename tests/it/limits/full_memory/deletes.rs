@@ -118,3 +118,24 @@ fn deleting_missing_redis_keys_takes_no_memory_of_a_full_acceptor() {
     let history = r#"gryadka_room_history_bytes{limit="memory"}"#;
     assert!(metric(&cluster, history) < 2000.0, "the deletes have left registers");
 }
+
+#[tokio::test]
+async fn a_put_blocks_no_delete_while_one_member_is_down_and_another_is_full() {
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 3, AMPLE_KIB, None);
+    let leader = cluster.leader().unwrap();
+    let client = Client::connect(&cluster.url(leader)).await.unwrap().with_timeout(TIMEOUT);
+    let lease = client.call(LeaseGrantRequest { id: 0, ttl: 600 }).await.unwrap().id;
+    client.call(put_of("old")).await.unwrap();
+    let full = (leader + 1) % 3;
+    wait_until("it is current", || get(&format!("{}/k", cluster.url(full))).status == 404);
+    set_limit(&mut cluster, full, 1024);
+    cluster.kill((leader + 2) % 3);
+
+    // The leader appends puts until it has noticed that the member is down.
+    let url = format!("{}/new", cluster.url(leader));
+    wait_until("puts are rejected", || put(&url, b"v").status == 507);
+    client.call(LeaseRevokeRequest { id: lease }).await.unwrap();
+    let delete = DeleteRangeRequest { key: "old".into(), ..Default::default() };
+    assert_eq!(client.call(delete).await.unwrap().deleted, 1);
+}
