@@ -93,8 +93,13 @@ impl Cause {
                 "writes fail because the disks or the memory of other members are full"
             }
             Self::Stalled => "no quorum stores its writes; check the disks and the links",
-            Self::QuotaLow => "its quota is nearly used; delete keys or raise the quota",
-            Self::DiskLow => "its disk is running out of space",
+            Self::QuotaLow => {
+                "its quota is nearly used, or too small to undo a delete of all keys; delete keys \
+                 or raise the quota"
+            }
+            Self::DiskLow => {
+                "its disk is running out of space, or too small to undo a delete of all keys"
+            }
             Self::SafetyCopy => {
                 "it keeps a safety copy, which may hold acknowledged writes; see \
                  docs/run/disasters.md#members-started-from-old-data"

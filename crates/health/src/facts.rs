@@ -83,6 +83,10 @@ pub struct Facts {
     pub is_cluster_full: bool,
     /// Whether writes have waited for a quorum's disks or links for a long time.
     pub is_stalled: bool,
+    /// Whether the quota is too small to keep the history of a delete of all keys.
+    pub quota_endangers_undo: bool,
+    /// The same for the disk.
+    pub disk_endangers_undo: bool,
     /// Whether its data directory holds a safety copy.
     pub keeps_safety_copy: bool,
 }
@@ -97,11 +101,15 @@ impl Facts {
             _ => Some(Cause::OthersFull),
         };
         let misses_writes = self.falls_behind && !self.is_cluster_full && !self.is_probed;
-        let is_disk_low = self.is_disk_full || self.disk.is_some_and(DiskSpace::is_low);
+        let is_disk_low = self.is_disk_full
+            || self.disk_endangers_undo
+            || self.disk.is_some_and(DiskSpace::is_low);
         let causes = [
             self.has_corrupt_alarm.then_some(Cause::CorruptAlarm),
             self.has_nospace_alarm.then_some(Cause::NospaceAlarm),
-            self.quota.and_then(Quota::finding),
+            self.quota
+                .and_then(Quota::finding)
+                .or(self.quota_endangers_undo.then_some(Cause::QuotaLow)),
             shortage.or(self.is_stalled.then_some(Cause::Stalled)),
             (is_disk_low && shortage != Some(Cause::Disk)).then_some(Cause::DiskLow),
             self.keeps_safety_copy.then_some(Cause::SafetyCopy),
@@ -120,6 +128,14 @@ mod tests {
 
     fn causes(facts: Facts) -> Vec<Cause> {
         facts.assess().findings().map(|it| it.cause).collect()
+    }
+
+    #[test]
+    fn a_risk_to_undo_is_a_warning() {
+        let facts =
+            Facts { quota_endangers_undo: true, disk_endangers_undo: true, ..Facts::default() };
+        assert!(facts.clone().assess().serves_writes);
+        assert_eq!(causes(facts), [Cause::QuotaLow, Cause::DiskLow]);
     }
 
     #[test]

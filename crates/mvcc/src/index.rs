@@ -72,6 +72,13 @@ pub struct Index {
 }
 
 impl Index {
+    /// The size of a tombstone for each live key.
+    pub fn tombstone_bytes(&self) -> u64 {
+        let keys = self.keys.live_count() as u64;
+        let name_bytes = self.live_key_weight - keys * weight(&[]);
+        name_bytes + keys * Version::default().size_bytes(&[])
+    }
+
     /// Appends the version that `next` derives from the latest attributes, and returns it.
     pub fn push(
         &mut self,

@@ -37,6 +37,9 @@ pub struct Status {
     /// The part of that which compaction can free.
     #[doc(hidden)]
     pub history_bytes: u64,
+    /// What deleting all live keys would add to the size.
+    #[doc(hidden)]
+    pub tombstone_bytes: u64,
     /// Leases.
     pub leases: u64,
     /// Applied puts, including those in transactions.
@@ -208,6 +211,7 @@ impl Machine {
             versions: index.version_count,
             size_bytes: index.size_bytes + index.leases.size_bytes(),
             history_bytes: index.size_bytes - index.live_bytes,
+            tombstone_bytes: index.tombstone_bytes(),
             leases: index.leases.count(),
             ..self.counters
         };

@@ -29,6 +29,8 @@ pub struct Account {
     pub is_disk_full: bool,
     /// Its quota.
     pub quota: Usage,
+    /// What deleting all v3 keys would add to the quota.
+    pub tombstone_quota_bytes: u64,
     /// Whether it runs the compaction mode `fit`, which takes history back as room is needed.
     pub fits_history: bool,
     /// Whether it may fall behind the others when it is full, as a Raft follower does. An acceptor

@@ -3,10 +3,11 @@
 //! A voter has two budgets. Its *own* follows from its limits and its live data alone, and it acts
 //! on that by itself, because it could not follow the leader once it is full. Its *present* budget
 //! also leaves what other programs take. That one counts only as far as a majority shares it.
+//! A disk has no own budget, because its size may depend on other programs, as on ZFS.
 //! Neither depends on the traffic or on the measured memory.
 
 use crate::account::{Account, Usage};
-use crate::limit::{Resource, kept_bytes, of_majority, own_budget};
+use crate::limit::{Resource, kept_bytes, limit_of, of_majority, own_budget};
 
 /// The history that fits, for each of [`Resource::ALL`]. It is `None` where even no history would.
 pub type Budget = [Option<u64>; 3];
@@ -29,6 +30,23 @@ impl Account {
         })
     }
 
+    /// Whether `fit` would discard the deleted keys to free this resource, if one request deleted
+    /// all of them. A member warns before that can happen.
+    pub fn endangers_undo(&self, resource: Resource) -> bool {
+        let Usage { limit_bytes, others_bytes, live_bytes, .. } = self.usage(resource);
+        let Some(limit_bytes) = limit_bytes.filter(|_| self.fits_history) else { return false };
+        let holdings = self.memory.holdings;
+        let (deleted_bytes, tombstone_bytes) = match resource {
+            Resource::Quota => (live_bytes, self.tombstone_quota_bytes),
+            Resource::Memory => (holdings.key_bytes, holdings.set_aside_bytes),
+            Resource::Disk => (live_bytes, 0),
+        };
+        let left_bytes = live_bytes - deleted_bytes;
+        let limit = limit_of(resource, limit_bytes.saturating_sub(others_bytes), left_bytes);
+        let budget_bytes = limit.history_budget(left_bytes);
+        budget_bytes.is_some_and(|bytes| deleted_bytes + tombstone_bytes > kept_bytes(bytes))
+    }
+
     /// Whether the other voters' budgets could make it discard history.
     pub fn needs_budgets(&self) -> bool {
         self.fits_history && self.excess(&[Some(self.present_budget())]) != self.excess(&[])
@@ -41,7 +59,8 @@ impl Account {
         for (at, resource) in Resource::ALL.into_iter().enumerate() {
             let Usage { limit_bytes, live_bytes, history_bytes, .. } = self.usage(resource);
             let Some(limit_bytes) = limit_bytes else { continue };
-            let own = own_budget(resource, limit_bytes, live_bytes);
+            let own = own_budget(resource, limit_bytes, live_bytes)
+                .filter(|_| resource != Resource::Disk);
             let reported = voters.iter().map(|it| it.map_or(Some(u64::MAX), |budget| budget[at]));
             // A report may predate a deletion, which has turned live data into history.
             let shared =

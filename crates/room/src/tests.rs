@@ -212,7 +212,7 @@ fn the_cause_is_the_largest_part() {
 }
 
 #[test]
-fn history_that_fit_takes_back_neither_warns_nor_counts_against_its_writer() {
+fn history_that_fit_takes_back_neither_starts_a_stage_nor_counts_against_its_writer() {
     assert_eq!(fitting(600, 140).stage, Ample);
     let beside_a_leak = fitting(800, 50);
     assert_eq!(beside_a_leak.admit(HEAVY, Cost::key(9)), Err(Shortage::Allowance));
@@ -271,4 +271,33 @@ fn history_leaves_room_for_a_snapshot_unless_the_keys_take_it() {
         [10, 300, 340, 800, 1000].map(budget),
         [Some(369), Some(79), Some(360), Some(100), None]
     );
+}
+
+#[test]
+fn a_small_disk_costs_history_only_if_a_majority_has_one() {
+    let with_disk = |size: u64| {
+        let disk =
+            Usage { limit_bytes: Some(size * UNIT), history_bytes: 50 * UNIT, ..Usage::default() };
+        Account { disk, fits_history: true, ..Account::default() }
+    };
+    let [small, large] = [100, 1000].map(|size| Some(with_disk(size).present_budget()));
+    assert!(with_disk(100).needs_budgets());
+    assert_eq!(with_disk(100).excess(&[small, large, large]), None);
+    assert_eq!(excess_units(&with_disk(100), &[small, small, large]), Some(22));
+}
+
+#[test]
+fn a_member_warns_exactly_if_a_delete_of_all_keys_would_lose_its_history() {
+    const OLDER: u64 = 300;
+    for keys in (400..700).step_by(10) {
+        let before = changed(holding(keys, OLDER, 50), |it| it.fits_history = true);
+        let excess = fitting(0, OLDER + keys + 50).excess(&[]).unwrap();
+        assert_eq!(before.endangers_undo(Resource::Memory), excess.bytes > OLDER * UNIT, "{keys}");
+        assert!(!holding(keys, OLDER, 50).endangers_undo(Resource::Memory));
+    }
+    let quota = Usage { limit_bytes: Some(1000), live_bytes: 450, ..Usage::default() };
+    for (tombstone_quota_bytes, expected) in [(10, false), (440, true)] {
+        let account = Account { quota, tombstone_quota_bytes, ..fitting(0, 0) };
+        assert_eq!(account.endangers_undo(Resource::Quota), expected);
+    }
 }

@@ -225,7 +225,7 @@ impl Accountant {
 
     pub fn describe(&self) -> Option<MemoryUse> {
         let account = self.account();
-        let is_low = account.stage >= Stage::Low;
+        let is_low = account.stage >= Stage::Low || account.endangers_undo(Resource::Memory);
         let cause = account.cause();
         // A modest client must not be blamed for what arrives through another node.
         let is_top = self.top_bytes.load(Relaxed)
@@ -237,7 +237,7 @@ impl Accountant {
             used_bytes: account.memory.measurement.used_bytes,
             limit_bytes: account.memory.available_bytes()?,
             is_low,
-            limits_clients: is_low && account.limits_clients(),
+            limits_clients: account.stage >= Stage::Low && account.limits_clients(),
             is_full: account.stage >= Stage::Full,
             growing: is_low.then(|| name_of(cause).to_owned()),
             top_client: top_client.map(|(address, _)| address.to_string()),

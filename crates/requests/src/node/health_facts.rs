@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use disk::Disk;
 use health::{DiskSpace, Facts};
-use room::Stage;
+use room::{Resource, Stage};
 
 use crate::node::context::Context;
 
@@ -21,6 +21,8 @@ impl Context {
             disk: disk.and_then(space),
             is_disk_full: account.is_disk_full,
             is_memory_full: account.stage >= Stage::Full,
+            quota_endangers_undo: account.endangers_undo(Resource::Quota),
+            disk_endangers_undo: account.endangers_undo(Resource::Disk),
             keeps_safety_copy: self.keeps_safety_copy.load(Relaxed),
             ..Facts::default()
         }

@@ -24,6 +24,7 @@ impl V3 {
             account.disk = disk;
             account.may_lag = true;
             account.quota = self.quota_usage(status);
+            account.tombstone_quota_bytes = status.tombstone_bytes;
             account.fits_history = self.fits_history();
         })
     }

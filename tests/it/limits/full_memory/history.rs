@@ -87,3 +87,19 @@ async fn idle_connections_cost_no_history_and_the_warning_names_them() {
     let_it_judge().await;
     assert_eq!(compacted(&cluster), 0);
 }
+
+#[tokio::test]
+async fn a_member_warns_before_a_delete_could_push_out_its_own_history() {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "mode": "fit" })));
+    let client = connect(&cluster).await;
+    for number in 0..200 {
+        client.call(put_of(format!("{number}/{}", "x".repeat(100_000)))).await.unwrap();
+    }
+    for (percent, is_low) in [(63, true), (45, false)] {
+        wait_until(&format!("the warning is {is_low} at {percent}%"), || {
+            let live_bytes = metric(&cluster, r#"gryadka_room_live_bytes{limit="memory"}"#) as u64;
+            set_limit(&mut cluster, 0, (live_bytes >> 10) * 100 / percent);
+            memory(&cluster, 0)["isLow"] == is_low
+        });
+    }
+}
