@@ -104,5 +104,5 @@ pub use upgrade::{finish_upgrade, show_upgrade};
 pub use v3_data::{selection::Selection, when::When};
 pub use v3_keys::V3Keys;
 #[doc(hidden)]
-pub use v3_keys::{HistoryQuery, Revert, V3Contender};
+pub use v3_keys::{HistoryQuery, Revert, V3Contender, passing_write};
 pub use watch::{show_changes, show_leaders};

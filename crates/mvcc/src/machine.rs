@@ -229,6 +229,7 @@ impl Machine {
         }
         let pass =
             self.pass.get_or_insert_with(|| Pass::new(self.reclaims_from, horizon, self.bug));
+        pass.has_successor = horizon > pass.revision;
         let writes = pass.step(&self.index, rows)?;
         if let Some(pass) = self.pass.take_if(|pass| pass.is_done()) {
             self.reclaimed = pass.revision;

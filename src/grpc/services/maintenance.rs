@@ -6,12 +6,13 @@ use std::time::Duration;
 use ::health::Cause;
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{
-    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Code, DefragmentRequest,
-    DefragmentResponse, DowngradeInfo, Error, ExtendedStatusResponse, HashKvRequest,
-    HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest, MoveLeaderResponse,
-    StatusRequest,
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Code, CompactionRequest,
+    DefragmentRequest, DefragmentResponse, DowngradeInfo, Error, ExtendedStatusResponse,
+    HashKvRequest, HashKvResponse, HashRequest, HashResponse, MoveLeaderRequest,
+    MoveLeaderResponse, StatusRequest,
 };
 use mvcc::Command;
+use requests::V3;
 use requests::context::context;
 use requests::distances::unexplained;
 use requests::raft_loop::Task;
@@ -137,9 +138,31 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
     if v3.quota_bytes().is_some() {
         v3.try_catch_up().await?;
     }
+    if context().accountant.account().stage > room::Stage::Ample {
+        free_deleted_names(v3).await?;
+    }
     v3.reclaimed(v3.status().compacted).await?;
     v3.raft().ask(PATIENCE, Task::Defragment).await.map_err(|_| Error::Stopped)?;
     Ok(DefragmentResponse { header: Some(call.header()) })
+}
+
+/// A compaction at the current revision keeps the names of the keys that this revision has deleted,
+/// which are most of their memory. This makes one more revision, and compacts there.
+async fn free_deleted_names(v3: &V3) -> Result<(), Error> {
+    v3.try_catch_up().await?;
+    let status = v3.status();
+    // The write below leaves two versions itself.
+    if status.compacted < status.revision || status.versions <= status.keys + 2 {
+        return Ok(());
+    }
+    // An alarm or a full disk rejects the write, and must not fail the defragmentation.
+    let Ok(written) = v3.txn(ctl::passing_write()).await else { return Ok(()) };
+    let revision = written.header.unwrap_or_default().revision;
+    // If another client's write came first, its history must stay.
+    if revision == status.revision + 1 {
+        v3.compact(CompactionRequest { revision, physical: false }).await?;
+    }
+    Ok(())
 }
 
 pub async fn move_leader(

@@ -69,7 +69,8 @@ pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyErro
 
 /// Creates a key and deletes it in the same revision. One transaction may do both only in nested
 /// transactions.
-fn passing_write() -> TxnRequest {
+#[doc(hidden)]
+pub fn passing_write() -> TxnRequest {
     let key = Bytes::from(format!("gryadkactl-compact-{:016x}", rand::random::<u64>()));
     let put = Request::RequestPut(PutRequest { key: key.clone(), ..PutRequest::default() });
     let delete = Request::RequestDeleteRange(DeleteRangeRequest { key, ..<_>::default() });

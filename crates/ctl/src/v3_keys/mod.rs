@@ -9,6 +9,7 @@ mod revert;
 mod watch;
 
 pub use commands::V3Keys;
+pub use compact::passing_write;
 pub use history::HistoryQuery;
 pub use lock::V3Contender;
 pub use revert::Revert;
