@@ -10,10 +10,12 @@ use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use requests::Submit;
 use requests::admission::Admission;
+use requests::context::context;
 use requests::handoff::Handoff;
 use requests::keyspace::{Keyspace, Reply, TtlCounts};
 use requests::registers::{self, Proposers};
 use requests::subscription::Sink;
+use room::Cost;
 use util::spawn_background;
 
 use crate::actors::proposer::messages::{
@@ -83,9 +85,10 @@ impl ProposerKeyspace {
         };
         match (result, highest_index) {
             (result, None) => result,
-            (Err(Failure::Refused(_)), Some(_)) => {
-                let why = "the directory may be partly deleted; repeat the request";
-                Err(Refusal::Unknown(why.into()).into())
+            (Err(Failure::Refused(why)), Some(_)) => {
+                let why =
+                    format!("the directory may be partly deleted; repeat the request ({why})");
+                Err(Refusal::Unknown(why).into())
             }
             (Ok(_) | Err(Failure::Rejected(_)), Some(index)) => {
                 let node = Node::directory(key, index, index);
@@ -99,6 +102,22 @@ impl ProposerKeyspace {
         read.is_ok_and(|read| read.value.value.is_none())
     }
 
+    /// Deletes one key of a directory, unless the memory for deleted keys is used up. Deleting a key
+    /// with a TTL frees more than it takes.
+    async fn delete_part(
+        &self,
+        key: Key,
+        total: Cost,
+        admission: &Admission,
+    ) -> Result<Answer, Refusal> {
+        if let Err(refusal) = context().accountant.admit_part(total)
+            && self.shards().get(key.clone(), Some(admission)).await?.value.ttl.is_none()
+        {
+            return Err(refusal);
+        }
+        Ok(self.shards().submit(key, Command::Delete.into(), Some(admission)).await?.0)
+    }
+
     /// Sets `highest_index` as soon as any key may have been deleted.
     async fn delete_below(
         &self,
@@ -107,18 +126,21 @@ impl ProposerKeyspace {
         highest_index: &mut Option<u64>,
     ) -> Result<(), Failure> {
         let (prefix, mut after) = (format!("{}/", write.name), None);
+        let mut total = Cost::default();
         loop {
             let (keys, end) = self.acceptors.live_keys(&prefix, after).await?;
             if write.request_id.is_some() && !keys.is_empty() {
                 let why = "a recursive delete is not atomic on CASPaxos; omit the Idempotency-Key";
                 return Err(Error::new(ErrorCode::InvalidField, why, 0).into());
             }
-            let deletes = stream::iter(keys)
-                .map(|key| self.shards().submit(key, Command::Delete.into(), Some(admission)));
+            let deletes = stream::iter(keys).map(|key| {
+                total = total + Cost::dead_register(key.as_str().len());
+                self.delete_part(key, total, admission)
+            });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
                 // Other deletes are still in flight when one fails.
-                let (answer, _) = result.inspect_err(|_| *highest_index = Some(0))?;
+                let answer = result.inspect_err(|_| *highest_index = Some(0))?;
                 if answer.outcome.verdict == Verdict::Done {
                     *highest_index = Some(answer.index).max(*highest_index);
                 }

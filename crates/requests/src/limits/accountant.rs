@@ -92,10 +92,19 @@ impl Accountant {
         let is_heavy = bytes > 0
             && (account.limits_clients() || account.holds_back_deletes())
             && !clients::may_grow(self.allowance(&account), bytes);
-        self.count(bytes);
-        if bytes > 0 && cost.effect == Effect::Frees {
-            self.note_delete();
-        }
+        self.record(cost);
+        self.judge(is_heavy, cost)
+    }
+
+    /// Admits the next key of a recursive delete, which may outlive its client's connection.
+    /// `total` is the cost of all its keys so far, which decides whether it is heavy.
+    pub fn admit_part(&self, total: Cost) -> Result<(), Refusal> {
+        self.rounds_left.store(ROUNDS_AFTER_DELETE, Relaxed);
+        self.judge(total.history_bytes >= clients::MODEST_BYTES, total)
+    }
+
+    fn judge(&self, is_heavy: bool, cost: Cost) -> Result<(), Refusal> {
+        let account = self.account();
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
             Ok(_) => return Ok(()),
             Err(Shortage::History) if ShortcutBug::DeletesAreFree.is_planted() => return Ok(()),
@@ -113,8 +122,9 @@ impl Accountant {
         Err(Refusal::Full(why.into()))
     }
 
-    /// Counts what the current client has added.
-    pub(crate) fn count(&self, bytes: u64) {
+    /// Counts what a command of the current client takes.
+    pub(crate) fn record(&self, cost: Cost) {
+        let bytes = self.account().lasting_bytes(cost);
         if bytes == 0 {
             return;
         }
@@ -123,12 +133,8 @@ impl Accountant {
         if !self.has_additions.load(Relaxed) {
             self.has_additions.store(true, Relaxed);
         }
-    }
-
-    /// A full acceptor takes every delete, so the client's node must ask whether to hold them back.
-    /// A Raft member falls behind instead.
-    pub(crate) fn note_delete(&self) {
-        if !self.account().may_lag {
+        // A full acceptor takes every delete, so this node must ask whether to hold them back.
+        if cost.effect == Effect::Frees {
             self.rounds_left.store(ROUNDS_AFTER_DELETE, Relaxed);
         }
     }

@@ -94,18 +94,23 @@ impl Registers {
     ) -> Result<Swap, Refusal> {
         let bytes = value_bytes(&write)?;
         let accountant = &self.admitter.context.accountant;
-        if expected.is_none() {
-            accountant.admit(cost_of(&key, &State::default(), &write))?;
-        } else if write == Write::Delete && accountant.account().holds_back_deletes() {
-            accountant.admit(cost_of(&key, &Box::pin(self.read(key.clone())).await?, &write))?;
+        let is_admitted = expected.is_none()
+            || write == Write::Delete && accountant.account().holds_back_deletes();
+        if is_admitted {
+            let state = match expected {
+                Some(_) => Box::pin(self.read(key.clone())).await?,
+                None => State::default(),
+            };
+            accountant.admit(cost_of(&key, &state, &write))?;
         }
-        if write == Write::Delete {
-            accountant.note_delete();
-        }
+        let name_bytes = key.as_str().len();
         let accepts_absent = write == Write::Delete && expected.is_none();
         let (command, lifetime) = self.translation().swap(write, expected);
         let operation = Operation::Command(command.into(), lifetime, None);
         let (before, after) = self.run(key, operation, bytes).await?;
+        if !is_admitted {
+            accountant.record(cost_between(name_bytes, &before, &after));
+        }
         let is_done = after.index != before.index || (accepts_absent && after.value.is_none());
         Ok(if is_done { Swap::Done(after) } else { Swap::Conflict(after) })
     }
@@ -123,8 +128,7 @@ impl Registers {
         change: impl Fn(State, u64) -> Option<Write> + Send + Sync + 'static,
     ) -> Result<(State, State), Refusal> {
         let accountant = &self.admitter.context.accountant;
-        let key_bytes = Cost::key(key.as_str().len()).live_bytes;
-        let dead_bytes = Cost::dead_register(key.as_str().len()).history_bytes;
+        let name_bytes = key.as_str().len();
         let account = accountant.account();
         let is_limited = account.limits_clients() || account.holds_back_deletes();
         if is_limited {
@@ -155,14 +159,8 @@ impl Registers {
         });
         let bytes = size_bytes.min(MAX_VALUE_BYTES);
         let (before, after) = self.run(key, Operation::Function(function), bytes).await?;
-        let has_grown = before.value.is_none() && after.value.is_some()
-            || before.ttl_ms.is_none() && after.ttl_ms.is_some();
-        let is_deleted = before.value.is_some() && after.value.is_none();
-        if has_grown && !is_limited {
-            accountant.count(key_bytes);
-        } else if is_deleted && !is_limited && before.ttl_ms.is_none() {
-            accountant.count(dead_bytes);
-            accountant.note_delete();
+        if !is_limited {
+            accountant.record(cost_between(name_bytes, &before, &after));
         }
         if before.index == after.index
             && let Some(skipped) = change(before.clone(), 0)
@@ -254,6 +252,16 @@ fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
         // A key that one batch creates and deletes leaves a register too.
         Write::Delete => Cost::dead_register(name_bytes),
         Write::Set(..) | Write::Renew(_) => Cost::default(),
+    }
+}
+
+/// The same for a write that has been applied.
+fn cost_between(name_bytes: usize, before: &State, after: &State) -> Cost {
+    match after.value {
+        _ if before.ttl_ms.is_some() || before.index == after.index => Cost::default(),
+        None => Cost::dead_register(name_bytes),
+        Some(_) if before.value.is_none() || after.ttl_ms.is_some() => Cost::key(name_bytes),
+        Some(_) => Cost::default(),
     }
 }
 

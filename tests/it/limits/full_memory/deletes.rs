@@ -158,3 +158,27 @@ async fn a_defragmentation_frees_the_names_of_deleted_keys_only_if_memory_is_sho
     assert_eq!(versions_after_defragmenting(AMPLE_KIB).await, 200.0);
     assert_eq!(versions_after_defragmenting(1024).await, 2.0);
 }
+
+#[test]
+fn a_recursive_delete_waits_for_a_collection_unless_its_keys_have_ttls() {
+    let mut cluster = start(Protocol::Caspaxos, 3, AMPLE_KIB, None);
+    // Without the third acceptor, no deleted key is collected.
+    cluster.kill(2);
+    let url = format!("{}/v2/keys", cluster.url(0));
+    let create = |key: &str, form| {
+        wait_until(key, || form_request("PUT", &format!("{url}/{key}"), form).status < 300);
+    };
+    let delete = |name| form_request("DELETE", &format!("{url}/{name}?recursive=true"), "");
+    (0..30).for_each(|number| create(&format!("old/{number}{}", "x".repeat(3000)), "value=v"));
+    create("logs/a", "value=v");
+    create("locks/a", "value=v&ttl=600");
+    assert_eq!(delete("old").status, 200);
+    let history = r#"gryadka_room_history_bytes{limit="memory"}"#;
+    wait_until("the deleted keys count", || metric(&cluster, history) > 50_000.0);
+
+    set_limit(&mut cluster, 0, 1024);
+    let held_back = delete("logs").text().to_owned();
+    assert!(held_back.contains("until the earlier ones are collected"), "{held_back}");
+    assert_eq!(get(&format!("{url}/logs/a")).status, 200);
+    wait_until("the locks are released", || [200, 404].contains(&delete("locks").status));
+}
