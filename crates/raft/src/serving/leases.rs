@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join, join_all};
-use mvcc::{Command, Lease, Lessor};
+use mvcc::{Command, CountDown, Lease, Lessor};
 use tokio::time::{Instant, sleep};
 use util::lock;
 
@@ -14,6 +14,8 @@ use crate::support::clock::Clock;
 /// The longest pause after a round with nothing to do. New leases do not wake the task.
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
+/// A round takes no further expiry once its leases have this many keys.
+const ROUND_KEYS: usize = 4096;
 
 /// A handle on the countdown of all leases, for any thread.
 #[derive(Clone)]
@@ -113,7 +115,12 @@ impl LeaseTimers {
             // As in etcd, nothing is deleted from data that may be corrupt.
             let may_expire = !is_restoring && !replica.state.pin_v3().alarms().is_corrupt();
             let leads = may_expire && !has_failed && replica.leader() == Some(replica.settings.id);
-            let due = self.with(|lessor, now| lessor.round(leads, now));
+            let mut due = self.with(|lessor, now| lessor.round(leads, now));
+            if !due.is_empty()
+                && let Ok(reader) = replica.state.try_v3()
+            {
+                bound_by_keys(&mut due, |id| reader.iter_lease_keys(id));
+            }
             if due.iter().any(|it| it.remaining_ms == 0) && !replica.may_expire().await {
                 sleep(Lessor::ROUND_INTERVAL).await;
                 continue;
@@ -126,6 +133,35 @@ impl LeaseTimers {
             let propose = async |due| replica.execute_v3(&Command::CountDown(due), deadline).await;
             has_failed = join_all(due.into_iter().map(propose)).await.iter().any(Result::is_err);
             sleep(pause).await;
+        }
+    }
+}
+
+/// Leaves expiries to later rounds, so that clients' writes need not wait for all their deletes.
+fn bound_by_keys<Keys: Iterator>(due: &mut Vec<CountDown>, keys_of: impl Fn(i64) -> Keys) {
+    let mut keys = 0;
+    due.retain(|lease| {
+        let is_checkpoint = lease.remaining_ms > 0;
+        if is_checkpoint || keys >= ROUND_KEYS {
+            return is_checkpoint;
+        }
+        keys += keys_of(lease.id).take(ROUND_KEYS).count();
+        true
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_has_at_least_one_expiry_and_all_checkpoints() {
+        for (keys, expected) in [(1, &[1, 2, 3, 4][..]), (3000, &[1, 2, 4]), (usize::MAX, &[1, 4])]
+        {
+            let lease = |id| CountDown { id, stamp: 0, remaining_ms: u64::from(id == 4) };
+            let mut due = Vec::from_iter((1..=4).map(lease));
+            bound_by_keys(&mut due, |_| 0..keys);
+            assert_eq!(Vec::from_iter(due.iter().map(|it| it.id)), expected);
         }
     }
 }
