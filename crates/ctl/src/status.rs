@@ -342,6 +342,11 @@ async fn complete(
     troubles.extend(status.is_disk_full().then(|| "its disk is full".to_owned()));
     let keeps_history = status.v3.as_ref().is_some_and(|v3| !v3.fits_history);
     troubles.extend(status.memory_use.as_ref().and_then(|memory| memory.warning(keeps_history)));
+    let shares = status.memory["shares"].as_object().into_iter().flatten();
+    let rejected: u64 = shares.filter_map(|(_, share)| share["rejected"].as_u64()).sum();
+    if rejected > 0 {
+        troubles.push(format!("since its start, it has lacked the memory for {rejected} requests"));
+    }
     let is_stuck = status.is_memory_full() && status.v3.is_some() && reason.is_some();
     troubles.extend(is_stuck.then(|| {
         "if it stays behind after a delete, see docs/run/disasters.md#a-member-no-longer-fits"

@@ -77,6 +77,8 @@ pub struct Facts {
     pub is_disk_full: bool,
     /// Whether its memory takes no new data.
     pub is_memory_full: bool,
+    /// Whether memory is nearly full, and only the clients that it rejects for that have written lately.
+    pub rejects_all_writers: bool,
     /// Whether it is a Raft replica that takes no entries, and so cannot apply its clients' writes.
     pub falls_behind: bool,
     /// Whether the leader is full, or every quorum includes a full member.
@@ -95,7 +97,9 @@ impl Facts {
     /// Decides whether clients can read and write through the member.
     pub fn assess(self) -> Health {
         let shortage = match self {
-            Facts { falls_behind: false, is_cluster_full: false, .. } => None,
+            Facts { falls_behind: false, is_cluster_full: false, .. } => {
+                self.rejects_all_writers.then_some(Cause::Memory)
+            }
             Facts { is_disk_full: true, .. } => Some(Cause::Disk),
             Facts { is_memory_full: true, .. } => Some(Cause::Memory),
             _ => Some(Cause::OthersFull),

@@ -101,6 +101,10 @@ fn from_metrics(metrics: &Metrics, role: Option<&str>) -> NodeStatus {
         });
         status.set_health(causes.map(|(_, cause)| Finding::from(*cause)).collect());
     }
+    for sample in metrics.all("gryadka_memory_rejected_total") {
+        let share = sample.only_label().unwrap_or_default();
+        status.memory["shares"][share]["rejected"] = (sample.value as u64).into();
+    }
     let NodeStatus { replica, proposer, disk, repair, .. } = &mut status;
     let measured =
         term.map(|_| if is_set("etcd_server_is_leader") { "leader" } else { "follower" });

@@ -69,6 +69,9 @@ struct Ranking {
     /// It is remembered after it has disconnected.
     top_client: Option<(IpAddr, Option<String>)>,
     decayed_at: Option<Duration>,
+    /// Whether any addition was admitted while clients were limited, in the current and the previous
+    /// [`DECAY_INTERVAL`]. It is `None` if none was tried.
+    has_admitted: [Option<bool>; 2],
 }
 
 impl Accountant {
@@ -84,7 +87,7 @@ impl Accountant {
 
     /// Counts what a command of the current client may add, and rejects it if need be.
     pub fn admit(&self, cost: Cost) -> Result<(), Refusal> {
-        if cost.live_bytes + cost.history_bytes == 0 {
+        if cost.live_bytes + cost.history_bytes == 0 && !cost.adds_data() {
             return Ok(());
         }
         let account = self.account();
@@ -92,19 +95,28 @@ impl Accountant {
         let is_heavy = bytes > 0
             && (account.limits_clients() || account.holds_back_deletes())
             && !clients::may_grow(self.allowance(&account), bytes);
-        self.record(cost);
-        self.judge(is_heavy, cost)
+        self.count(cost.effect, bytes);
+        let decision = Self::judge(&account, is_heavy, cost);
+        if cost.adds_data() && account.limits_clients() {
+            *lock(&self.ranking).has_admitted[0].get_or_insert(false) |= decision.is_ok();
+        }
+        decision
+    }
+
+    /// Whether every recent write that adds data came from a client that is rejected for its growth.
+    pub fn rejects_all_writers(&self) -> bool {
+        let [current, previous] = lock(&self.ranking).has_admitted;
+        current.max(previous) == Some(false) && self.account().limits_clients()
     }
 
     /// Admits the next key of a recursive delete, which may outlive its client's connection.
     /// `total` is the cost of all its keys so far, which decides whether it is heavy.
     pub fn admit_part(&self, total: Cost) -> Result<(), Refusal> {
         self.rounds_left.store(ROUNDS_AFTER_DELETE, Relaxed);
-        self.judge(total.history_bytes >= clients::MODEST_BYTES, total)
+        Self::judge(&self.account(), total.history_bytes >= clients::MODEST_BYTES, total)
     }
 
-    fn judge(&self, is_heavy: bool, cost: Cost) -> Result<(), Refusal> {
-        let account = self.account();
+    fn judge(account: &Account, is_heavy: bool, cost: Cost) -> Result<(), Refusal> {
         let why = match account.admit(Role::Entry { is_heavy }, cost) {
             Ok(_) => return Ok(()),
             Err(Shortage::History) if ShortcutBug::DeletesAreFree.is_planted() => return Ok(()),
@@ -124,7 +136,12 @@ impl Accountant {
 
     /// Counts what a command of the current client takes.
     pub(crate) fn record(&self, cost: Cost) {
-        let bytes = self.account().lasting_bytes(cost);
+        if cost != Cost::default() {
+            self.count(cost.effect, self.account().lasting_bytes(cost));
+        }
+    }
+
+    fn count(&self, effect: Effect, bytes: u64) {
         if bytes == 0 {
             return;
         }
@@ -134,7 +151,7 @@ impl Accountant {
             self.has_additions.store(true, Relaxed);
         }
         // A full acceptor takes every delete, so this node must ask whether to hold them back.
-        if cost.effect == Effect::Frees {
+        if effect == Effect::Frees {
             self.rounds_left.store(ROUNDS_AFTER_DELETE, Relaxed);
         }
     }
@@ -151,6 +168,7 @@ impl Accountant {
         let mut ranking = lock(&self.ranking);
         if ranking.decayed_at.is_none_or(|at| now >= at + DECAY_INTERVAL) {
             ranking.decayed_at = Some(now);
+            ranking.has_admitted = [None, ranking.has_admitted[0]];
             registry.decay_growth();
             self.top_bytes.store(clients::decayed(self.top_bytes.load(Relaxed)), Relaxed);
         }

@@ -23,6 +23,7 @@ impl Context {
             is_memory_full: account.stage >= Stage::Full,
             quota_endangers_undo: account.endangers_undo(Resource::Quota),
             disk_endangers_undo: account.endangers_undo(Resource::Disk),
+            rejects_all_writers: self.accountant.rejects_all_writers(),
             keeps_safety_copy: self.keeps_safety_copy.load(Relaxed),
             ..Facts::default()
         }

@@ -197,8 +197,15 @@ async fn a_flood_is_rejected_first_and_its_memory_returns_to_the_system() {
         // On a busy machine, the flood must not outrun the measurements.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
+    let health = |cluster: &Cluster| get(&format!("{}/health", cluster.url(0))).status;
+    for number in 4000.. {
+        assert!(number < 8000, "the member is healthy although it rejects its only client");
+        if flooder.call(key(number)).await.is_err() && health(&cluster) == 503 {
+            break;
+        }
+    }
     wait_until("a modest client writes", || {
-        put(&format!("{}/modest", cluster.url(0)), b"v").status == 204
+        put(&format!("{}/modest", cluster.url(0)), b"v").status == 204 && health(&cluster) == 200
     });
     for part in ["growing most: keys", "adding most: 127.", "ends undo", "`fit`"] {
         wait_until(part, || status(&cluster).contains(part) && cluster.log(0).contains(part));

@@ -39,6 +39,9 @@ async fn only_a_response_that_exceeds_the_whole_pool_is_refused() {
     set_limit(&mut cluster, 0, 40 << 10);
     let error = client.call(all_of("k/")).await.unwrap_err();
     assert!(error.message().contains(TOO_LARGE), "{error}");
+    crate::support::wait_for_log(cluster.node(0), "the limit on memory for pool is reached");
+    assert_eq!(metric(&cluster, r#"gryadka_memory_rejected_total{share="pool"}"#), 1.0);
+    wait_until("status shows it", || status(&cluster).contains("lacked the memory for 1 "));
     assert_eq!(get(&directory).status, 413);
     let page = client.call(RangeRequest { limit: 2, ..all_of("k/") }).await.unwrap();
     assert_eq!(page.kvs.len(), 2);

@@ -107,6 +107,8 @@ impl<'a> ReadSteps<'a> {
             sleep(RETRY_PAUSE).await;
             return Ok(());
         }
+        // This logs and counts the rejection. The client gets a more exact error.
+        self.memory.pool.reject();
         let message = format!(
             "the response is too large for this member's free memory, which allows about {:.1} MiB; \
              use a limit or a smaller range",
