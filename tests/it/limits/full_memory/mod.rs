@@ -357,3 +357,12 @@ fn a_node_turns_huge_pages_off() {
     let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
     assert_eq!(process_status(&mut cluster, "THP_enabled"), 0);
 }
+
+#[test]
+fn a_small_member_serves_although_other_programs_leave_it_less_than_full_caches() {
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    write_meminfo(&mut cluster, 0, 2 << 20, 50 << 10);
+    wait_until("it notices", || memory(&cluster, 0)["limitBytes"].as_u64() < Some(200 << 20));
+    assert_eq!(memory(&cluster, 0)["isLow"], false);
+    crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
+}

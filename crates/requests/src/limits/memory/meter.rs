@@ -65,7 +65,7 @@ impl Meter {
         }
         let limit_bytes = machine::lowest_limit(root, &self.groups)?.max(1);
         let available_bytes = machine::available_bytes(root, &self.groups, used_bytes)?;
-        let cache_bytes = Ledger::cache_bytes_within(limit_bytes, CACHE_BYTES) as u64;
+        let cache_bytes = Ledger::cache_bytes_within(available_bytes, CACHE_BYTES) as u64;
         let measurement = Measurement {
             limit_bytes,
             others_bytes: limit_bytes.saturating_sub(available_bytes),
