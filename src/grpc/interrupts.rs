@@ -93,11 +93,12 @@ impl Interrupts {
         method: &Method,
         requires_leader: bool,
     ) -> Result<LocalBoxFuture<'static, Error>, Error> {
-        let (mut conditions, mut grant) = (self.0.subscribe(), context().streams.nothing());
-        if !grant.claim(&context().clients, "streams") {
+        let (awaits_events, node) = (awaits_events(method), context());
+        let limit = if awaits_events { &node.waiters } else { &node.streams };
+        let (mut conditions, mut grant) = (self.0.subscribe(), limit.nothing());
+        if !grant.claim(&node.clients, "streams") {
             return Err(Error::TooManyRequests);
         }
-        let awaits_events = awaits_events(method);
         let check = move |conditions: &Option<Conditions>| {
             let Conditions { is_leaderless, is_behind, .. } =
                 *conditions.as_ref().ok_or(Error::Stopped)?;

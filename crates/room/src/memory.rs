@@ -1,6 +1,6 @@
 //! The parts of a member's memory, and the pool that they leave for responses.
 
-use crate::stage::Stage;
+use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
 /// However full a member is, its pool has this size, or a sixteenth of its limit if that is less.
 const MIN_POOL_BYTES: u64 = 16 << 20;
@@ -56,7 +56,7 @@ impl Holdings {
 /// What clients and peers hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// The buffers of open connections.
+    /// The buffers of open connections, with their watch streams and lock waiters.
     pub connection_bytes: u64,
     /// Requests that have arrived, and events that are queued. They do not wait for the pool.
     pub queued_bytes: u64,
@@ -155,6 +155,18 @@ impl Memory {
     /// times on its way to the disk and to the other members, and those copies must fit the pool.
     pub fn request_bytes(&self) -> u64 {
         self.pool_bytes() / REQUEST_COPIES
+    }
+
+    /// How much one kind of traffic may hold, given what it holds now, if it must not begin a stage.
+    /// It gets half of the remaining room, because its count is an estimate. Without room, the
+    /// result falls steeply, because a fair limit still lends a fifth more to light clients.
+    pub fn allowed_bytes(&self, held_bytes: u64, stage: Stage) -> u64 {
+        let ceiling = self.bytes_at(stage.backstop_percent() - HYSTERESIS_PERCENT);
+        let whole_bytes = self.unpooled_bytes() + self.traffic.pooled_bytes;
+        match ceiling.checked_sub(whole_bytes) {
+            Some(room_bytes) => held_bytes + room_bytes / 2,
+            None => held_bytes.saturating_sub(4 * (whole_bytes - ceiling)),
+        }
     }
 
     /// The size up to which a response is served even if the pool is smaller. It then runs alone.

@@ -12,7 +12,7 @@
 //! several takes them in the order requests, responses, listings, pool. So waiting cannot deadlock.
 
 mod budget;
-mod calls;
+pub(crate) mod calls;
 pub(crate) mod machine;
 pub(crate) mod meter;
 mod outgoing;
@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use config::MemoryBudget;
 use kv::Refusal;
-use room::Traffic;
+use room::{Stage, Traffic};
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
@@ -51,6 +51,8 @@ const KEPT_FOR_SMALL_BYTES: usize = 2 << 20;
 /// The shares of a node.
 pub struct Memory {
     pub total_bytes: u64,
+    /// The least size of a backlog that grows into free memory. A configured total does not let it.
+    least_backlog_bytes: Option<u64>,
     /// All responses, listings and pages of history, until they have been sent.
     pub pool: Arc<Budget>,
     /// What one reservation can get of the pool while nothing else is in transit.
@@ -84,16 +86,19 @@ pub struct Memory {
 }
 
 impl Memory {
-    pub(crate) fn new(total_bytes: u64, clients: &Arc<Registry>) -> Memory {
+    pub(crate) fn new(setting: Option<MemoryBudget>, clients: &Arc<Registry>) -> Memory {
+        let total_bytes = total_for(setting);
         let share = |name, thirty_seconds: u64| {
             let bytes = (total_bytes / 32 * thirty_seconds).try_into().unwrap_or(usize::MAX);
             Budget::new(name, bytes, clients.clone())
         };
         let pool = Arc::new(Budget::new("pool", usize::MAX, clients.clone()));
+        let backlog = share("backlog", 2).with_room_for_small();
         Memory {
             total_bytes,
+            least_backlog_bytes: setting.is_none().then_some(backlog.limit_bytes() as u64),
             requests: share("requests", 5).with_room_for_small().into(),
-            backlog: share("backlog", 2).with_room_for_small().into(),
+            backlog: backlog.into(),
             renewals: share("renewals", 1).into(),
             watch_requests: share("watch_requests", 1).into(),
             peers: share("peers", 4).into(),
@@ -143,6 +148,11 @@ impl Memory {
         self.pool.resize(bytes, large_part(bytes));
         self.small_pages.resize(bytes / 2, bytes / 2);
         self.requests.throttle(usize::try_from(memory.request_bytes()).unwrap_or(usize::MAX));
+        if let Some(least_bytes) = self.least_backlog_bytes {
+            let allowed_bytes = memory.allowed_bytes(self.backlog.used_bytes() as u64, Stage::Low);
+            let bytes = allowed_bytes.clamp(least_bytes, self.total_bytes) as usize;
+            self.backlog.resize(bytes, bytes / 4 * 3);
+        }
         self.largest_bytes.store(large_part(idle_bytes), Relaxed);
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);
     }
@@ -198,7 +208,7 @@ fn large_part(pool_bytes: usize) -> usize {
     pool_bytes - (pool_bytes / 16).max(KEPT_FOR_SMALL_BYTES.min(pool_bytes / 3))
 }
 
-pub(crate) fn total_for(setting: Option<MemoryBudget>) -> u64 {
+fn total_for(setting: Option<MemoryBudget>) -> u64 {
     setting.map_or_else(|| default_bytes(machine::limit_bytes(Path::new("/"))), MemoryBudget::bytes)
 }
 
@@ -220,8 +230,8 @@ mod tests {
 
     #[test]
     fn the_shares_add_up_to_the_total() {
-        let memory = Memory::new(1 << 30, &Arc::default());
-        assert_eq!(memory.shares().map(Budget::limit_bytes).iter().sum::<usize>(), 1 << 30);
+        let memory = Memory::new(Some(MemoryBudget::MIN), &Arc::default());
+        assert_eq!(memory.shares().map(Budget::limit_bytes).iter().sum::<usize>(), 64 << 20);
     }
 
     #[test]

@@ -9,11 +9,14 @@ use disk::{Disk, Space};
 use raft::ShortcutBug;
 use room::{Account, Holdings, Stage, Traffic};
 
+use crate::limits::memory::calls::MIN_CALLS;
 use crate::limits::memory::meter;
-use crate::node::context::Context;
+use crate::node::context::{Context, MAX_STREAMS};
 
 /// What the buffers of an idle connection take.
 const CONNECTION_BYTES: u64 = 32 << 10;
+/// What a watch stream or a call that waits for a lock takes.
+const WAITER_BYTES: u64 = 11 << 10;
 /// What the countdown of a CASPaxos key takes, besides a copy of its name.
 const TTL_BYTES: u64 = 400;
 
@@ -22,13 +25,18 @@ impl Context {
     /// former, the previous measurement stays.
     pub fn measure_memory(&self) -> Account {
         let measurement = self.environment.memory();
-        let connection_bytes = self.clients.connection_count() as u64 * CONNECTION_BYTES;
+        let waiter_bytes = self.waiters.used() as u64 * WAITER_BYTES;
+        let connection_bytes =
+            self.clients.connection_count() as u64 * CONNECTION_BYTES + waiter_bytes;
         let mut traffic = Traffic { connection_bytes, ..self.memory().traffic() };
         traffic.queued_bytes += self.calls.bytes();
-        self.update_account(|account| {
+        let account = self.update_account(|account| {
             account.memory.measurement = measurement.unwrap_or(account.memory.measurement);
             account.memory.traffic = traffic;
-        })
+        });
+        let waiters = account.memory.allowed_bytes(waiter_bytes, Stage::Full) / WAITER_BYTES;
+        self.waiters.set_capacity(waiters.clamp(MIN_CALLS, MAX_STREAMS as u64) as usize);
+        account
     }
 
     /// Records what the data of a CASPaxos node takes, given the number of TTLs that it counts down.

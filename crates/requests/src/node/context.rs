@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use crate::limits::accountant::Accountant;
 use crate::limits::clients::{Limit, Registry, SlowLog};
-use crate::limits::memory::{self, Calls, Memory};
+use crate::limits::memory::{Calls, Memory};
 use crate::node::clocks::Clocks;
 use crate::node::distances::Distances;
 use crate::node::environment::{Environment, System};
@@ -28,6 +28,8 @@ const TIME_PER_BYTE: Duration = Duration::from_micros(3);
 /// enough to reach the leader and then a follower at 1 Mbit/s.
 const LARGE_BYTES: usize = 32 << 10;
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(24);
+/// The most gRPC streams of one kind.
+pub(crate) const MAX_STREAMS: usize = 65_536;
 
 thread_local! {
     static CURRENT: RefCell<Arc<Context>> = Context::new(Arc::new(System)).into();
@@ -53,7 +55,9 @@ pub struct Context {
     pub forwarded_renewals: Limit,
     /// The watchers of all APIs.
     pub watchers: Limit,
-    /// gRPC streams and waiting calls.
+    /// Watch streams and the calls that wait for a lock or an election. The memory bounds them.
+    pub waiters: Limit,
+    /// The other gRPC streams, such as those for renewals, which a full member must serve too.
     pub streams: Limit,
     /// The threads that encode and decode large messages.
     pub codec_threads: Limit,
@@ -98,7 +102,8 @@ impl Context {
             memory: OnceLock::new(),
             accountant: Accountant::default(),
             watchers: Limit::new(100_000),
-            streams: Limit::new(65_536),
+            waiters: Limit::new(MAX_STREAMS),
+            streams: Limit::new(MAX_STREAMS),
             codec_threads: Limit::with_unbounded_queue(4),
             backups: Limit::new(2),
             rescans: Limit::new(1),
@@ -121,7 +126,7 @@ impl Context {
 
     /// Sets the memory budget, unless the memory has been used already.
     pub fn memory_within(&self, setting: Option<MemoryBudget>) -> &Memory {
-        self.memory.get_or_init(|| Memory::new(memory::total_for(setting), &self.clients))
+        self.memory.get_or_init(|| Memory::new(setting, &self.clients))
     }
 
     /// How long a command may take.

@@ -200,3 +200,32 @@ async fn a_full_member_serves_a_large_value_and_its_event() {
     assert!(watch.next().await.unwrap().created);
     assert!(watch.next().await.unwrap().events[0].prev_kv.is_some());
 }
+
+#[tokio::test]
+async fn a_burst_of_large_puts_waits_in_the_free_memory() {
+    crate::support::deadlines::lengthen();
+    let cluster = start(Protocol::Raft, 1, 256 << 10, None);
+    let client = connect(&cluster).await;
+    for result in join_all((0..300).map(|_| client.put("k", vec![b'v'; 100_000]))).await {
+        result.unwrap();
+    }
+    let backlog = r#"gryadka_memory_limit_bytes{share="backlog"}"#;
+    wait_until("it may take the whole budget", || metric(&cluster, backlog) == f64::from(64 << 20));
+}
+
+#[tokio::test]
+async fn leaked_watch_streams_are_rejected_before_the_memory_runs_out() {
+    const LIMIT_KIB: u64 = 48 << 10;
+    let mut cluster = start(Protocol::Raft, 1, LIMIT_KIB, None);
+    let [leaker, other] = [connect(&cluster).await, connect(&cluster).await];
+    let create = || WatchCreateRequest { key: "k".into(), ..Default::default() };
+    let mut leaked = Vec::new();
+    while let Ok(watch) = leaker.watch(create()).await {
+        leaked.push(watch);
+        assert!(leaked.len() < 4000, "the streams alone exceed the limit");
+    }
+    assert_never_exceeded(&mut cluster, LIMIT_KIB);
+    crate::support::wait_for_log(cluster.node(0), "the limit on streams is reached");
+    other.watch(create()).await.unwrap();
+    other.put("other", "v").await.unwrap();
+}

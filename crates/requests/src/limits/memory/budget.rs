@@ -90,7 +90,7 @@ impl Budget {
         let [units, large_units] = [limit_bytes, large_bytes].map(to_units);
         self.large_units.store(large_units, Relaxed);
         if self.units.swap(units, Relaxed) != units {
-            self.all.set_capacity(units);
+            self.all.set_capacity(units - self.kept_units);
             self.large.set_capacity(large_units);
         }
     }

@@ -10,7 +10,7 @@ use crate::limits::clients::Limit;
 /// What a call takes at a follower, which is more than at the leader.
 const CALL_BYTES: u64 = 8 << 10;
 /// Two whole batches always fit.
-const MIN_CALLS: u64 = 512;
+pub(crate) const MIN_CALLS: u64 = 512;
 
 /// The limits on the calls that a node has in progress.
 #[derive(Default)]
