@@ -108,6 +108,9 @@ spec:
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: DOMAIN, value: gryadka.$(NAMESPACE).svc}
+            # Without a limit, this is the node's allocatable memory, which cgroup v2 hides from a pod.
+            - name: GRYADKA_MEMORY_LIMIT_BYTES
+              valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}
           command:
             - etcd
             - --name=$(POD)

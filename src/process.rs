@@ -292,6 +292,13 @@ fn prepare_for_node() {
         context().settings.reported_version.get_or_init(|| version);
         Ok(())
     });
+    apply_variable("GRYADKA_MEMORY_LIMIT_BYTES", |text| {
+        let bytes: u64 = text.parse().map_err(|_| "expected a number of bytes, or 0 for none")?;
+        if bytes > 0 {
+            requests::memory::DECLARED_LIMIT_BYTES.get_or_init(|| bytes);
+        }
+        Ok(())
+    });
     apply_variable("GRYADKA_DASHBOARD_WRITES", |text| {
         let is_on = parse_flag(text).ok_or("expected true or false")?;
         ACCEPTS_V3_WRITES.get_or_init(|| is_on);

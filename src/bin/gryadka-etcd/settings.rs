@@ -99,8 +99,9 @@ pub const NEEDLESS_GATES: [(Str, Str); 9] = [
 
 /// The settings that etcd lacks and that are only variables. `process::variable` returns them.
 /// The node checks each text itself. An invalid switch is ignored with a warning.
-pub const WITHOUT_FLAG: [(Str, Kind); 5] = [
+pub const WITHOUT_FLAG: [(Str, Kind); 6] = [
     ("DASHBOARD_WRITES", Text),
+    ("MEMORY_LIMIT_BYTES", Text),
     ("REQUEST_TIMEOUT", Text),
     ("RESTORE_NEEDS_ALL", Bool),
     ("SKIP_V2_KEYS", Bool),

@@ -33,6 +33,7 @@ use tokio::time::Instant;
 
 pub use self::budget::{Budget, Reservation};
 pub use self::calls::Calls;
+pub use self::machine::DECLARED_LIMIT_BYTES;
 pub use self::outgoing::Outgoing;
 pub use self::queue::Queue;
 pub use self::read_steps::Encoding;

@@ -366,3 +366,19 @@ fn a_small_member_serves_although_other_programs_leave_it_less_than_full_caches(
     assert_eq!(memory(&cluster, 0)["isLow"], false);
     crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
 }
+
+#[test]
+fn a_declared_limit_applies_unless_it_is_zero() {
+    for (declared, expected) in [("1000000", 507), ("0", 204)] {
+        let address = own_address();
+        let file = file_at(&address, Protocol::Raft, 1);
+        let mut cluster = Cluster::with_command(Protocol::Raft, &file, address, || {
+            let mut command = Command::new(program("gryadka"));
+            command.env("GRYADKA_MEMORY_LIMIT_BYTES", declared);
+            command
+        });
+        cluster.launch(0);
+        wait_until("it listens", || cluster.ask(0, "/version").is_some());
+        wait_until(declared, || put(&format!("{}/k", cluster.url(0)), b"v").status == expected);
+    }
+}

@@ -2,9 +2,13 @@
 
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
-/// The lowest of the physical memory and the limits of the process's cgroup and its ancestors.
-/// `root` is the root of the file system. `None` if nothing can be read.
+/// A limit that the process cannot see itself, such as that of all pods of a Kubernetes node.
+pub static DECLARED_LIMIT_BYTES: OnceLock<u64> = OnceLock::new();
+
+/// The lowest of the physical memory, the declared limit, and the limits of the process's cgroup and
+/// its ancestors. `root` is the root of the file system. `None` if nothing can be read.
 pub fn limit_bytes(root: &Path) -> Option<u64> {
     lowest_limit(root, &groups(root))
 }
@@ -13,13 +17,19 @@ pub fn limit_bytes(root: &Path) -> Option<u64> {
 pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     let read = |path| read_to_string(root.join(path)).unwrap_or_default();
     let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
-    groups.iter().filter_map(|directory| group_limit(directory)).chain(physical).min()
+    let of_groups = groups.iter().filter_map(|directory| group_limit(directory));
+    of_groups.chain(physical).chain(DECLARED_LIMIT_BYTES.get().copied()).min()
 }
 
 /// The anonymous memory of this process, in RAM or in swap. The kernel can take back all the rest.
 pub fn used_bytes(root: &Path) -> Option<u64> {
     let status = read_to_string(root.join("proc/self/status")).ok()?;
     Some((field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10)
+}
+
+/// The socket buffers that cgroup v2 charges to the process's own group, which is the first.
+pub fn socket_bytes(groups: &[PathBuf]) -> Option<u64> {
+    field(&read_to_string(groups.first()?.join("memory.stat")).ok()?, "sock ")
 }
 
 /// What other processes leave of the limits to this one, which uses `used_bytes`.
@@ -33,9 +43,12 @@ pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Opti
         let limit = group_limit(directory)?;
         let stat = read_to_string(directory.join("memory.stat")).unwrap_or_default();
         let either = |v1, v2| field(&stat, v1).or_else(|| field(&stat, v2)).unwrap_or(0);
-        let all = either("total_rss ", "anon ") + either("total_shmem ", "shmem ");
+        let all = either("total_rss ", "anon ")
+            + either("total_shmem ", "shmem ")
+            + field(&stat, "sock ").unwrap_or(0);
         // What this process has allocated meanwhile must not count as another's.
-        let own_bytes = used_bytes.max(self::used_bytes(root).unwrap_or(0));
+        let own_bytes =
+            used_bytes.max(self::used_bytes(root).unwrap_or(0) + socket_bytes(groups).unwrap_or(0));
         Some(limit.saturating_sub(all.saturating_sub(own_bytes)))
     });
     in_groups.chain(bytes("MemTotal:")).chain(reachable).min()
@@ -159,6 +172,8 @@ mod tests {
         write("memory.max", "4000\n");
         write("memory.stat", "anon 1500\nfile 2500\nshmem 100\n");
         assert_eq!(available(), Some(3400));
+        write("memory.stat", "anon 900\nsock 700\n");
+        assert_eq!((socket_bytes(&[root.path().into()]), available()), (Some(700), Some(3400)));
         write("memory.stat", "rss 1\nshmem 1\ntotal_rss 2000\ntotal_shmem 0\n");
         assert_eq!(available(), Some(3000));
     }

@@ -56,7 +56,8 @@ impl Meter {
 
     fn read(&mut self) -> Option<Measurement> {
         let root = Path::new("/");
-        let used_bytes = machine::used_bytes(root)?;
+        let used_bytes =
+            machine::used_bytes(root)? + machine::socket_bytes(&self.groups).unwrap_or(0);
         if let Some((limits, read_at)) = self.limits {
             let measurement = Measurement { used_bytes, ..limits };
             if read_at.elapsed() < MAX_LIMIT_AGE.min(INTERVALS_PER_LIMIT * interval(&measurement)) {
@@ -64,11 +65,12 @@ impl Meter {
             }
         }
         let limit_bytes = machine::lowest_limit(root, &self.groups)?.max(1);
-        let available_bytes = machine::available_bytes(root, &self.groups, used_bytes)?;
+        let available_bytes =
+            machine::available_bytes(root, &self.groups, used_bytes)?.min(limit_bytes);
         let cache_bytes = Ledger::cache_bytes_within(available_bytes, CACHE_BYTES) as u64;
         let measurement = Measurement {
             limit_bytes,
-            others_bytes: limit_bytes.saturating_sub(available_bytes),
+            others_bytes: limit_bytes - available_bytes,
             base_bytes: PROCESS_BYTES + 2 * cache_bytes,
             used_bytes,
         };
