@@ -155,14 +155,27 @@ async fn free_deleted_names(v3: &V3) -> Result<(), Error> {
     if status.compacted < status.revision || status.versions <= status.keys + 2 {
         return Ok(());
     }
+    // The write must not raise the alarm NOSPACE.
+    let write = ctl::passing_write();
+    let write_bytes = 2 * prost::Message::encoded_len(&write) as u64;
+    let fits = || v3.quota_bytes().is_none_or(|it| v3.status().size_bytes + write_bytes < it);
+    if !fits() {
+        v3.reclaimed(status.compacted).await?;
+    }
+    if !fits() {
+        return Ok(());
+    }
     // An alarm or a full disk rejects the write, and must not fail the defragmentation.
-    let Ok(written) = v3.txn(ctl::passing_write()).await else { return Ok(()) };
+    let Ok(written) = v3.txn(write).await else { return Ok(()) };
     let revision = written.header.unwrap_or_default().revision;
     // If another client's write came first, its history must stay.
-    if revision == status.revision + 1 {
-        v3.compact(CompactionRequest { revision, physical: false }).await?;
+    if revision != status.revision + 1 {
+        return Ok(());
     }
-    Ok(())
+    match v3.compact(CompactionRequest { revision, physical: false }).await {
+        Ok(_) | Err(Error::Compacted) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 pub async fn move_leader(

@@ -212,3 +212,27 @@ fn compaction_frees_the_counts_of_deleted_keys() {
     // The path to the one live key remains.
     assert!(size(&store) < N / 4, "{}", size(&store));
 }
+
+#[test]
+fn a_pass_leaves_deleted_values_to_its_successor_even_across_a_restart() {
+    for restarts in [false, true] {
+        let mut store = Store::default();
+        fill(&mut store, "jobs/", 30 * N, 0);
+        let deleted = store.run(Command::DeleteRange(delete("j", "k"))).unwrap().revision;
+        store.run(Command::Compact(deleted)).unwrap();
+        store.reclaim(1);
+        store.run(Command::Put(put("next", "v"))).unwrap();
+        store.run(Command::Compact(deleted + 1)).unwrap();
+        let size_bytes = store.machine.moment().status().size_bytes;
+        while store.machine.moment().status().reclaimed < deleted {
+            store.reclaim(1);
+        }
+        assert_eq!(store.machine.moment().status().size_bytes, size_bytes, "it rewrote puts");
+        if restarts {
+            store.restart();
+        }
+        store.reclaim(usize::MAX);
+        store.restart();
+        assert_eq!(store.machine.moment().status().versions, 1);
+    }
+}

@@ -44,16 +44,22 @@ fn cost_of(command: &Command) -> Cost {
     }
 }
 
-/// What each command of some entries needs.
-fn costs_of(entries: &[Entry]) -> Vec<Cost> {
-    let mut costs = Vec::new();
+/// What each command of some entries needs. Only one of them can unblock a compaction.
+fn costs_of(entries: &[Entry], unblocks: impl Fn(&mvcc::Proposal) -> bool) -> Vec<Cost> {
+    let (mut costs, mut has_unblocked) = (Vec::new(), false);
     for entry in entries {
         match &entry.payload {
             Payload::Normal(Request::Submit(commands)) => {
                 costs.extend(commands.iter().map(|(_, it)| Cost::of(it.command.cost(0).effect)));
             }
             Payload::Normal(Request::Execute(commands)) => {
-                costs.extend(commands.iter().map(cost_of))
+                costs.extend(commands.iter().map(|command| match command {
+                    Command::V3(proposal) if !has_unblocked && unblocks(proposal) => {
+                        has_unblocked = true;
+                        Cost::of(Effect::Unblocks)
+                    }
+                    _ => cost_of(command),
+                }))
             }
             _ => {}
         }
@@ -251,7 +257,13 @@ impl Replica {
     #[doc(hidden)]
     pub fn is_cluster_full(&self) -> bool {
         let full = self.full_members();
-        self.leader().is_some_and(|leader| full.contains(&leader)) || self.full_quorum().is_some()
+        self.leader().is_some_and(|leader| full.contains(&leader))
+            || self.full_quorum().is_some()
+            || full.contains(&self.settings.id) && self.reaches_no_quorum_with_room()
+    }
+
+    fn reaches_no_quorum_with_room(&self) -> bool {
+        self.full_quorum_among(|id| self.quorum.reachability.reaches(Instant::now(), id)).is_some()
     }
 
     /// The account with what has been applied since the last survey.
@@ -283,10 +295,14 @@ impl Replica {
         // A leader sends a message again although some of its steps have been applied.
         let applied = self.applied_position().map(|(_, index)| index);
         let first = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= applied);
-        let costs = costs_of(&rpc.entries[first..]);
+        let costs = costs_of(&rpc.entries[first..], |it| self.unblocks_compaction(it));
         let Some(cost) = costs.iter().copied().reduce(|sum, cost| sum + cost) else { return true };
         let disk = self.state.disk();
-        let is_quorum_full = self.full_quorum().is_some() || self.is_needed_for(rpc, cost);
+        // The store bounds what a full disk takes, but a backlog could overrun an exhausted memory.
+        let lags = Some(rpc.entries[first].log_id.index) <= rpc.leader_commit.map(|id| id.index);
+        let can_help = !lags || account.stage < Stage::Exhausted;
+        let is_quorum_full =
+            self.full_quorum().is_some() || can_help && self.is_needed_for(rpc, cost);
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let is_committed = last <= rpc.leader_commit.map(|id| id.index);
         let frees_many = costs.iter().any(|cost| cost.effect == Effect::FreesMany);
@@ -312,7 +328,7 @@ impl Replica {
             seen.get_or_insert((committed, now)).1
         };
         (cost.effect == Effect::Rewrites || now - seen_at >= self.election_timeout())
-            && self.full_quorum_among(|id| self.quorum.reachability.reaches(now, id)).is_some()
+            && self.reaches_no_quorum_with_room()
     }
 
     /// Whether a follower takes a snapshot of this size.

@@ -142,21 +142,26 @@ async fn a_put_blocks_no_delete_while_one_member_is_down_and_another_is_full() {
 
 #[tokio::test]
 async fn a_defragmentation_frees_the_names_of_deleted_keys_only_if_memory_is_short() {
-    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    crate::support::deadlines::lengthen();
+    // The short member hands over if it leads, and must take the write as a follower.
+    let mut cluster = start(Protocol::Raft, 3, AMPLE_KIB, None);
     let client = connect(&cluster).await;
     transact(&client, (0..100).map(|it| Request::RequestPut(put_of(job(it))))).await.unwrap();
     let (key, range_end) = prefix_range("/jobs/");
     let deleted = client.call(DeleteRangeRequest { key, range_end, prev_kv: false }).await;
     let revision = deleted.unwrap().header.unwrap().revision;
+    wait_until("it has applied that", || metric(&cluster, "gryadka_v3_versions") == 200.0);
     let mut versions_after_defragmenting = async |kib| {
         set_limit(&mut cluster, 0, kib);
+        wait_until("it follows", || cluster.leader() != Some(0));
         client.call(etcd_proto::DefragmentRequest {}).await.unwrap();
         metric(&cluster, "gryadka_v3_versions")
     };
     assert_eq!(versions_after_defragmenting(1024).await, 200.0, "nobody has given up undo");
     client.call(CompactionRequest { revision, physical: true }).await.unwrap();
     assert_eq!(versions_after_defragmenting(AMPLE_KIB).await, 200.0);
-    assert_eq!(versions_after_defragmenting(1024).await, 2.0);
+    versions_after_defragmenting(1024).await;
+    crate::support::wait_for_value(2.0, || metric(&cluster, "gryadka_v3_versions"));
 }
 
 #[test]
