@@ -158,14 +158,13 @@ impl Memory {
     }
 
     /// How much one kind of traffic may hold, given what it holds now, if it must not begin a stage.
-    /// It gets half of the remaining room, because its count is an estimate. Without room, the
-    /// result falls steeply, because a fair limit still lends a fifth more to light clients.
+    /// It gets half of the remaining room, because its count is an estimate. Without room, it
+    /// gets a ninth less than it holds, at which a fair limit lets light clients displace the heaviest.
     pub fn allowed_bytes(&self, held_bytes: u64, stage: Stage) -> u64 {
         let ceiling = self.bytes_at(stage.backstop_percent() - HYSTERESIS_PERCENT);
-        let whole_bytes = self.unpooled_bytes() + self.traffic.pooled_bytes;
-        match ceiling.checked_sub(whole_bytes) {
+        match ceiling.checked_sub(self.unpooled_bytes()) {
             Some(room_bytes) => held_bytes + room_bytes / 2,
-            None => held_bytes.saturating_sub(4 * (whole_bytes - ceiling)),
+            None => held_bytes - held_bytes / 9,
         }
     }
 
