@@ -80,7 +80,13 @@ impl ProposerKeyspace {
             Ok(()) if highest_index.is_some() && self.is_absent(&key, &admission).await => {
                 Err(Error::new(ErrorCode::KeyNotFound, key.as_str(), 0).into())
             }
-            Ok(()) => self.shards().write(&write, None, &admission).await,
+            Ok(()) => {
+                let cost = Cost::dead_register(write.name.len());
+                match self.admit_delete(&key, cost, &admission).await {
+                    Ok(()) => self.shards().write(&write, None, &admission).await,
+                    Err(refusal) => Err(refusal.into()),
+                }
+            }
             Err(failure) => Err(failure),
         };
         match (result, highest_index) {
@@ -102,20 +108,17 @@ impl ProposerKeyspace {
         read.is_ok_and(|read| read.value.value.is_none())
     }
 
-    /// Deletes one key of a directory, unless the memory for deleted keys is used up. Deleting a key
-    /// with a TTL frees more than it takes.
-    async fn delete_part(
+    /// Fails if the memory for deleted keys is used up. `total` is the cost of the whole request so
+    /// far. Deleting a key with a TTL frees more than it takes.
+    async fn admit_delete(
         &self,
-        key: Key,
+        key: &Key,
         total: Cost,
         admission: &Admission,
-    ) -> Result<Answer, Refusal> {
-        if let Err(refusal) = context().accountant.admit_part(total)
-            && self.shards().get(key.clone(), Some(admission)).await?.value.ttl.is_none()
-        {
-            return Err(refusal);
-        }
-        Ok(self.shards().submit(key, Command::Delete.into(), Some(admission)).await?.0)
+    ) -> Result<(), Refusal> {
+        let Err(refusal) = context().accountant.admit_part(total) else { return Ok(()) };
+        let node = self.shards().get(key.clone(), Some(admission)).await?.value;
+        if node.ttl.is_some() { Ok(()) } else { Err(refusal) }
     }
 
     /// Sets `highest_index` as soon as any key may have been deleted.
@@ -126,7 +129,7 @@ impl ProposerKeyspace {
         highest_index: &mut Option<u64>,
     ) -> Result<(), Failure> {
         let (prefix, mut after) = (format!("{}/", write.name), None);
-        let mut total = Cost::default();
+        let (mut total, has_sent) = (Cost::default(), &std::cell::Cell::new(false));
         loop {
             let (keys, end) = self.acceptors.live_keys(&prefix, after).await?;
             if write.request_id.is_some() && !keys.is_empty() {
@@ -135,12 +138,17 @@ impl ProposerKeyspace {
             }
             let deletes = stream::iter(keys).map(|key| {
                 total = total + Cost::dead_register(key.as_str().len());
-                self.delete_part(key, total, admission)
+                async move {
+                    self.admit_delete(&key, total, admission).await?;
+                    has_sent.set(true);
+                    self.shards().submit(key, Command::Delete.into(), Some(admission)).await
+                }
             });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
                 // Other deletes are still in flight when one fails.
-                let answer = result.inspect_err(|_| *highest_index = Some(0))?;
+                let (answer, _) =
+                    result.inspect_err(|_| *highest_index = has_sent.get().then_some(0))?;
                 if answer.outcome.verdict == Verdict::Done {
                     *highest_index = Some(answer.index).max(*highest_index);
                 }

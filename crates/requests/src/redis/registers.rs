@@ -251,7 +251,8 @@ fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
         Write::Renew(_) if exists => Cost::key(name_bytes),
         // A key that one batch creates and deletes leaves a register too.
         Write::Delete => Cost::dead_register(name_bytes),
-        Write::Set(..) | Write::Renew(_) => Cost::default(),
+        Write::Set(..) => Cost::of(room::Effect::Adds),
+        Write::Renew(_) => Cost::default(),
     }
 }
 

@@ -182,8 +182,10 @@ fn a_recursive_delete_waits_for_a_collection_unless_its_keys_have_ttls() {
     wait_until("the deleted keys count", || metric(&cluster, history) > 50_000.0);
 
     set_limit(&mut cluster, 0, 1024);
-    let held_back = delete("logs").text().to_owned();
-    assert!(held_back.contains("until the earlier ones are collected"), "{held_back}");
+    assert_eq!(["logs", "logs/a"].map(|name| delete(name).status), [507, 507]);
     assert_eq!(get(&format!("{url}/logs/a")).status, 200);
-    wait_until("the locks are released", || [200, 404].contains(&delete("locks").status));
+    wait_until("the locks are released", || {
+        delete("locks");
+        get(&format!("{url}/locks/a")).status == 404
+    });
 }
