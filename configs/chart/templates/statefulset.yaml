@@ -86,11 +86,9 @@ spec:
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: DOMAIN, value: {{ $name }}.$(NAMESPACE).svc}
-            {{- if not ((.Values.resources).limits).memory }}
             # Without a limit, this is the node's allocatable memory, which cgroup v2 hides from a pod.
             - name: GRYADKA_MEMORY_LIMIT_BYTES
               valueFrom: {resourceFieldRef: {resource: limits.memory, divisor: "1"}}
-            {{- end }}
             {{- if not $isRaft }}
             - {name: GRYADKA_REDIS_ORDER, value: {{ .Values.caspaxos.redisOrder }}}
             {{- end }}

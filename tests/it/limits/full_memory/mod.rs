@@ -41,15 +41,16 @@ fn start(protocol: Protocol, nodes: usize, kib: u64, compaction: Option<Value>) 
     if protocol == Protocol::Caspaxos {
         file["nodes"]["p1"]["listen"]["redis"] = format!("{address}:{REDIS_PORT}").into();
     }
+    Cluster::with_command(protocol, &file, address, || with_memory(kib)).started()
+}
+
+fn with_memory(kib: u64) -> Command {
     let mount = format!(
         "echo MemTotal: {kib} kB >memory$$ && mount --bind memory$$ /proc/meminfo && exec \"$@\""
     );
-    Cluster::with_command(protocol, &file, address, move || {
-        let mut command = with_own_mounts();
-        command.args(["sh", "-c", &mount, "sh"]).arg(program("gryadka"));
-        command
-    })
-    .started()
+    let mut command = with_own_mounts();
+    command.args(["sh", "-c", &mount, "sh"]).arg(program("gryadka"));
+    command
 }
 
 fn set_limit(cluster: &mut Cluster, node: usize, kib: u64) {
@@ -373,7 +374,7 @@ fn a_declared_limit_applies_unless_it_is_zero() {
         let address = own_address();
         let file = file_at(&address, Protocol::Raft, 1);
         let mut cluster = Cluster::with_command(Protocol::Raft, &file, address, || {
-            let mut command = Command::new(program("gryadka"));
+            let mut command = with_memory(AMPLE_KIB);
             command.env("GRYADKA_MEMORY_LIMIT_BYTES", declared);
             command
         });

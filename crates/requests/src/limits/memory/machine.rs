@@ -18,7 +18,10 @@ pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     let read = |path| read_to_string(root.join(path)).unwrap_or_default();
     let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
     let of_groups = groups.iter().filter_map(|directory| group_limit(directory));
-    of_groups.chain(physical).chain(DECLARED_LIMIT_BYTES.get().copied()).min()
+    let visible = of_groups.chain(physical).min();
+    // A cgroup's limit can be raised while the process runs, so it overrides the declared one.
+    let declared = DECLARED_LIMIT_BYTES.get().copied().filter(|_| visible == physical);
+    visible.into_iter().chain(declared).min()
 }
 
 /// The anonymous memory of this process, in RAM or in swap. The kernel can take back all the rest.
