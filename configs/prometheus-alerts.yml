@@ -83,7 +83,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} has used over 80% of its quota; delete keys or raise the quota"
+          summary: "{{ $labels.job }} has used over 80% of its quota, or too much to undo a delete of all keys; delete keys or raise the quota"
       - alert: GryadkaQuotaFull
         # In the compaction mode fit. In the other modes, a full quota raises GryadkaAlarm.
         expr: max by (job) (gryadka_health_fault{job=~"gryadka.*",cause="quota"}) == 1
@@ -97,7 +97,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is running out of disk space"
+          summary: "{{ $labels.instance }} is running out of disk space, or has too little to undo a delete of all keys"
       - alert: GryadkaDiskFull
         expr: gryadka_disk_full{job=~"gryadka.*"} == 1
         labels: {severity: warning}

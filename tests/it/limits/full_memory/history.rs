@@ -90,7 +90,7 @@ async fn idle_connections_cost_no_history_and_the_warning_names_them() {
 
 #[tokio::test]
 async fn a_member_warns_before_a_delete_could_push_out_its_own_history() {
-    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, Some(json!({ "mode": "fit" })));
+    let mut cluster = start(Protocol::Raft, 1, 96 << 10, Some(json!({ "mode": "fit" })));
     let client = connect(&cluster).await;
     for number in 0..200 {
         client.call(put_of(format!("{number}/{}", "x".repeat(100_000)))).await.unwrap();
