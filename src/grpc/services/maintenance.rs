@@ -155,10 +155,11 @@ async fn free_deleted_names(v3: &V3) -> Result<(), Error> {
     if status.compacted < status.revision || status.versions <= status.keys + 2 {
         return Ok(());
     }
-    // The write must not raise the alarm NOSPACE.
+    // The write must not raise the alarm NOSPACE, which the mode `fit` does not have.
     let write = ctl::passing_write();
     let write_bytes = 2 * prost::Message::encoded_len(&write) as u64;
-    let fits = || v3.quota_bytes().is_none_or(|it| v3.status().size_bytes + write_bytes < it);
+    let quota_bytes = v3.quota_bytes().filter(|_| !v3.fits_history());
+    let fits = || quota_bytes.is_none_or(|it| v3.status().size_bytes + write_bytes < it);
     if !fits() {
         v3.reclaimed(status.compacted).await?;
     }

@@ -222,6 +222,7 @@ impl Replica {
         let status = self.state.v3_status();
         status.compacted == status.revision
             && status.versions > status.keys
+            && proposal.may_grow()
             && proposal.size_bytes() <= MAX_UNBLOCKING_BYTES
             && matches!(proposal.command(), Ok(mvcc::Command::Put(_) | mvcc::Command::Txn(_)))
     }
@@ -299,12 +300,15 @@ impl Replica {
         let Some(cost) = costs.iter().copied().reduce(|sum, cost| sum + cost) else { return true };
         let disk = self.state.disk();
         // The store bounds what a full disk takes, but a backlog could overrun an exhausted memory.
-        let lags = Some(rpc.entries[first].log_id.index) <= rpc.leader_commit.map(|id| id.index);
+        let committed = rpc.leader_commit.map(|id| id.index);
+        let end = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= committed);
+        let backlog = costs_of(&rpc.entries[first..end.max(first)], |_| false);
+        let lags = backlog.into_iter().any(Cost::adds_data);
         let can_help = !lags || account.stage < Stage::Exhausted;
         let is_quorum_full =
             self.full_quorum().is_some() || can_help && self.is_needed_for(rpc, cost);
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
-        let is_committed = last <= rpc.leader_commit.map(|id| id.index);
+        let is_committed = last <= committed;
         let frees_many = costs.iter().any(|cost| cost.effect == Effect::FreesMany);
         let bytes = if frees_many { disk.deletion_bytes() } else { 0 };
         match account.admit(Role::Follower { is_quorum_full, is_committed }, cost) {
