@@ -158,14 +158,17 @@ impl Memory {
     }
 
     /// How much one kind of traffic may hold, given what it holds now, if it must not begin a stage.
-    /// It gets half of the remaining room, because its count is an estimate. Without room, it
-    /// gets a ninth less than it holds, at which a fair limit lets light clients displace the heaviest.
+    /// It gets half of the remaining room, because its count is an estimate. If it has exceeded the
+    /// room, it gets a ninth less than it holds, at which a fair limit displaces the heaviest client.
     pub fn allowed_bytes(&self, held_bytes: u64, stage: Stage) -> u64 {
         let ceiling = self.bytes_at(stage.backstop_percent() - HYSTERESIS_PERCENT);
-        match ceiling.checked_sub(self.unpooled_bytes()) {
-            Some(room_bytes) => held_bytes + room_bytes / 2,
-            None => held_bytes - held_bytes / 9,
+        let unpooled_bytes = self.unpooled_bytes();
+        let shrinking_helps =
+            (ceiling..ceiling.saturating_add(held_bytes)).contains(&unpooled_bytes);
+        if shrinking_helps {
+            return held_bytes - held_bytes / 9;
         }
+        held_bytes + ceiling.saturating_sub(unpooled_bytes + self.traffic.pooled_bytes) / 2
     }
 
     /// The size up to which a response is served even if the pool is smaller. It then runs alone.

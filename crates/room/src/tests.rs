@@ -305,5 +305,5 @@ fn a_member_warns_exactly_if_a_delete_of_all_keys_would_lose_its_history() {
 #[test]
 fn traffic_may_grow_into_half_of_the_room_and_must_shrink_beyond_it() {
     let allowed = |keys| holding(keys, 0, 0).memory.allowed_bytes(100 * UNIT, Full).div_ceil(UNIT);
-    assert_eq!([130, 930, 940].map(allowed), [500, 100, 89]);
+    assert_eq!([130, 928, 940, 1100].map(allowed), [500, 101, 89, 100]);
 }

@@ -151,7 +151,6 @@ impl Memory {
         self.requests.throttle(usize::try_from(memory.request_bytes()).unwrap_or(usize::MAX));
         if let Some(least_bytes) = self.least_backlog_bytes {
             let allowed_bytes = memory.allowed_bytes(self.backlog.used_bytes() as u64, Stage::Low);
-            let allowed_bytes = allowed_bytes.saturating_sub(memory.traffic.pooled_bytes);
             let bytes = allowed_bytes.clamp(least_bytes, self.total_bytes) as usize;
             self.backlog.resize(bytes, bytes / 4 * 3);
         }

@@ -227,4 +227,5 @@ async fn leaked_watch_streams_are_rejected_before_the_memory_runs_out() {
     assert_never_exceeded(&mut cluster, LIMIT_KIB);
     crate::support::wait_for_log(cluster.node(0), "the limit on streams is reached");
     other.watch(create()).await.unwrap();
+    wait_until("writes go on", || put(&format!("{}/k", cluster.url(0)), b"v").status == 204);
 }
