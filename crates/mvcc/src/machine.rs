@@ -222,6 +222,17 @@ impl Machine {
     /// Does one bounded step of physical compaction between batches, and returns the rows to
     /// commit atomically. `None` if there is nothing to do, or moments still hold it back.
     pub fn reclaim(&mut self, rows: &dyn Rows) -> Result<Option<Vec<RowWrite>>, Error> {
+        self.reclaim_within(rows, true)
+    }
+
+    /// The same for a member that may lack the memory to rewrite rows. Without `has_memory`, the
+    /// values that the compacted revision has deleted stay until the next compaction.
+    #[doc(hidden)]
+    pub fn reclaim_within(
+        &mut self,
+        rows: &dyn Rows,
+        has_memory: bool,
+    ) -> Result<Option<Vec<RowWrite>>, Error> {
         self.pins.retain(|pin| Arc::strong_count(pin) > 1);
         let horizon = self.pins.front().map_or(self.meta.compacted, |pin| **pin);
         if horizon <= self.reclaimed {
@@ -229,7 +240,8 @@ impl Machine {
         }
         let pass =
             self.pass.get_or_insert_with(|| Pass::new(self.reclaims_from, horizon, self.bug));
-        pass.has_successor = horizon > pass.revision;
+        // Rewriting a put that the next pass is about to remove would only delay that pass.
+        pass.keeps_values = !has_memory || horizon > pass.revision;
         let writes = pass.step(&self.index, rows)?;
         if let Some(pass) = self.pass.take_if(|pass| pass.is_done()) {
             self.reclaimed = pass.revision;

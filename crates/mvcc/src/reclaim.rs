@@ -26,8 +26,8 @@ const STEP_BYTES: usize = 256 << 10;
 /// The removal of what precedes one revision.
 pub struct Pass {
     pub revision: i64,
-    /// Whether a pass for a later revision will follow.
-    pub has_successor: bool,
+    /// Whether the values that its own revision has deleted are left to a later pass.
+    pub keeps_values: bool,
     /// Where the search for changed keys continues.
     next_change: Option<Position>,
     changed: Changed,
@@ -46,7 +46,7 @@ struct Changed {
 #[derive(Default)]
 struct Step {
     writes: Vec<RowWrite>,
-    has_successor: bool,
+    keeps_values: bool,
     examined: usize,
     bytes: usize,
     bug: Option<Bug>,
@@ -58,7 +58,7 @@ impl Pass {
         let from = Some(from.min(Position::start_of(revision)));
         Pass {
             revision,
-            has_successor: false,
+            keeps_values: false,
             next_change: from,
             changed: Changed::default(),
             next_position: from,
@@ -71,7 +71,7 @@ impl Pass {
     }
 
     pub fn step(&mut self, index: &SharedIndex, rows: &dyn Rows) -> Result<Vec<RowWrite>, Error> {
-        let mut step = Step { has_successor: self.has_successor, bug: self.bug, ..Step::default() };
+        let mut step = Step { keeps_values: self.keeps_values, bug: self.bug, ..Step::default() };
         if let Some(from) = self.next_change {
             self.next_change =
                 step.remove_puts(index, rows, &mut self.changed, from, self.revision)?;
@@ -139,8 +139,7 @@ impl Step {
             // keys, so their last puts remain, without values.
             let keeps_key = !drops_deletes
                 && successor.is_some_and(|it| !it.is_live() && it.position.revision == revision);
-            // Rewriting a put that the next pass removes would only delay the freeing of memory.
-            let stays_as_it_is = oldest.attributes.value_bytes == 0 || self.has_successor;
+            let stays_as_it_is = oldest.attributes.value_bytes == 0 || self.keeps_values;
             let is_needed = successor.is_none() || (keeps_key && stays_as_it_is);
             if oldest.position.revision >= horizon || (oldest.is_live() && is_needed) {
                 break;

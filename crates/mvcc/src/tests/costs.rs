@@ -236,3 +236,19 @@ fn a_pass_leaves_deleted_values_to_its_successor_even_across_a_restart() {
         assert_eq!(store.machine.moment().status().versions, 1);
     }
 }
+
+#[test]
+fn deleted_values_are_dropped_only_with_the_memory_to_rewrite_their_rows() {
+    for has_memory in [false, true] {
+        let mut store = Store::default();
+        fill(&mut store, "jobs/", N, 0);
+        let deleted = store.run(Command::DeleteRange(delete("j", "k"))).unwrap().revision;
+        store.run(Command::Compact(deleted)).unwrap();
+        let before = store.machine.moment().status().size_bytes;
+        while let Some(writes) = store.machine.reclaim_within(&store.rows, has_memory).unwrap() {
+            store.commit(writes);
+        }
+        let freed_bytes = before - store.machine.moment().status().size_bytes;
+        assert_eq!(freed_bytes, if has_memory { N as u64 } else { 0 });
+    }
+}

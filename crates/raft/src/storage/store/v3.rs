@@ -27,7 +27,9 @@ impl Store {
         group: &mut Group,
     ) -> Result<(), StoreError> {
         let state = self.state.summary().state_number;
-        let rows = self.v3.reclaim(&Current(&self.disk, state)).map_err(broken)?;
+        let has_memory = self.disk.account().stage < room::Stage::Exhausted;
+        let rows =
+            self.v3.reclaim_within(&Current(&self.disk, state), has_memory).map_err(broken)?;
         let (has_worked, mut writes) = (rows.is_some(), Writes::default());
         add_rows(&mut writes, state, rows.unwrap_or_default());
         let has_written = !writes.is_empty();
