@@ -103,7 +103,8 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, E
 /// The members whose lack of room stops writes through this one, until they have room again.
 async fn members_without_room(call: &Call) -> BTreeSet<u64> {
     let (v3, health) = (call.v3(), call.state().observe_health(None).await);
-    let mut members = BTreeSet::from_iter(health.has(Cause::Quota).then(|| v3.member_id()));
+    let is_short = health.has(Cause::Quota) || health.has(Cause::Memory);
+    let mut members = BTreeSet::from_iter(is_short.then(|| v3.member_id()));
     if [Cause::Disk, Cause::Memory, Cause::OthersFull].into_iter().any(|it| health.has(it)) {
         members.extend(v3.replica().full_members());
     }

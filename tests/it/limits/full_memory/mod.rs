@@ -201,7 +201,9 @@ async fn a_flood_is_rejected_first_and_its_memory_returns_to_the_system() {
     let health = |cluster: &Cluster| get(&format!("{}/health", cluster.url(0))).status;
     for number in 4000.. {
         assert!(number < 8000, "the member is healthy although it rejects its only client");
-        if flooder.call(key(number)).await.is_err() && health(&cluster) == 503 {
+        let is_red = flooder.call(key(number)).await.is_err() && health(&cluster) == 503;
+        let alarms = flooder.call(etcd_proto::AlarmRequest::default()).await.unwrap().alarms;
+        if is_red && !alarms.is_empty() {
             break;
         }
     }
