@@ -24,15 +24,20 @@ pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     visible.into_iter().chain(declared).min()
 }
 
-/// The anonymous memory of this process, in RAM or in swap. The kernel can take back all the rest.
-pub fn used_bytes(root: &Path) -> Option<u64> {
+/// The memory of this process that the kernel cannot take back: its anonymous memory, in RAM or in
+/// swap, and the [`kernel_bytes`] of its own group, unless other processes hold the most there.
+pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     let status = read_to_string(root.join("proc/self/status")).ok()?;
-    Some((field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10)
+    let own_bytes = (field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10;
+    let stat = groups.first().and_then(|own| read_to_string(own.join("memory.stat")).ok());
+    let stat = stat.filter(|stat| field(stat, "anon ") < Some(2 * own_bytes));
+    Some(own_bytes + stat.as_deref().map_or(0, kernel_bytes))
 }
 
-/// The socket buffers that cgroup v2 charges to the process's own group, which is the first.
-pub fn socket_bytes(groups: &[PathBuf]) -> Option<u64> {
-    field(&read_to_string(groups.first()?.join("memory.stat")).ok()?, "sock ")
+/// What cgroup v2 charges to a group for socket buffers and for the kernel's own structures.
+fn kernel_bytes(stat: &str) -> u64 {
+    let names = ["sock ", "slab_unreclaimable ", "kernel_stack ", "pagetables "];
+    names.into_iter().filter_map(|name| field(stat, name)).sum()
 }
 
 /// What other processes leave of the limits to this one, which uses `used_bytes`.
@@ -46,12 +51,10 @@ pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Opti
         let limit = group_limit(directory)?;
         let stat = read_to_string(directory.join("memory.stat")).unwrap_or_default();
         let either = |v1, v2| field(&stat, v1).or_else(|| field(&stat, v2)).unwrap_or(0);
-        let all = either("total_rss ", "anon ")
-            + either("total_shmem ", "shmem ")
-            + field(&stat, "sock ").unwrap_or(0);
+        let all =
+            either("total_rss ", "anon ") + either("total_shmem ", "shmem ") + kernel_bytes(&stat);
         // What this process has allocated meanwhile must not count as another's.
-        let own_bytes =
-            used_bytes.max(self::used_bytes(root).unwrap_or(0) + socket_bytes(groups).unwrap_or(0));
+        let own_bytes = used_bytes.max(self::used_bytes(root, groups).unwrap_or(0));
         Some(limit.saturating_sub(all.saturating_sub(own_bytes)))
     });
     in_groups.chain(bytes("MemTotal:")).chain(reachable).min()
@@ -176,9 +179,21 @@ mod tests {
         write("memory.stat", "anon 1500\nfile 2500\nshmem 100\n");
         assert_eq!(available(), Some(3400));
         write("memory.stat", "anon 900\nsock 700\n");
-        assert_eq!((socket_bytes(&[root.path().into()]), available()), (Some(700), Some(3400)));
+        assert_eq!(available(), Some(3400));
         write("memory.stat", "rss 1\nshmem 1\ntotal_rss 2000\ntotal_shmem 0\n");
         assert_eq!(available(), Some(3000));
+    }
+
+    #[test]
+    fn sockets_count_as_its_own_only_if_a_process_holds_the_most_in_its_group() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(root.path().join("proc/self")).unwrap();
+        std::fs::write(root.path().join("proc/self/status"), "RssAnon: 1 kB\n").unwrap();
+        for (anonymous, expected) in [(1100, 1774), (9000, 1024)] {
+            let stat = format!("anon {anonymous}\nfile 5000\nsock 700\nslab_unreclaimable 50\n");
+            std::fs::write(root.path().join("memory.stat"), stat).unwrap();
+            assert_eq!(used_bytes(root.path(), &[root.path().into()]), Some(expected));
+        }
     }
 
     #[test]

@@ -56,8 +56,7 @@ impl Meter {
 
     fn read(&mut self) -> Option<Measurement> {
         let root = Path::new("/");
-        let used_bytes =
-            machine::used_bytes(root)? + machine::socket_bytes(&self.groups).unwrap_or(0);
+        let used_bytes = machine::used_bytes(root, &self.groups)?;
         if let Some((limits, read_at)) = self.limits {
             let measurement = Measurement { used_bytes, ..limits };
             if read_at.elapsed() < MAX_LIMIT_AGE.min(INTERVALS_PER_LIMIT * interval(&measurement)) {
