@@ -13,7 +13,7 @@ use crate::limits::memory::calls::MIN_CALLS;
 use crate::limits::memory::meter;
 use crate::node::context::{Context, MAX_STREAMS};
 
-/// What the buffers of an idle connection take.
+/// What the buffers of an idle connection take, with its first stream.
 const CONNECTION_BYTES: u64 = 32 << 10;
 /// What a watch stream or a call that waits for a lock takes.
 const WAITER_BYTES: u64 = 11 << 10;
@@ -25,17 +25,19 @@ impl Context {
     /// former, the previous measurement stays.
     pub fn measure_memory(&self) -> Account {
         let measurement = self.environment.memory();
-        let waiter_bytes = self.waiters.used() as u64 * WAITER_BYTES;
+        let connections = self.clients.connection_count() as u64;
+        let waiters = self.waiters.used() as u64;
         let connection_bytes =
-            self.clients.connection_count() as u64 * CONNECTION_BYTES + waiter_bytes;
+            connections * CONNECTION_BYTES + waiters.saturating_sub(connections) * WAITER_BYTES;
         let mut traffic = Traffic { connection_bytes, ..self.memory().traffic() };
         traffic.queued_bytes += self.calls.bytes();
         let account = self.update_account(|account| {
             account.memory.measurement = measurement.unwrap_or(account.memory.measurement);
             account.memory.traffic = traffic;
         });
-        let waiters = account.memory.allowed_bytes(waiter_bytes, Stage::Full) / WAITER_BYTES;
-        self.waiters.set_capacity(waiters.clamp(MIN_CALLS, MAX_STREAMS as u64) as usize);
+        let allowed =
+            account.memory.allowed_bytes(waiters * WAITER_BYTES, Stage::Full) / WAITER_BYTES;
+        self.waiters.set_capacity(allowed.clamp(MIN_CALLS, MAX_STREAMS as u64) as usize);
         account
     }
 
