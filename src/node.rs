@@ -22,6 +22,7 @@ mod security;
 mod systemd;
 mod threads;
 mod users;
+pub(crate) mod variables;
 mod voters;
 
 use std::thread::JoinHandle;

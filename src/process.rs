@@ -5,12 +5,10 @@ mod logging;
 mod panics;
 mod tracing_events;
 
-use std::collections::BTreeMap;
 use std::env;
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write, copy, sink, stdin, stdout};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -32,6 +30,9 @@ use crate::config::{
 };
 use crate::http::admin::page::ACCEPTS_V3_WRITES;
 use crate::http::request::form::parse_flag;
+use crate::node::variables::variable;
+#[doc(hidden)]
+pub use crate::node::variables::{is_on, replace_variables};
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
 use crate::{client, node, output};
@@ -316,29 +317,6 @@ fn apply_variable(name: &str, apply: impl FnOnce(&str) -> Result<(), String>) {
         apply(&text.replace(char::is_control, "?"))
             .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, format!("{name}: {why}")));
     }
-}
-
-static VARIABLES: OnceLock<BTreeMap<String, String>> = OnceLock::new();
-
-/// Gives the node these variables instead of the environment's. `gryadka-etcd` reads them itself,
-/// because it accepts two prefixes.
-#[doc(hidden)]
-pub fn replace_variables(variables: BTreeMap<String, String>) {
-    VARIABLES.get_or_init(|| variables);
-}
-
-/// A variable of the node, unless it is empty.
-fn variable(name: &str) -> Option<String> {
-    match VARIABLES.get() {
-        Some(variables) => variables.get(name).cloned(),
-        None => Some(env::var_os(name).filter(|it| !it.is_empty())?.to_string_lossy().into()),
-    }
-}
-
-/// Whether a variable of the node is true.
-#[doc(hidden)]
-pub fn is_on(name: &str) -> bool {
-    variable(name).and_then(|text| parse_flag(&text)) == Some(true)
 }
 
 /// Has the system allow as many descriptors as it may: by default it is often 1,024,

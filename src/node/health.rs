@@ -74,7 +74,7 @@ impl HealthWatch {
         let is_voter = !replica.state().members().is_learner(v3.member_id());
         Start {
             obstacle,
-            cluster: state.cluster_id.get().filter(|_| has_data),
+            cluster: state.cluster_id.get().filter(|_| has_data).map(|id| id.to_string()),
             peers,
             is_uncalled: is_voter && !context().is_called.load(Relaxed),
             is_catching_up: replica.hears_leader(),
@@ -89,7 +89,7 @@ impl HealthWatch {
         while state.with_awaited(state.service.restore_mark()) == RestoreMark::AWAITED {
             for (url, peer) in survey_replicas(&inquirer, v3.replica()).await {
                 if let PeerState::Member(cluster) = peer
-                    && state.cluster_id.get().is_some_and(|own| own != cluster)
+                    && state.cluster_id.get().is_some_and(|own| own.to_string() != cluster)
                 {
                     let advice = format!(
                         "a restore is awaited (--await-restore), but the member at {url} has \

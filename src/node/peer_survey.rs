@@ -47,7 +47,7 @@ pub async fn survey_acceptors(
     // A node whose acceptor is not a member has no data that could differ from the others'.
     let is_member = configuration.acceptors().any(|id| Some(id) == own);
     let mut holders = statuses.iter().filter(|(id, _)| !is_member || Some(*id) == own);
-    let cluster = holders.find_map(|(_, status)| status.as_ref()?.cluster);
+    let cluster = holders.find_map(|(_, status)| Some(status.as_ref()?.cluster?.to_string()));
     let peers = statuses.iter().filter(|(id, _)| Some(*id) != own).map(async |(id, status)| {
         let location = location(admin, &configuration, id);
         let state = match (status, &location) {
@@ -95,5 +95,5 @@ async fn probe_port(host: &str, port: u16, why: String) -> PeerState {
 }
 
 fn responding(cluster: Option<ClusterId>) -> PeerState {
-    cluster.map_or(PeerState::Empty, PeerState::Member)
+    cluster.map_or(PeerState::Empty, |id| PeerState::Member(id.to_string()))
 }

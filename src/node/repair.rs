@@ -90,7 +90,7 @@ impl Repair {
                 Err(Error::Unusable) => return Err(store.err().expect("it has failed")),
                 Err(error @ Error::KeepsFailing) => {
                     log::error!("the store cannot be repaired: {error}");
-                    let stays_down = crate::process::is_on(STAY_DOWN);
+                    let stays_down = super::variables::is_on(STAY_DOWN);
                     crate::output::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
                 }
             };

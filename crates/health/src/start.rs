@@ -3,8 +3,6 @@
 //! A member is ready when it serves. The one exception is a cold start, in which the operator has
 //! yet to start the peers that the member needs.
 
-use identity::ClusterId;
-
 /// What a member finds at the address of another voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerState {
@@ -16,8 +14,8 @@ pub enum PeerState {
     Rejecting(String),
     /// The peer responds, and belongs to no cluster yet.
     Empty,
-    /// The peer responds as a member of this cluster.
-    Member(ClusterId),
+    /// The peer responds as a member of the cluster with this ID.
+    Member(String),
 }
 
 /// What a member that has just started knows.
@@ -25,8 +23,8 @@ pub enum PeerState {
 pub struct Start {
     /// Why it does not serve reads yet, or does not count towards a quorum yet.
     pub obstacle: Option<String>,
-    /// The cluster whose data it has.
-    pub cluster: Option<ClusterId>,
+    /// The ID of the cluster whose data it has.
+    pub cluster: Option<String>,
     /// The other voters, with their addresses.
     pub peers: Vec<(String, PeerState)>,
     /// Whether it is a Raft voter that no peer has called yet. A leader can serve in this state.
@@ -77,7 +75,7 @@ impl Start {
             PeerState::Rejecting(why) => {
                 Some(format!("the peer at {address} is running, but cannot be joined: {why}"))
             }
-            PeerState::Member(cluster) if Some(*cluster) != self.cluster => Some(format!(
+            PeerState::Member(cluster) if Some(cluster) != self.cluster.as_ref() => Some(format!(
                 "it lacks the data of cluster {cluster}, which runs at {address}; check its data \
                  directory, and start any stopped member"
             )),
@@ -104,12 +102,12 @@ mod tests {
             'U' => PeerState::Unreachable,
             'R' => PeerState::Rejecting("bad certificate".into()),
             'E' => PeerState::Empty,
-            'M' => PeerState::Member(ClusterId::new(1).unwrap()),
-            _ => PeerState::Member(ClusterId::new(2).unwrap()),
+            'M' => PeerState::Member("own".into()),
+            _ => PeerState::Member("other".into()),
         };
         Start {
             obstacle: Some("no leader".into()),
-            cluster: ClusterId::new(1),
+            cluster: Some("own".into()),
             peers: peers.chars().map(|letter| (letter.to_string(), state(letter))).collect(),
             ..Start::default()
         }

@@ -97,7 +97,7 @@ pub const NEEDLESS_GATES: [(Str, Str); 9] = [
     ("TxnModeWriteWithSharedBuffer", NO_BOLT),
 ];
 
-/// The settings that etcd lacks and that are only variables. `process::variable` returns them.
+/// The settings that etcd lacks and that are only variables. `node::variables` returns them.
 /// The node checks each text itself. An invalid switch is ignored with a warning.
 pub const WITHOUT_FLAG: [(Str, Kind); 6] = [
     ("DASHBOARD_WRITES", Text),

@@ -11,9 +11,8 @@ use etcd_proto::{Event, KeyValue};
 use tokio::time::timeout;
 
 use super::archive::parse_id;
-use super::lineage::unread_id;
 use super::saved_keys::{self, Draft};
-use super::writes::connect_v3;
+use super::writes::{connect_v3, unread_id};
 use crate::ControlError;
 use crate::handle::ClusterHandle;
 use crate::output::warn;

@@ -12,7 +12,7 @@ use super::comparison::compare;
 use super::hold::Merges;
 use super::input::Input;
 use super::plan::Plan;
-use super::writes::connect_v3;
+use super::writes::{connect_v3, unread_id};
 use crate::ControlError;
 use crate::handle::ClusterHandle;
 use crate::v3_data::selection::Selection;
@@ -24,13 +24,6 @@ const SNAPSHOT_ID: &str = "etcd";
 pub async fn has_same_id(plan: &Plan, target: &ClusterHandle) -> Option<bool> {
     let Some(source) = &plan.origin.cluster_id else { return Some(false) };
     Some(target.id().await? == *source)
-}
-
-/// The error if the ID is needed and [`has_same_id`] could not read it.
-pub fn unread_id() -> ControlError {
-    ControlError::NotNow(
-        "the cluster's ID could not be read, so no key was written; try again".into(),
-    )
 }
 
 /// The highest revision that clients may have seen. A `bump` is the operator's word that there were

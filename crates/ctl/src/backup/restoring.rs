@@ -14,7 +14,7 @@ use super::present::Lookup;
 use super::preview::Preview;
 use super::run::Preserve;
 use super::users::Authentication;
-use super::writes::{Merge, Progress, connect};
+use super::writes::{Merge, Progress, connect, unread_id};
 use super::{directories, lineage, one_by_one};
 use crate::ControlError;
 use crate::handle::{ClusterHandle, Timeouts};
@@ -256,7 +256,7 @@ impl Restore<'_> {
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
             || match lineage::has_same_id(&self.plan, self.target).await {
-                None if merges_v3 && self.status.is_some() => return Err(lineage::unread_id()),
+                None if merges_v3 && self.status.is_some() => return Err(unread_id()),
                 is_same => is_same == Some(true),
             };
         if merges_v3 && !is_same && !self.plan.is_partial() {

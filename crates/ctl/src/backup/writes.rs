@@ -84,6 +84,13 @@ pub fn stopped(key: &str, error: &ClientError, merge: Option<Merge>) -> ControlE
     ControlError::NotNow(format!("{key:?}: {error}; {}", how_to_go_on(merge)))
 }
 
+/// The error if the cluster's ID is needed and cannot be read.
+pub fn unread_id() -> ControlError {
+    ControlError::NotNow(
+        "the cluster's ID could not be read, so no key was written; try again".into(),
+    )
+}
+
 /// For reading the v3 keys of the cluster that is restored.
 pub async fn connect_v3(target: &ClusterHandle) -> Result<Nodes, ControlError> {
     Nodes::new(target, TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
