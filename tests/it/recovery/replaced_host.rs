@@ -88,7 +88,10 @@ impl Hosts {
             let mut file = self.describe(&[1, 2, 4], [1, 2, 4]);
             file["replicas"]["p4"]["join"] = true.into();
             self.deploy(&file, "p4");
-            return self.start(4, &[]);
+            let node = self.start(4, &[]);
+            // Its file may lose `join` only once it has joined.
+            self.run("status --wait 2m");
+            return node;
         }
         self.deploy(&self.describe(&[1, 2, 3, 4], [1, 2, 3]), "p4");
         let node = self.start(4, &[]);
