@@ -60,7 +60,8 @@ pub struct Memory {
     largest_bytes: AtomicUsize,
     /// See [`room::Memory::sure_response_bytes`].
     sure_bytes: AtomicUsize,
-    /// Small pages of history. They get half of the pool, because their watchers may stall.
+    /// Small pages of history. They get a quarter of the pool, because their watchers may stall,
+    /// and because a burst of them can take twice what it has reserved.
     pub(crate) small_pages: Arc<Budget>,
     /// Large client requests, from their first bytes until they have been executed.
     pub requests: Arc<Budget>,
@@ -147,7 +148,7 @@ impl Memory {
         let [bytes, idle_bytes] = [memory.pool_bytes(), memory.idle_pool_bytes()]
             .map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         self.pool.resize(bytes, large_part(bytes));
-        self.small_pages.resize(bytes / 2, bytes / 2);
+        self.small_pages.resize(bytes / 4, bytes / 4);
         self.requests.throttle(usize::try_from(memory.request_bytes()).unwrap_or(usize::MAX));
         if let Some(least_bytes) = self.least_backlog_bytes {
             let allowed_bytes = memory.allowed_bytes(self.backlog.used_bytes() as u64, Stage::Low);
