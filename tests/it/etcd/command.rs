@@ -157,7 +157,7 @@ fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_
     let mut second = site.start(2, &joining);
     let read = "get color --print-value-only --consistency s";
     wait_until("the new member has the key", || site.tls_ctl(12379, read) == "green\n");
-    assert!(site.tls_ctl(11379, "member list").contains(", m/2, "));
+    wait_until("it is listed by name", || site.tls_ctl(11379, "member list").contains(", m/2, "));
 
     // After a reset it is rejected. Once it is added again, no second reset is needed.
     let id_of_second = || {

@@ -3,13 +3,16 @@
 use super::servers::{ETCD, GRYADKA};
 use crate::support::hosts::with_hosts;
 use crate::support::site::Site;
-use crate::support::wait_until;
+use crate::support::{wait_for_log, wait_for_value};
 
 #[test]
 fn a_cluster_goes_back_with_authentication_and_todays_members() {
     let site = Site::of(3);
     let mut members = [1, 2, 3].map(|number| site.start_as(GRYADKA, number, ""));
-    (1..=3).for_each(|number| site.wait_for(number));
+    // A member serves reads before the member list has its name.
+    for member in &members {
+        wait_for_log(member, "ready to serve client requests");
+    }
     site.ctl(1, "put a 1");
     assert!(site.offline(1, "snapshot save early.db", "", 1).contains("stop its member first"));
     members[2].kill();
@@ -33,7 +36,7 @@ fn a_cluster_goes_back_with_authentication_and_todays_members() {
     site.wait_for(3);
     let read = site.ctl(3, "--user root:secret get a -w fields");
     assert!(read.contains(r#""Revision" : 3"#) && read.contains(r#""Value" : "2""#), "{read}");
-    wait_until("the same members", || listed(3).as_ref() == Ok(&before));
+    wait_for_value(Ok(before), || listed(3));
     site.ctl(3, "--user root:secret put a 3");
     etcds.iter_mut().for_each(|etcd| etcd.kill());
     assert!(site.offline(3, "snapshot restore back.db", "", 1).contains("etcd has run"));

@@ -32,12 +32,11 @@ fn a_learner_serves_reads_and_votes_only_once_it_is_promoted() {
     terminals.start(3, &command(3, " --join"));
     terminals.wait_until_it_votes(1, 3);
     let mut members = Value::Null;
-    wait_until("a leader lists the members", || {
+    wait_until("a leader lists the learner's client URL", || {
         members = call(&terminals, "list", json!({ "linearizable": true }));
-        members["code"] != json!(14)
+        members["members"][1]["clientURLs"] == json!([terminals.url(2)])
     });
     assert_eq!(members["members"][1]["isLearner"], true, "{members}");
-    assert_eq!(members["members"][1]["clientURLs"], json!([terminals.url(2)]));
 
     wait_until("the learner is promoted", || {
         call(&terminals, "promote", json!({ "ID": 2 }))["code"] != json!(9)
