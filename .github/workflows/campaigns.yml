@@ -25,7 +25,7 @@ jobs:
       fail-fast: false
       matrix:
         # tests/campaigns/lib/test_nightly.py requires a campaign here for each ignored test.
-        name: [health, instructions, leader-loss, names, repeat, robustness, simulation, undo, upgrade]
+        name: [cgroup-v2, health, instructions, leader-loss, names, repeat, robustness, simulation, undo, upgrade]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
@@ -60,6 +60,9 @@ jobs:
       # It builds the tests with clippy, as bin/check does.
       - if: matrix.name == 'repeat'
         run: rustup component add clippy
+      # It downloads its guest's packages.
+      - if: matrix.name == 'cgroup-v2'
+        run: apt-get update
       - run: bin/campaign ${{ matrix.name }}
       - if: failure() && matrix.name == 'repeat'
         uses: actions/upload-artifact@v6

@@ -39,6 +39,47 @@ campaign_backup-cpu() {
   run_isolated speed/backup_cpu.py "$@"
 }
 
+# Bursts of concurrent puts under memory limits, with no more failures than on etcd 3.7
+#
+#   bin/campaign bursts [--limits 256 1024 none] [--sizes 2KB 100KB 1MB] [--connections 1 20]
+#                       [--servers gryadka etcd] [--seconds 60] [--cgroup DIRECTORY]
+#
+# A burst is 10,000 puts of 2 KB, 1,000 of 100 KB or 200 of 1 MB. Each goes to a new cluster of one
+# member, in a cgroup with a limit of --limits MiB. The client interleaves the calls frame by frame,
+# obeys flow control and never retries. A call fails if it is rejected, if the server is killed, or if
+# it has no response after --seconds. The peak memory is the resident size, including mapped files.
+#
+# Takes about four minutes. Needs Go 1.26, and root or sudo. On cgroup v2, --cgroup must name a group
+# whose children have the memory controller.
+campaign_bursts() {
+  provide_etcds 3.7
+  export ETCD_BIN=${etcds[0]}
+  run_isolated overload/bursts.py "$@"
+}
+
+# gryadka-etcd is flooded on cgroup v2, under the shipped systemd unit with a small MemoryMax
+#
+#   bin/campaign cgroup-v2 [--scenes keys watchers streams locks pod] [--mib 64]
+#
+#   keys      new keys, until they are rejected
+#   watchers  events pile up in the sockets of 600 watchers whose network is cut
+#   streams   a client leaks watch streams
+#   locks     a client queues Lock calls behind a held lock
+#   pod       new keys again, in a container that has no limit and cannot see its parent's. It gets
+#             GRYADKA_MEMORY_LIMIT_BYTES, as from the chart and the StatefulSet
+#
+# Each scene has a new member. It must survive, log a warning about memory or a rejection, and then
+# serve a modest client while the flooder stays connected.
+#
+# The member runs in an emulated guest, so the host's cgroup version does not matter. Needs root on
+# Debian 12 for amd64, with current package lists. Takes about three minutes of one core. The first
+# run needs another to build the guest in target/guest; see tests/campaigns/lib/guest.sh.
+campaign_cgroup-v2() {
+  server=$(binary gryadka-etcd)
+  GRYADKA_BIN=$(dirname "$server") exec "$lib/guest.sh" "$campaigns" \
+    env PYTHONPATH=lib python3 -u -m overload.cgroup_v2 "$@"
+}
+
 # 10,000 watchers, 100,000 TTL keys and lock renewal during a crash, compared with etcd
 #
 #   bin/campaign coordination [--only watchers expiry renewal] [--stores etcd raft caspaxos]
@@ -96,7 +137,7 @@ campaign_expiring-keys() {
 # connections, passwords, scripts and pipelines. Each case gets a new cluster of one node.
 #
 # In the variant `apart`, the abuser has its own address and user. In `shared`, it has those of the
-# modest client, and the node has the memory budget that a limit of 256 MiB gives. The variants
+# modest client, and the node has the smallest memory budget, 64 MiB. The variants
 # same-address, same-user and small-memory separate these conditions. etcd and Redis run only `apart`.
 #
 # --crowds keeps many connections open, and measures the memory that short visits leave behind.

@@ -10,7 +10,7 @@ from cluster import HOST
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8
 END_STREAM = ACK = 1
 END_HEADERS = 4
-INITIAL_WINDOW_SIZE = 4
+MAX_CONCURRENT_STREAMS, INITIAL_WINDOW_SIZE = 3, 4
 DEFAULT_WINDOW = 65535
 # More than a campaign receives, so the client sends no window updates.
 RECEIVE_WINDOW = 2**31 - 1
@@ -53,6 +53,8 @@ class Connection:
         )
         self.next_stream = 1
         self.initial_window = DEFAULT_WINDOW
+        # None until the server's first SETTINGS frame.
+        self.max_streams: int | None = None
         # Window updates minus bytes sent, for the connection (0) and each open stream.
         self.credit = {0: 0}
 
@@ -113,6 +115,8 @@ class Connection:
         elif kind == SETTINGS and not flags & ACK:
             settings = dict(struct.iter_unpack(">HI", payload))
             self.initial_window = settings.get(INITIAL_WINDOW_SIZE, self.initial_window)
+            unchanged = 2**32 if self.max_streams is None else self.max_streams
+            self.max_streams = settings.get(MAX_CONCURRENT_STREAMS, unchanged)
             self.output += frame(SETTINGS, ACK, 0)
         elif kind == PING and not flags & ACK:
             self.output += frame(PING, ACK, 0, payload)

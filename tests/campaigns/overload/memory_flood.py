@@ -7,14 +7,13 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack, closing
 from pathlib import Path
-from tempfile import mkdtemp
 
 from cluster import NODES, Cluster
 from harness import figure, wait_for, workspace
-from overload.cgroups import own_cgroup
+from overload.cgroups import entering, memory_group, own_cgroup
 from overload.floods import FLOODS, SOURCE, Flood
 from overload.large_requests import delete_watched, send_large_requests
 from overload.reconnecting import reconnect_watchers
@@ -26,34 +25,12 @@ REJECTED_SECONDS = 3
 DIFFERENCE_PERCENT = 20
 
 
-@contextmanager
-def cgroup(parent: Path, mib: int) -> Iterator[Path]:
-    """A new group with this much memory and no swap."""
-    group = Path(mkdtemp(prefix="gryadka-flood-", dir=parent))
-    try:
-        limits = {
-            "memory.max": mib << 20,
-            "memory.swap.max": 0,
-            "memory.limit_in_bytes": mib << 20,
-            "memory.memsw.limit_in_bytes": mib << 20,
-        }
-        present = [name for name in limits if (group / name).exists()]
-        if not present:
-            sys.exit(f"the children of {parent} have no memory controller; pass --cgroup")
-        for name in present:
-            (group / name).write_text(str(limits[name]))
-        yield group
-    finally:
-        group.rmdir()
-
-
 class LimitedCluster(Cluster):
     def __init__(self, kind: str, parent: Path, groups: list[Path]) -> None:
         super().__init__(kind, parent, serves_redis=kind == "caspaxos")
         # A member that is full of versions has a gigabyte to fetch and to load.
         self.start_seconds = 900
-        enter = ["sh", "-c", 'echo $$ >"$0" && exec "$@"']
-        self.wrapper = lambda node: [*enter, str(groups[node] / "cgroup.procs")]
+        self.wrapper = lambda node: entering(groups[node])
 
     def metric(self, node: int, name: str) -> float:
         text = self.send(node, "GET", "/metrics", seconds=30)[1].decode()
@@ -209,7 +186,7 @@ def exercise(store: LimitedCluster, name: str, options: argparse.Namespace) -> N
 
 def run(system: str, name: str, directory: Path, options: argparse.Namespace) -> None:
     with ExitStack() as stack:
-        groups = [stack.enter_context(cgroup(options.cgroup, options.mib)) for _ in NODES]
+        groups = [stack.enter_context(memory_group(options.cgroup, options.mib)) for _ in NODES]
         store = stack.enter_context(LimitedCluster(system, directory, groups))
         modest = stack.enter_context(closing(ModestClient(store)))
         modest.start()
