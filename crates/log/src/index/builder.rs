@@ -21,6 +21,9 @@ impl Builder {
     /// So many changes of a space are sorted at once, or a part of its keys if that is more.
     const MIN_PENDING: usize = 1 << 15;
     const KEYS_PER_PENDING: usize = 7;
+    /// A longer key goes straight into the index. Each pending change has its own copy of the key,
+    /// and those of long keys could take more memory than a nearly full member has left.
+    const MAX_PENDING_KEY_BYTES: usize = 256;
 
     /// Takes the next change of the log.
     pub fn push(&mut self, change: &Change<'_>, place: Place) {
@@ -37,7 +40,7 @@ impl Builder {
             }
         };
         let places = self.index.spaces.entry(space).or_default();
-        if PackedKey::new(key).is_some() {
+        if key.len() > Self::MAX_PENDING_KEY_BYTES || PackedKey::new(key).is_some() {
             match place {
                 Some(place) => places.update(key, &mut self.index.names, |_| place),
                 None => places.remove(key, &mut self.index.names),
@@ -51,7 +54,7 @@ impl Builder {
         }
     }
 
-    /// Takes in all that is pending. Called behind each segment, it bounds what long keys take.
+    /// Merges all pending changes. It is called after each segment, which bounds their memory.
     pub fn merge_all(&mut self) {
         while let Some(space) = self.pending.keys().next() {
             self.merge(*space);
@@ -81,5 +84,25 @@ impl Builder {
             *self.index.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
         }
         self.index
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overwrites_of_a_long_key_keep_no_copies_of_it() {
+        for (length, expected_copies) in [(100, 50), (1500, 0)] {
+            let (mut builder, key) = (Builder::default(), vec![b'k'; length]);
+            for offset in 0..50 {
+                builder.push(
+                    &Change::Put { space: 1, key: &key, value: b"" },
+                    Place::new(0, offset, 9),
+                );
+            }
+            assert_eq!(builder.pending.values().flatten().count(), expected_copies);
+            assert!(builder.finish().all().eq([(1, key.into(), Place::new(0, 49, 9))]));
+        }
     }
 }
