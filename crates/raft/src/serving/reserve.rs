@@ -67,9 +67,11 @@ fn costs_of(entries: &[Entry], unblocks: impl Fn(&mvcc::Proposal) -> bool) -> Ve
     costs
 }
 
+/// The role of a follower without which the others can commit.
+const UNNEEDED_FOLLOWER: Role = Role::Follower { is_quorum_full: false, is_committed: true };
+
 fn rejects_entries(account: &Account) -> bool {
-    let role = Role::Follower { is_quorum_full: false, is_committed: true };
-    account.admit(role, Cost::of(Effect::Adds)).is_err()
+    account.admit(UNNEEDED_FOLLOWER, Cost::of(Effect::Adds)).is_err()
 }
 
 /// Permission to append a command, which may include a part of the reserve.
@@ -303,8 +305,8 @@ impl Replica {
         let committed = rpc.leader_commit.map(|id| id.index);
         let end = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= committed);
         let backlog = costs_of(&rpc.entries[first..end.max(first)], |_| false);
-        let lags = backlog.into_iter().any(Cost::adds_data);
-        let can_help = !lags || account.stage < Stage::Exhausted;
+        let backlog = backlog.into_iter().fold(Cost::default(), |sum, cost| sum + cost);
+        let can_help = account.admit(UNNEEDED_FOLLOWER, backlog) != Err(Shortage::Memory);
         let is_quorum_full =
             self.full_quorum().is_some() || can_help && self.is_needed_for(rpc, cost);
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
