@@ -173,13 +173,10 @@ async fn only(requests: Requests) -> Result<Bytes, Error> {
 }
 
 async fn receive_only(mut requests: Messages<Bytes>) -> Result<Bytes, Error> {
-    let read = async {
-        match requests.try_next().await? {
-            Some(request) if requests.try_next().await?.is_none() => Ok(request),
-            _ => Err(malformed("this method takes exactly one message")),
-        }
-    };
-    tokio::time::timeout(REQUEST_TIMEOUT, read).await.map_err(|_| too_slow())?
+    match requests.try_next().await? {
+        Some(request) if requests.try_next().await?.is_none() => Ok(request),
+        _ => Err(malformed("this method takes exactly one message")),
+    }
 }
 
 pub fn too_slow() -> Error {

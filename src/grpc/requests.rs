@@ -16,7 +16,7 @@ use etcd_proto::{Code, Error};
 use futures::stream::try_unfold;
 use h2::RecvStream;
 use requests::clients::Transfer;
-use requests::context::context;
+use requests::context::{MAX_TIMEOUT, context};
 use requests::memory::{Budget, Reservation, SMALL_BYTES};
 use requests::v3_error;
 use tokio::time::{Instant, timeout};
@@ -27,13 +27,13 @@ use super::gzip::inflate;
 use super::method::{Method, REQUEST_TIMEOUT, Shape, too_slow};
 use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
-use crate::serving::body::MEMORY_TIMEOUT;
 
 /// A longer compressed message is inflated off the event loop.
 const INLINE_GZIP_BYTES: usize = 512;
 
+/// A burst waits here for its turn. A client's own deadline ends the wait earlier.
 async fn reserve(bytes: usize) -> Result<Reservation, Error> {
-    let deadline = Instant::now() + MEMORY_TIMEOUT;
+    let deadline = Instant::now() + MAX_TIMEOUT;
     context().memory().requests.reserve(bytes, deadline).await.map_err(v3_error)
 }
 
@@ -70,7 +70,7 @@ pub fn open(
     if let Poll::Ready(frame) = first {
         inbox.0.borrow_mut().accept(frame);
     }
-    (Requests::Stream(inbox.messages(is_unary, is_gzip)), Some(inbox))
+    (Requests::Stream(inbox.messages(method.shape, is_gzip)), Some(inbox))
 }
 
 /// The message of a frame that holds exactly one, if it needs neither inflating nor a reservation.
@@ -132,14 +132,14 @@ impl Inbox {
     }
 
     /// The messages, undecoded so that large ones can be decoded off the event loop. The last
-    /// large one stays reserved until the next is asked for or, if `is_unary`, until
+    /// large one stays reserved until the next is asked for or, in a unary call, until
     /// [`Inbox::release_message`]. With `is_gzip`, each message may be compressed.
-    fn messages(&self, is_unary: bool, is_gzip: bool) -> Messages<Bytes> {
+    fn messages(&self, shape: Shape, is_gzip: bool) -> Messages<Bytes> {
         Box::pin(try_unfold(self.clone(), move |inbox| async move {
-            if !is_unary {
+            if shape != Shape::Unary {
                 inbox.release_message();
             }
-            Ok(inbox.next(is_gzip).await?.map(|message| (message, inbox)))
+            Ok(inbox.next(shape, is_gzip).await?.map(|message| (message, inbox)))
         }))
     }
 
@@ -147,18 +147,22 @@ impl Inbox {
         self.0.borrow_mut().message = None;
     }
 
-    async fn next(&self, is_gzip: bool) -> Result<Option<Bytes>, Error> {
-        if !self.wait_for(PREFIX_BYTES).await? {
+    async fn next(&self, shape: Shape, is_gzip: bool) -> Result<Option<Bytes>, Error> {
+        // Only a stream of requests may pause.
+        let receive = async |bytes| match shape {
+            Shape::Duplex => self.wait_for(bytes).await,
+            _ => self.wait_briefly_for(bytes).await,
+        };
+        if !receive(PREFIX_BYTES).await? {
             return Ok(None);
         }
         let (length, is_compressed) = self.0.borrow().prefix(is_gzip)?;
         let bytes = PREFIX_BYTES + length;
         if bytes > SMALL_BYTES {
             let inflated_bytes = if is_compressed { self.0.borrow().max_message_bytes } else { 0 };
-            let receiving = self.receive_large(bytes, bytes + inflated_bytes);
-            Box::pin(timeout(REQUEST_TIMEOUT, receiving)).await.map_err(|_| too_slow())??;
+            Box::pin(self.receive_large(bytes, bytes + inflated_bytes)).await?;
         } else {
-            self.wait_for(bytes).await?;
+            receive(bytes).await?;
         }
         RECEIVED_BYTES.inc_by(bytes as u64);
         let message = self.0.borrow_mut().take(bytes);
@@ -198,9 +202,14 @@ impl Inbox {
         };
         self.0.borrow_mut().cover(bytes, reserved?);
         self.0.borrow_mut().transfer = Some(Transfer::begin());
-        let arrived = self.wait_for(bytes).await;
+        let arrived = self.wait_briefly_for(bytes).await;
         self.0.borrow_mut().transfer = None;
         arrived.map(drop)
+    }
+
+    /// Like [`Inbox::wait_for`], for bytes that the client must send without a pause.
+    async fn wait_briefly_for(&self, bytes: usize) -> Result<bool, Error> {
+        timeout(REQUEST_TIMEOUT, self.wait_for(bytes)).await.map_err(|_| too_slow())?
     }
 
     /// Waits for this many unread bytes. False if the body has ended between two messages.
@@ -321,8 +330,10 @@ impl State {
         }
     }
 
+    /// What counts against the backlog. A call that holds no more than a small message is free.
     fn backlog_bytes(&self, unread_bytes: usize) -> usize {
-        unread_bytes.saturating_sub(self.covered_bytes + SMALL_BYTES)
+        let bytes = unread_bytes.saturating_sub(self.covered_bytes);
+        if bytes > SMALL_BYTES { bytes } else { 0 }
     }
 }
 

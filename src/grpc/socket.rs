@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::authority::Frames;
 use crate::serving::Stream;
+use crate::serving::connection::portions::reset_if_evicted;
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
 /// For a connection that fills the ordinary buffer within a turn.
@@ -66,6 +67,12 @@ impl Output {
             self.buffer.reserve_exact(LARGE_BUFFER_BYTES - self.buffer.len());
             self.large = Some(permit);
         }
+    }
+}
+
+impl Drop for State {
+    fn drop(&mut self) {
+        reset_if_evicted(&self.stream);
     }
 }
 

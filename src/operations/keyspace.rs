@@ -10,6 +10,7 @@ use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use requests::Submit;
 use requests::admission::Admission;
+use requests::clients;
 use requests::context::context;
 use requests::handoff::Handoff;
 use requests::keyspace::{Keyspace, Reply, TtlCounts};
@@ -80,13 +81,10 @@ impl ProposerKeyspace {
             Ok(()) if highest_index.is_some() && self.is_absent(&key, &admission).await => {
                 Err(Error::new(ErrorCode::KeyNotFound, key.as_str(), 0).into())
             }
-            Ok(()) => {
-                let cost = Cost::dead_register(write.name.len());
-                match self.admit_delete(&key, cost, &admission).await {
-                    Ok(()) => self.shards().write(&write, None, &admission).await,
-                    Err(refusal) => Err(refusal.into()),
-                }
-            }
+            Ok(()) => match self.admit_delete(&key, &admission).await {
+                Ok(()) => self.shards().write(&write, None, &admission).await,
+                Err(refusal) => Err(refusal.into()),
+            },
             Err(failure) => Err(failure),
         };
         match (result, highest_index) {
@@ -108,17 +106,15 @@ impl ProposerKeyspace {
         read.is_ok_and(|read| read.value.value.is_none())
     }
 
-    /// Fails if the memory for deleted keys is used up. `total` is the cost of the whole request so
-    /// far. Deleting a key with a TTL frees more than it takes.
-    async fn admit_delete(
-        &self,
-        key: &Key,
-        total: Cost,
-        admission: &Admission,
-    ) -> Result<(), Refusal> {
-        let Err(refusal) = context().accountant.admit_part(total) else { return Ok(()) };
-        let node = self.shards().get(key.clone(), Some(admission)).await?.value;
-        if node.ttl.is_some() { Ok(()) } else { Err(refusal) }
+    /// Fails if the memory for deleted keys is used up. Deleting a key with a TTL frees more than it
+    /// takes.
+    async fn admit_delete(&self, key: &Key, admission: &Admission) -> Result<(), Refusal> {
+        let cost = Cost::dead_register(key.as_str().len());
+        let exact = async || {
+            let node = self.shards().get(key.clone(), Some(admission)).await?.value;
+            Ok(if node.ttl.is_some() { Cost::default() } else { cost })
+        };
+        context().accountant.admit_write(cost, exact).await.map(drop)
     }
 
     /// Sets `highest_index` as soon as any key may have been deleted.
@@ -129,20 +125,17 @@ impl ProposerKeyspace {
         highest_index: &mut Option<u64>,
     ) -> Result<(), Failure> {
         let (prefix, mut after) = (format!("{}/", write.name), None);
-        let (mut total, has_sent) = (Cost::default(), &std::cell::Cell::new(false));
+        let has_sent = &std::cell::Cell::new(false);
         loop {
             let (keys, end) = self.acceptors.live_keys(&prefix, after).await?;
             if write.request_id.is_some() && !keys.is_empty() {
                 let why = "a recursive delete is not atomic on CASPaxos; omit the Idempotency-Key";
                 return Err(Error::new(ErrorCode::InvalidField, why, 0).into());
             }
-            let deletes = stream::iter(keys).map(|key| {
-                total = total + Cost::dead_register(key.as_str().len());
-                async move {
-                    self.admit_delete(&key, total, admission).await?;
-                    has_sent.set(true);
-                    self.shards().submit(key, Command::Delete.into(), Some(admission)).await
-                }
+            let deletes = stream::iter(keys).map(|key| async move {
+                self.admit_delete(&key, admission).await?;
+                has_sent.set(true);
+                self.shards().submit(key, Command::Delete.into(), Some(admission)).await
             });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
@@ -169,7 +162,7 @@ impl Keyspace for ProposerKeyspace {
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event> {
         if write.recursive && write.operation == Operation::Delete {
             // It continues if the client disconnects.
-            let task = spawn_background(self.clone().delete_tree(write, admission));
+            let task = spawn_background(clients::fork(self.clone().delete_tree(write, admission)));
             return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
         }
         Box::pin(async move { self.shards().write(&write, None, &admission).await })

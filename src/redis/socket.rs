@@ -17,11 +17,12 @@ use requests::context::context;
 use requests::memory::{Reservation, SMALL_BYTES};
 use resp::{MAX_REQUEST_BYTES, Protocol, Reply};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 
 use crate::kv::Refusal;
+use crate::serving::body::MEMORY_TIMEOUT;
+use crate::serving::connection::portions::tcp;
 use crate::serving::connection::presence::has_closed;
 use crate::serving::{SEND_TIMEOUT, Stream};
 
@@ -31,8 +32,6 @@ const INPUT_BYTES: usize = 2 << 10;
 const LARGE_READ_BYTES: usize = 128 << 10;
 /// With more unsent replies, no further command runs until the client reads them.
 const MAX_UNSENT_BYTES: usize = 16 << 20;
-/// How long a large request may wait for memory, as on HTTP.
-const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
 /// How long a closing connection waits for the client to close its side.
 const LINGER: Duration = Duration::from_secs(1);
 
@@ -153,7 +152,7 @@ impl Socket {
 
     /// How much has arrived beyond that.
     pub fn waiting_bytes(&self) -> u64 {
-        self.input.len() as u64 + rustix::io::ioctl_fionread(self.tcp()).unwrap_or(0)
+        self.input.len() as u64 + rustix::io::ioctl_fionread(tcp(&self.stream)).unwrap_or(0)
     }
 
     /// Appends a reply. A large one is dropped if no memory becomes available for it.
@@ -174,21 +173,14 @@ impl Socket {
 
     /// Whether the client has closed its side.
     pub fn has_closed(&self) -> bool {
-        self.is_reset || has_closed(self.tcp())
+        self.is_reset || has_closed(tcp(&self.stream))
     }
 
     /// Whether input is waiting: here, in TLS or in the system.
     pub fn has_input(&self) -> bool {
         !self.input.is_empty()
             || matches!(&self.stream, Stream::Right(tls) if !tls.get_ref().1.wants_read())
-            || rustix::io::ioctl_fionread(self.tcp()).is_ok_and(|bytes| bytes > 0)
-    }
-
-    fn tcp(&self) -> &TcpStream {
-        match &self.stream {
-            Stream::Left(tcp) => tcp,
-            Stream::Right(tls) => tls.get_ref().0,
-        }
+            || rustix::io::ioctl_fionread(tcp(&self.stream)).is_ok_and(|bytes| bytes > 0)
     }
 
     /// Sends the earlier replies, and then reserves memory for the one at `start`.

@@ -74,6 +74,7 @@ impl Host {
             others_bytes: self.others_bytes.get(),
             base_bytes: BASE_BYTES,
             used_bytes: self.used_bytes(&context.accountant.account()),
+            socket_bytes: 0,
         };
         *environment.memory.lock().unwrap() = Some(measurement);
         let account = context.measure_memory();

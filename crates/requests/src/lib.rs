@@ -36,7 +36,7 @@ pub use v3::{V3, v3_error};
 #[doc(hidden)]
 pub use {
     consensus::{handoff, raft_loop},
-    limits::{accountant, admission, clients, memory},
+    limits::{accountant, admission, clients, held_open, memory},
     node::{clocks, context, distances, environment, pauses, quorum_monitor},
     redis::registers,
     v2::{keyspace, raft_keyspace, subscription},

@@ -5,6 +5,7 @@
 //! | `clients` | knows who sends each request, and shares every limit fairly |
 //! | `admission`, `admission_limit`, `permit` | bound the commands and the bytes in flight |
 //! | `memory` | bounds the memory of requests, responses and events |
+//! | `held_open` | bounds the memory of connections, watch streams and lock waiters |
 //! | `survey` | fills in the account, from which the crate `room` decides whether stored data fits |
 //! | `accountant` | puts each command to that account, and knows which clients add the most |
 
@@ -15,6 +16,8 @@ pub mod admission;
 mod admission_limit;
 #[doc(hidden)]
 pub mod clients;
+#[doc(hidden)]
+pub mod held_open;
 #[doc(hidden)]
 pub mod memory;
 pub(crate) mod permit;

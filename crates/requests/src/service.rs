@@ -201,10 +201,10 @@ impl Service {
     ) -> Result<Answer, Refusal> {
         let submission = submission.into();
         let cost = submission.command.cost(key.as_str().len());
-        self.admit_cost(key.as_str(), cost).await?;
+        let cost = self.admit_write(key.as_str(), cost).await?;
         let admission = self.admitter.admit_within(submission.size_bytes(), timeout).await?;
         let answer = self.send(key, submission, admission).await?;
-        nodes::settle(cost, answer.outcome.before.is_live());
+        self.settle(cost, answer.outcome.before.is_live());
         Ok(answer)
     }
 

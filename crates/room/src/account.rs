@@ -70,17 +70,14 @@ impl Account {
 
     /// Derives the stage from the memory.
     ///
-    /// The stages that only slow a flood judge what the data claims for good. The later ones stop
+    /// The stages that only slow a flood judge what the data claims permanently. The later ones stop
     /// everybody, so they judge what the data holds now.
     pub fn update_stage(&mut self) {
         let is_reached = |stage: &Stage| {
             let margin = if *stage <= self.stage { HYSTERESIS_PERCENT } else { 0 };
-            let reaches =
-                |bytes, percent: u64| bytes >= self.memory.bytes_at(percent.saturating_sub(margin));
             let data_bytes =
                 if *stage < Stage::Full { self.claimed_bytes() } else { self.memory.held_bytes() };
-            reaches(data_bytes, stage.percent())
-                || reaches(self.memory.unpooled_bytes(), stage.backstop_percent())
+            self.memory.reaches(data_bytes, stage.percent().saturating_sub(margin))
                 || *stage == Stage::Full && self.memory.is_overcommitted()
         };
         self.stage = Stage::ALL.into_iter().rfind(is_reached).unwrap_or_default();
@@ -111,25 +108,23 @@ impl Account {
     /// What clients can add to the memory until the first of them are rejected.
     pub fn memory_room_bytes(&self) -> Option<u64> {
         self.memory.available_bytes()?;
-        let room = |percent, used_bytes| self.memory.bytes_at(percent).saturating_sub(used_bytes);
-        let counted = room(Stage::Tight.percent(), self.claimed_bytes());
-        Some(counted.min(room(Stage::Tight.backstop_percent(), self.memory.unpooled_bytes())))
+        let percent = Stage::Tight.percent();
+        let counted = self.memory.bytes_at(percent).saturating_sub(self.claimed_bytes());
+        Some(counted.min(self.memory.room_below_backstop(percent)))
     }
 
     /// Whether data of this size may stay in memory while the snapshot that replaces it is loaded,
     /// given the memory budget for data in transit.
     pub fn fits_second_state(&self, state_bytes: u64, budget_bytes: u64) -> bool {
-        let spare_percent = Stage::Exhausted.backstop_percent() - Stage::Exhausted.percent();
-        state_bytes <= self.memory.bytes_at(spare_percent).min(budget_bytes / 8)
+        state_bytes <= self.memory.last_reserve_bytes().min(budget_bytes / 8)
     }
 
     /// How many bytes of entries a follower applies before it asks the account again.
     pub fn step_bytes(&self) -> u64 {
         /// A short key takes about three times as much in the index as in its entry.
         const MAX_GROWTH: u64 = 8;
-        let most_bytes = self.memory.bytes_at(Stage::Exhausted.backstop_percent());
-        let taken_bytes = self.memory.unpooled_bytes().min(most_bytes);
-        (self.memory.bytes_at(100) - taken_bytes) / MAX_GROWTH
+        let room_bytes = self.memory.room_below_backstop(Stage::Exhausted.percent());
+        room_bytes.saturating_add(self.memory.last_reserve_bytes()) / MAX_GROWTH
     }
 
     /// Whether a follower takes a snapshot of this size, given the size of one of its own data.
@@ -139,7 +134,7 @@ impl Account {
     /// only a clearly smaller state is its way back.
     pub fn takes_snapshot(&self, snapshot_bytes: u64, own_snapshot_bytes: u64) -> bool {
         let Memory { measurement, holdings, .. } = self.memory;
-        let most_bytes = self.memory.bytes_at(Stage::Exhausted.backstop_percent());
+        let most_bytes = self.memory.backstop_bytes(Stage::Exhausted.percent());
         let room_bytes = most_bytes.saturating_sub(measurement.base_bytes);
         let is_too_large = self.stage > Stage::Ample
             && self.quorum_data_bytes > Some(room_bytes.max(holdings.data_bytes()));

@@ -173,13 +173,14 @@ impl Account {
 
     fn own_restraint(&self) -> Restraint {
         let memory = &self.memory;
-        let reaches = |percent| memory.held_bytes() >= memory.bytes_at(percent);
+        let is_nearly_full =
+            memory.reaches(memory.held_bytes(), Stage::Full.percent() - HYSTERESIS_PERCENT);
         if memory.holdings.history_bytes < memory.bytes_at(HYSTERESIS_PERCENT) {
             // Freeing the history would not help.
             Restraint::None
         } else if self.stage == Stage::Exhausted || memory.is_overcommitted() {
             Restraint::All
-        } else if !self.may_lag && reaches(Stage::Full.percent() - HYSTERESIS_PERCENT) {
+        } else if !self.may_lag && is_nearly_full {
             // An acceptor sets no room aside, and a flood of deletes must not make it full.
             Restraint::Heavy
         } else {
@@ -188,9 +189,7 @@ impl Account {
     }
 
     fn is_overflowing(&self) -> bool {
-        self.stage == Stage::Exhausted
-            && self.memory.unpooled_bytes()
-                >= self.memory.bytes_at(Stage::Exhausted.backstop_percent())
+        self.memory.room_below_backstop(Stage::Exhausted.percent()) == 0
     }
 
     /// The memory that counts against the client of a command.

@@ -5,10 +5,6 @@ use crate::stage::{HYSTERESIS_PERCENT, Stage};
 /// However full a member is, its pool has this size, or a sixteenth of its limit if that is less.
 const MIN_POOL_BYTES: u64 = 16 << 20;
 
-/// The largest response that is always served, unless it would exceed the smallest pool with its
-/// encoded copy. It holds the largest value together with its previous one.
-const SURE_RESPONSE_BYTES: u64 = 4 << 20;
-
 /// What a large write takes at its entry and at the leader, as a multiple of its size. That includes
 /// the copies which the allocator has not returned yet.
 const REQUEST_COPIES: u64 = 16;
@@ -24,6 +20,8 @@ pub struct Measurement {
     pub base_bytes: u64,
     /// What the process holds.
     pub used_bytes: u64,
+    /// The part of that in socket buffers, if the kernel charges those to the process.
+    pub socket_bytes: u64,
 }
 
 /// What the stored data takes, as the indexes count it.
@@ -56,7 +54,7 @@ impl Holdings {
 /// What clients and peers hold.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// The buffers of open connections, with their watch streams and lock waiters.
+    /// What clients hold open: connections, their socket buffers, watch streams and lock waiters.
     pub connection_bytes: u64,
     /// Requests that have arrived, and events that are queued. They do not wait for the pool.
     pub queued_bytes: u64,
@@ -113,6 +111,27 @@ impl Memory {
         self.available_bytes().map_or(u64::MAX, |bytes| bytes / 100 * percent)
     }
 
+    /// The backstop: how much the whole process may hold before it counts as having reached a
+    /// percentage. The counts must leave room for what they miss. The measurement misses nothing, so
+    /// it needs only half of their distance to the limit.
+    pub(crate) fn backstop_bytes(&self, percent: u64) -> u64 {
+        self.bytes_at(percent).midpoint(self.bytes_at(100))
+    }
+
+    pub(crate) fn room_below_backstop(&self, percent: u64) -> u64 {
+        self.backstop_bytes(percent).saturating_sub(self.unpooled_bytes())
+    }
+
+    /// What remains above the backstop of the last stage.
+    pub(crate) fn last_reserve_bytes(&self) -> u64 {
+        self.bytes_at((100 - Stage::Exhausted.percent()) / 2)
+    }
+
+    /// Whether this much data, or else the whole process, has reached a percentage of the limit.
+    pub(crate) fn reaches(&self, data_bytes: u64, percent: u64) -> bool {
+        data_bytes >= self.bytes_at(percent) || self.room_below_backstop(percent) == 0
+    }
+
     /// What the process holds for its data, by the counts.
     pub fn held_bytes(&self) -> u64 {
         self.measurement.base_bytes + self.holdings.data_bytes()
@@ -125,12 +144,12 @@ impl Memory {
 
     /// Whether the data has grown into memory that responses have reserved already.
     pub(crate) fn is_overcommitted(&self) -> bool {
-        self.counted_bytes() >= self.bytes_at(Stage::Full.backstop_percent())
+        self.counted_bytes() >= self.bytes_at(Stage::Exhausted.percent() + HYSTERESIS_PERCENT)
     }
 
     /// What the process holds apart from the pool: as measured, or as counted if that is more.
     /// The pool bounds itself, and a large response must not get writes rejected.
-    pub(crate) fn unpooled_bytes(&self) -> u64 {
+    fn unpooled_bytes(&self) -> u64 {
         let whole_bytes = self.measurement.used_bytes.max(self.counted_bytes());
         whole_bytes - self.traffic.pooled_bytes
     }
@@ -147,8 +166,7 @@ impl Memory {
     /// The size of the pool now. Requests in transit and the backstop make responses wait.
     pub fn pool_bytes(&self) -> u64 {
         let counted = self.idle_pool_bytes().saturating_sub(self.traffic.queued_bytes);
-        let backstop = self.bytes_at(Stage::Exhausted.backstop_percent());
-        counted.min(backstop.saturating_sub(self.unpooled_bytes())).max(self.min_pool_bytes())
+        counted.min(self.room_below_backstop(Stage::Exhausted.percent())).max(self.min_pool_bytes())
     }
 
     /// Large requests wait while others of this total size are being served. Each is copied many
@@ -157,23 +175,38 @@ impl Memory {
         self.pool_bytes() / REQUEST_COPIES
     }
 
-    /// How much one kind of traffic may hold, given what it holds now, if it must not begin a stage.
-    /// It gets half of the remaining room, because its count is an estimate. If it has exceeded the
-    /// room, it gets a ninth less than it holds, at which a fair limit displaces the heaviest client.
-    pub fn allowed_bytes(&self, held_bytes: u64, stage: Stage) -> u64 {
-        let ceiling = self.bytes_at(stage.backstop_percent() - HYSTERESIS_PERCENT);
-        let unpooled_bytes = self.unpooled_bytes();
-        let shrinking_helps =
-            (ceiling..ceiling.saturating_add(held_bytes)).contains(&unpooled_bytes);
-        if shrinking_helps {
-            return held_bytes - held_bytes / 9;
+    /// What the memory allows for all messages in transit, including the queued ones.
+    pub fn transit_bytes(&self) -> u64 {
+        self.pool_bytes().saturating_add(self.traffic.queued_bytes).min(self.idle_pool_bytes())
+    }
+
+    /// How much more clients may hold open without making the member full. It is half of the
+    /// remaining room, because the size of a stream is an estimate.
+    pub fn openable_bytes(&self) -> u64 {
+        let room_bytes = self.room_below_backstop(Stage::Full.percent() - HYSTERESIS_PERCENT);
+        room_bytes.saturating_sub(self.traffic.pooled_bytes) / 2
+    }
+
+    /// How much of what clients hold open must be closed, because it makes the member full.
+    ///
+    /// They may always keep what full data leaves below the backstop, so a member whose data is the
+    /// cause stays usable. Nothing is closed if the process would exceed its limit even then.
+    pub fn excess_open_bytes(&self) -> u64 {
+        let percent = Stage::Full.percent();
+        let kept_bytes = self.backstop_bytes(percent) - self.bytes_at(percent);
+        let closable_bytes = self.traffic.connection_bytes.saturating_sub(kept_bytes);
+        let is_hopeless = self.unpooled_bytes() - closable_bytes > self.bytes_at(100);
+        if self.room_below_backstop(percent) > 0 || is_hopeless {
+            return 0;
         }
-        held_bytes + ceiling.saturating_sub(unpooled_bytes + self.traffic.pooled_bytes) / 2
+        let target_bytes = self.backstop_bytes(percent - 2 * HYSTERESIS_PERCENT);
+        closable_bytes.min(self.unpooled_bytes() - target_bytes)
     }
 
     /// The size up to which a response is served even if the pool is smaller. It then runs alone.
+    /// With its encoded copy, it fits the smallest pool.
     pub fn sure_response_bytes(&self) -> u64 {
-        SURE_RESPONSE_BYTES.min(self.measurement.limit_bytes / 32)
+        self.min_pool_bytes() / 2
     }
 
     fn min_pool_bytes(&self) -> u64 {

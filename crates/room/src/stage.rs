@@ -19,19 +19,6 @@ pub enum Stage {
     Exhausted,
 }
 
-// The stages ascend by at least the hysteresis, and the counts begin each before the backstop does.
-const _: () = {
-    let mut at = 1;
-    while at < Stage::ALL.len() {
-        let previous = Stage::ALL[at - 1];
-        let stage = Stage::ALL[at];
-        assert!(previous.percent() + HYSTERESIS_PERCENT <= stage.percent());
-        assert!(previous.backstop_percent() + HYSTERESIS_PERCENT <= stage.backstop_percent());
-        assert!(stage.percent() < stage.backstop_percent() && stage.backstop_percent() < 100);
-        at += 1;
-    }
-};
-
 impl Stage {
     /// All stages, in order.
     pub const ALL: [Self; 5] = [Self::Ample, Self::Low, Self::Tight, Self::Full, Self::Exhausted];
@@ -44,17 +31,6 @@ impl Stage {
             Self::Tight => 80,
             Self::Full => 88,
             Self::Exhausted => 93,
-        }
-    }
-
-    /// The percentage at which the whole process begins it, whatever the counts say.
-    pub(crate) const fn backstop_percent(self) -> u64 {
-        match self {
-            Self::Ample => 0,
-            Self::Low => 80,
-            Self::Tight => 88,
-            Self::Full => 95,
-            Self::Exhausted => 97,
         }
     }
 

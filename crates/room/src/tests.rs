@@ -42,7 +42,7 @@ fn excess_units(account: &Account, voters: &[Option<Budget>]) -> Option<u64> {
 #[test]
 fn a_followers_steps_shrink_with_its_room_but_never_to_nothing() {
     let steps = [200, 920, 970, 2000].map(|keys| holding(keys, 0, 0).step_bytes() / UNIT);
-    assert_eq!(steps, [100, 10, 3, 3]);
+    assert_eq!(steps, [99, 9, 3, 3]);
     assert!(Account::default().step_bytes() > u64::MAX / 10);
 }
 
@@ -74,13 +74,13 @@ fn the_measurement_is_a_backstop_that_leaves_out_the_pool() {
             it.memory.traffic.pooled_bytes = pooled * UNIT;
         })
     };
-    let stages = [790, 800, 880, 950, 970].map(|used| measured(used, 0).stage);
+    let stages = [840, 850, 900, 940, 965].map(|used| measured(used, 0).stage);
     assert_eq!(stages, [Ample, Low, Tight, Full, Exhausted]);
     assert_eq!(measured(930, 830).stage, Ample);
     assert_eq!(measured(100, 880).stage, Full, "the data has grown beside the responses");
     let pool = |account: Account| [account.memory.idle_pool_bytes(), account.memory.pool_bytes()];
     assert_eq!(pool(measured(120, 0)).map(|it| it.div_ceil(UNIT)), [830, 830]);
-    assert_eq!(pool(measured(900, 0)).map(|it| it.div_ceil(UNIT)), [830, 70]);
+    assert_eq!(pool(measured(900, 0)).map(|it| it.div_ceil(UNIT)), [830, 65]);
 }
 
 #[test]
@@ -303,7 +303,31 @@ fn a_member_warns_exactly_if_a_delete_of_all_keys_would_lose_its_history() {
 }
 
 #[test]
-fn traffic_may_grow_into_half_of_the_room_and_must_shrink_beyond_it() {
-    let allowed = |keys| holding(keys, 0, 0).memory.allowed_bytes(100 * UNIT, Full).div_ceil(UNIT);
-    assert_eq!([130, 928, 940, 1100].map(allowed), [500, 101, 89, 100]);
+fn an_acceptor_holds_back_deletes_when_its_process_is_nearly_full() {
+    let asked = |used: u64| {
+        changed(holding(700, 50, 0), |it| it.memory.measurement.used_bytes = used * UNIT)
+            .asked_restraint()
+    };
+    assert_eq!([920, 935, 970].map(asked), [Restraint::None, Restraint::Heavy, Restraint::All]);
+}
+
+#[test]
+fn clients_may_open_half_of_the_room_that_is_left() {
+    let openable = |keys| holding(keys, 0, 0).memory.openable_bytes().div_ceil(UNIT);
+    assert_eq!([130, 928, 940].map(openable), [400, 1, 0]);
+}
+
+#[test]
+fn connections_are_closed_only_if_they_make_the_member_full() {
+    let excess = |keys, open: u64| {
+        let account =
+            changed(holding(keys, 0, 0), |it| it.memory.traffic.connection_bytes = open * UNIT);
+        account.memory.excess_open_bytes().div_ceil(UNIT)
+    };
+    assert_eq!(excess(100, 830), 0, "it is not full");
+    assert_eq!(excess(100, 850), 30);
+    assert_eq!(excess(900, 60), 0, "the data is the cause");
+    assert_eq!(excess(900, 70), 10);
+    assert_eq!(excess(2000, 500), 0, "it would not help");
+    assert_eq!(Account::default().memory.excess_open_bytes(), 0);
 }

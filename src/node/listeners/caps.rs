@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use requests::context::context;
+use requests::held_open::CONNECTION_BYTES;
 use requests::subscription::MAX_WATCHERS;
 
 use crate::http::{Connections, Metrics};
@@ -18,8 +19,6 @@ const RESERVED_DESCRIPTORS: usize = 256;
 /// How many connection threads that reserve covers.
 const RESERVED_THREADS: usize = 8;
 const DESCRIPTORS_PER_THREAD: usize = 4;
-/// A connection beyond the cap is admitted for each so many bytes of the memory budget.
-const BUDGET_BYTES_PER_CONNECTION: u64 = 32 << 10;
 /// What a system usually allows that does not say it.
 const USUAL_DESCRIPTORS: u64 = 1024;
 
@@ -50,7 +49,7 @@ impl Descriptors {
 
     fn cap_with(self, watchers: usize, metrics: Option<&Metrics>) -> Cap {
         let gauge = metrics.map(Metrics::connections);
-        let borrowable = (context().memory().total_bytes / BUDGET_BYTES_PER_CONNECTION) as usize;
+        let borrowable = (context().memory().total_bytes / CONNECTION_BYTES) as usize;
         Cap {
             connections: Connections::with_watch_cap(
                 self.connections(),

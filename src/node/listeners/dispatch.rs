@@ -30,6 +30,7 @@ use crate::grpc::http2::Others;
 use crate::http::{self, Portions, Stream};
 use crate::rpc::RepeatedWarning;
 use crate::serving::connection::connections::Connection;
+use crate::serving::connection::portions::tcp;
 use crate::tls::{self, Caller, Callers, Tls};
 
 /// How long a client may take to send the head of a request.
@@ -328,13 +329,6 @@ async fn is_http2(stream: &mut Stream) -> io::Result<bool> {
 /// HTTP begins with the name of a method, and TLS with a control character.
 fn is_plain([first]: [u8; 1]) -> bool {
     first.is_ascii_uppercase()
-}
-
-fn tcp(stream: &Stream) -> &TcpStream {
-    match stream {
-        Stream::Left(tcp) => tcp,
-        Stream::Right(tls) => tls.get_ref().0,
-    }
 }
 
 fn certificates(stream: &Stream) -> &[CertificateDer<'static>] {

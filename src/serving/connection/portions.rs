@@ -47,6 +47,21 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// A connection, with TLS or without.
 pub type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
+pub(crate) fn tcp(stream: &Stream) -> &TcpStream {
+    match stream {
+        Either::Left(tcp) => tcp,
+        Either::Right(tls) => tls.get_ref().0,
+    }
+}
+
+/// Makes closing the current client's socket discard its buffers, if the node has evicted that
+/// connection. After an orderly close, the kernel would keep them for a client that does not read.
+pub(crate) fn reset_if_evicted(stream: &Stream) {
+    if requests::clients::current_session().is_some_and(|session| session.has_ended()) {
+        let _ = socket2::SockRef::from(tcp(stream)).set_linger(Some(Duration::ZERO));
+    }
+}
+
 /// A connection that gives its bytes in portions.
 pub struct Portions {
     stream: Stream,
@@ -89,7 +104,8 @@ impl Portions {
 
     /// The same for one request from a connection on which these certificates were presented.
     pub(crate) fn relayed(stream: Stream, certificates: Vec<CertificateDer<'static>>) -> Self {
-        let portions = Portions { relayed: Some(certificates), ..Portions::new(stream) };
+        let mut portions = Portions::new(stream);
+        portions.relayed = Some(certificates);
         // The relay closes its side only when the client has cancelled the request.
         portions.activity.since.set(Since::without_grace());
         portions
@@ -97,10 +113,7 @@ impl Portions {
 
     /// The connection itself.
     pub fn tcp(&self) -> &TcpStream {
-        match &self.stream {
-            Either::Left(tcp) => tcp,
-            Either::Right(tls) => tls.get_ref().0,
-        }
+        tcp(&self.stream)
     }
 
     /// Whether the client uses TLS.
@@ -224,6 +237,12 @@ fn ignore_upgrade(read: &mut [u8], begins_line: bool) -> bool {
         }
     }
     false
+}
+
+impl Drop for Portions {
+    fn drop(&mut self) {
+        reset_if_evicted(&self.stream);
+    }
 }
 
 impl AsyncRead for Portions {

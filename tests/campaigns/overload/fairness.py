@@ -30,7 +30,7 @@ from overload.modest_client import ModestClient
 
 TITLES = {"raft": "Raft", "caspaxos": "CASPaxos", "etcd": "etcd", "redis": "Redis"}
 OTHER_ADDRESS = "127.0.0.2"
-# The budget that a memory limit of 256 MiB gives.
+# The smallest budget.
 SMALL_BUDGET_MIB = 64
 # How long an abuser may take to reach its full load.
 RAMP_SECONDS = 10

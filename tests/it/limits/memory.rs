@@ -107,7 +107,7 @@ fn read_slowly(mut stream: TcpStream) {
 
 fn unread_responses_stay_within_their_share(protocol: Protocol) {
     crate::support::deadlines::lengthen();
-    let mut cluster = start(protocol, rounds(160, 1024));
+    let mut cluster = start(protocol, rounds(64, 1024));
     // More than the sockets buffer.
     let (url, values, count) = (cluster.url(0), rounds(12, 16), rounds(4, 60));
     for number in 0..values {
@@ -184,7 +184,7 @@ async fn v3_reads_beyond_the_budget_wait_and_are_all_served() {
     let range = RangeRequest { key: "large".into(), ..Default::default() }.encode_to_vec();
     let range = Bytes::from([&[0, 0, 0, 0, range.len() as u8][..], &range].concat());
     let (sender, url) = (connect(&cluster).await, cluster.url(0) + "/etcdserverpb.KV/Range");
-    let calls = join_all((0..30).map(|_| call(&sender, &url, range.clone(), false))).await;
+    let calls = join_all((0..60).map(|_| call(&sender, &url, range.clone(), false))).await;
     until_waiting(&cluster, "read_responses").await;
     client.put("small", "passes").await.unwrap();
     assert!(client.get("small").await.unwrap().is_some());
@@ -198,7 +198,7 @@ async fn v3_reads_beyond_the_budget_wait_and_are_all_served() {
         bytes
     };
     assert!(join_all(calls.into_iter().map(read)).await.iter().all(|bytes| *bytes > MIB));
-    assert!(share(&cluster, "read_responses", "peak_bytes") <= 14 * MIB);
+    assert!(share(&cluster, "read_responses", "peak_bytes") <= 32 * MIB);
     wait_until_free(&cluster, "read_responses");
 }
 
@@ -236,14 +236,14 @@ async fn v3_requests_beyond_the_budget_keep_out_neither_renewals_nor_small_reque
     client.put("small", "passes").await.unwrap();
     let mut renewals = client.open(LeaseKeepAliveRequest { id: 1 }).await.unwrap();
     assert_eq!(renewals.next().await.unwrap().ttl, 9000);
-    assert!((9 * MIB..=10 * MIB).contains(&share(&cluster, "requests", "peak_bytes")));
+    assert!((7 * MIB..=8 * MIB).contains(&share(&cluster, "requests", "peak_bytes")));
 
     // Waiting calls that have sent a whole window overflow the backlog, and the excess fails.
     let part = Bytes::from([&prefix[..], &[0; 200_000]].concat());
-    let mut waiting = join_all((0..60).map(|_| call(&sender, &url, part.clone(), true))).await;
+    let mut waiting = join_all((0..300).map(|_| call(&sender, &url, part.clone(), true))).await;
     let (failed, ..) = select_all(waiting.iter_mut().map(|(response, _)| response)).await;
     assert_eq!(failed.unwrap().headers()["grpc-status"], "8");
-    assert!(share(&cluster, "backlog", "peak_bytes") <= 4 * MIB);
+    assert!(share(&cluster, "backlog", "peak_bytes") <= 32 * MIB);
     renewals.send(LeaseKeepAliveRequest { id: 1 }).await.unwrap();
     assert_eq!(renewals.next().await.unwrap().ttl, 9000);
 

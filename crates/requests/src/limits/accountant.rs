@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -11,18 +11,12 @@ use disk::Ledger;
 use kv::Refusal;
 use node_status::MemoryUse;
 use raft::ShortcutBug;
-use room::{
-    Account, Budget, Cause, Cost, Effect, Resource, Restraint, Role, Shortage, Stage, Usage,
-};
+use room::{Account, Budget, Cause, Cost, Resource, Restraint, Role, Shortage, Stage, Usage};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use util::lock;
 
 use crate::limits::clients::{self, Allowance, DECAY_INTERVAL, Registry};
-
-/// How many more times a node asks for reports after a delete. The server asks twice a second, and
-/// gets each answer a round later, so deletes with pauses between them would otherwise meet none.
-const ROUNDS_AFTER_DELETE: u8 = 120;
 
 /// What a node tells its peers about its memory.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -57,8 +51,6 @@ pub struct Accountant {
     top_bytes: AtomicU64,
     peers_top_bytes: AtomicU64,
     has_additions: AtomicBool,
-    /// What is left of [`ROUNDS_AFTER_DELETE`].
-    rounds_left: AtomicU8,
     ranking: Mutex<Ranking>,
     /// The present budget of each voter.
     budgets: Mutex<Vec<Option<Budget>>>,
@@ -95,7 +87,7 @@ impl Accountant {
         let is_heavy = bytes > 0
             && (account.limits_clients() || account.holds_back_deletes())
             && !clients::may_grow(self.allowance(&account), bytes);
-        self.count(cost.effect, bytes);
+        self.count(bytes);
         let decision = Self::judge(&account, is_heavy, cost);
         if cost.adds_data() && account.limits_clients() {
             *lock(&self.ranking).has_admitted[0].get_or_insert(false) |= decision.is_ok();
@@ -109,11 +101,31 @@ impl Accountant {
         current.max(previous) == Some(false) && self.account().limits_clients()
     }
 
-    /// Admits the next key of a recursive delete, which may outlive its client's connection.
-    /// `total` is the cost of all its keys so far, which decides whether it is heavy.
-    pub fn admit_part(&self, total: Cost) -> Result<(), Refusal> {
-        self.rounds_left.store(ROUNDS_AFTER_DELETE, Relaxed);
-        Self::judge(&self.account(), total.history_bytes >= clients::MODEST_BYTES, total)
+    /// Admits a write to a raw, v2 or Redis key, and returns the cost for [`Accountant::settle`].
+    /// Every CASPaxos command passes here.
+    ///
+    /// The cost of such a write depends on the key's state, which takes a round trip to read. So the
+    /// `estimate` counts while nobody is rejected, and only otherwise is `exact` called.
+    pub async fn admit_write(
+        &self,
+        estimate: Cost,
+        exact: impl AsyncFnOnce() -> Result<Cost, Refusal>,
+    ) -> Result<Cost, Refusal> {
+        let account = self.account();
+        let is_delete = estimate.history_bytes > 0;
+        let may_reject = account.holds_back_deletes() || account.limits_clients() && !is_delete;
+        // Boxed to keep the futures of ordinary requests small.
+        let cost = if may_reject { Box::pin(exact()).await? } else { estimate };
+        self.admit(cost).map(|()| cost)
+    }
+
+    /// Corrects what counts against a client, once the result shows the `actual` cost of its write.
+    pub(crate) fn settle(&self, admitted: Cost, actual: Cost) {
+        if admitted == Cost::default() && actual != admitted {
+            self.count(self.account().lasting_bytes(actual));
+        } else if actual.live_bytes == 0 && admitted.live_bytes > 0 {
+            clients::forget_growth(admitted.live_bytes);
+        }
     }
 
     fn judge(account: &Account, is_heavy: bool, cost: Cost) -> Result<(), Refusal> {
@@ -134,14 +146,7 @@ impl Accountant {
         Err(Refusal::Full(why.into()))
     }
 
-    /// Counts what a command of the current client takes.
-    pub(crate) fn record(&self, cost: Cost) {
-        if cost != Cost::default() {
-            self.count(cost.effect, self.account().lasting_bytes(cost));
-        }
-    }
-
-    fn count(&self, effect: Effect, bytes: u64) {
+    fn count(&self, bytes: u64) {
         if bytes == 0 {
             return;
         }
@@ -149,10 +154,6 @@ impl Accountant {
         // Reading first keeps the cache line shared between the threads.
         if !self.has_additions.load(Relaxed) {
             self.has_additions.store(true, Relaxed);
-        }
-        // A full acceptor takes every delete, so this node must ask whether to hold them back.
-        if effect == Effect::Frees {
-            self.rounds_left.store(ROUNDS_AFTER_DELETE, Relaxed);
         }
     }
 
@@ -191,15 +192,14 @@ impl Accountant {
         }
     }
 
-    /// Whether the peers' reports could change a decision. A quiet node with room asks for none.
+    /// Whether the peers' reports could change a decision. A quiet Raft member with room asks for none.
+    /// A full acceptor takes every delete, so a CASPaxos node must always know whether to hold them back.
     pub fn needs_reports(&self) -> bool {
         let account = self.account();
         let has_flood = self.has_additions.swap(false, Relaxed)
             && self.top_bytes.load(Relaxed) >= clients::MODEST_BYTES;
-        let has_deletes =
-            self.rounds_left.fetch_update(Relaxed, Relaxed, |it| it.checked_sub(1)).is_ok();
         has_flood
-            || has_deletes
+            || !account.may_lag
             || account.holds_back_deletes()
             || account.stage > Stage::Ample
             || account.limits_clients()
@@ -286,16 +286,23 @@ fn name_of(cause: Cause) -> &'static str {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_node_asks_for_a_while_after_a_delete_unless_members_may_lag() {
-        for may_lag in [false, true] {
-            let accountant = Accountant::default();
-            accountant.ledger.update(|account| account.may_lag = may_lag);
-            accountant.admit(Cost::key(1)).unwrap();
-            assert!(!accountant.needs_reports());
-            accountant.admit(Cost::dead_register(1)).unwrap();
-            let rounds = (0..1000).take_while(|_| accountant.needs_reports()).count();
-            assert_eq!(rounds, if may_lag { 0 } else { ROUNDS_AFTER_DELETE.into() });
-        }
+    #[tokio::test]
+    async fn a_key_is_read_only_if_its_write_could_be_rejected() {
+        let (accountant, delete) = (Accountant::default(), Cost::dead_register(1));
+        let admit = async |cost| accountant.admit_write(cost, async || Ok(Cost::default())).await;
+        assert_eq!(
+            [admit(Cost::key(1)).await, admit(delete).await],
+            [Ok(Cost::key(1)), Ok(delete)]
+        );
+
+        accountant.ledger.update(|account| account.quorum_stage = Some(Stage::Tight));
+        assert_eq!(
+            [admit(Cost::key(1)).await, admit(delete).await],
+            [Ok(Cost::default()), Ok(delete)]
+        );
+
+        accountant.ledger.update(|account| account.peer_restraint = Restraint::All);
+        assert_eq!(admit(delete).await, Ok(Cost::default()));
+        assert!(accountant.admit_write(delete, async || Ok(delete)).await.is_err());
     }
 }

@@ -7,9 +7,11 @@
 //! leaves of the memory. The account of room sets its size. Requests only make the pool smaller, and
 //! never wait for it, because they wait for their responses.
 //!
-//! One total per node is also divided into fixed *shares*, so that no kind of load can take another's
-//! memory. Nothing waits for a share while holding part of it or of the pool, and work that needs
-//! several takes them in the order requests, responses, listings, pool. So waiting cannot deadlock.
+//! All messages also share one *budget*: the configured one, or what the data leaves if that is less.
+//! Each kind of message has a *share* with its own queue, which may take a part of what the other kinds
+//! leave. So no kind keeps out another. Nothing waits for a share while holding part of it or of the
+//! pool, and work that needs several takes them in the order requests, responses, listings, pool. So
+//! waiting cannot deadlock.
 
 mod budget;
 pub(crate) mod calls;
@@ -27,10 +29,11 @@ use std::time::Duration;
 
 use config::MemoryBudget;
 use kv::Refusal;
-use room::{Stage, Traffic};
+use room::Traffic;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
+use self::budget::Total;
 pub use self::budget::{Budget, Reservation};
 pub use self::calls::Calls;
 pub use self::machine::DECLARED_LIMIT_BYTES;
@@ -46,23 +49,19 @@ pub const SMALL_BYTES: usize = 16 << 10;
 /// How long a v3 response may wait for memory. A client's own deadline ends the wait earlier.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_DEFAULT_BYTES: u64 = 1 << 30;
-/// Large reservations leave this much of the pool to small ones, or a sixteenth if that is more.
-const KEPT_FOR_SMALL_BYTES: usize = 2 << 20;
+/// Messages above this size are large. They never take the room that one of this size needs.
+pub(crate) const LARGE_BYTES: usize = 2 << 20;
 
 /// The shares of a node.
 pub struct Memory {
     pub total_bytes: u64,
-    /// The least size of a backlog that grows into free memory. A configured total does not let it.
-    least_backlog_bytes: Option<u64>,
+    total: Arc<Total>,
     /// All responses, listings and pages of history, until they have been sent.
     pub pool: Arc<Budget>,
     /// What one reservation can get of the pool while nothing else is in transit.
     largest_bytes: AtomicUsize,
     /// See [`room::Memory::sure_response_bytes`].
     sure_bytes: AtomicUsize,
-    /// Small pages of history. They get a quarter of the pool, because their watchers may stall,
-    /// and because a burst of them can take twice what it has reserved.
-    pub(crate) small_pages: Arc<Budget>,
     /// Large client requests, from their first bytes until they have been executed.
     pub requests: Arc<Budget>,
     /// Bytes that already exist and wait for another share, or for their stream's handler.
@@ -81,7 +80,7 @@ pub struct Memory {
     pub listings: Arc<Budget>,
     /// Events queued for v2 watchers.
     pub v2_watchers: Arc<Budget>,
-    /// Large pages of history for lagging v3 watchers.
+    /// Pages of history for lagging v3 watchers.
     pub v3_watchers: Arc<Budget>,
     /// Takes the responses of slow readers out of their shares.
     pub spool: Spool,
@@ -90,34 +89,36 @@ pub struct Memory {
 impl Memory {
     pub(crate) fn new(setting: Option<MemoryBudget>, clients: &Arc<Registry>) -> Memory {
         let total_bytes = total_for(setting);
-        let share = |name, thirty_seconds: u64| {
-            let bytes = (total_bytes / 32 * thirty_seconds).try_into().unwrap_or(usize::MAX);
-            Budget::new(name, bytes, clients.clone())
-        };
+        let total = Arc::new(Total { bytes: to_usize(total_bytes).into(), ..Total::default() });
+        let budget = |name| Budget::new(name, 0, clients.clone());
+        let share = |name| budget(name).share_of(&total, 2);
+        // These take several times their size, in copies on their way to the disk or to a socket.
+        let copied = |name| budget(name).share_of(&total, 8);
         let pool = Arc::new(Budget::new("pool", usize::MAX, clients.clone()));
-        let backlog = share("backlog", 2).with_room_for_small();
-        Memory {
+        let memory = Memory {
             total_bytes,
-            least_backlog_bytes: setting.is_none().then_some(backlog.limit_bytes() as u64),
-            requests: share("requests", 5).with_room_for_small().into(),
-            backlog: backlog.into(),
-            renewals: share("renewals", 1).into(),
-            watch_requests: share("watch_requests", 1).into(),
-            peers: share("peers", 4).into(),
-            read_responses: share("read_responses", 7).within(&pool).into(),
-            write_responses: share("write_responses", 2).within(&pool).into(),
-            listings: share("listings", 4).within(&pool).into(),
-            v2_watchers: share("v2_watchers", 4).into(),
-            v3_watchers: share("v3_watchers", 2).within(&pool).into(),
+            requests: copied("requests").with_room_for_small().into(),
+            backlog: share("backlog").with_room_for_small().into(),
+            renewals: share("renewals").into(),
+            watch_requests: share("watch_requests").into(),
+            peers: copied("peers").into(),
+            read_responses: share("read_responses").within(&pool).into(),
+            write_responses: share("write_responses").within(&pool).into(),
+            listings: share("listings").within(&pool).into(),
+            v2_watchers: share("v2_watchers").into(),
+            v3_watchers: copied("v3_watchers").within(&pool).into(),
             spool: Spool::new(),
-            small_pages: Budget::new("pages", usize::MAX, clients.clone()).within(&pool).into(),
+            total,
             pool,
             sure_bytes: 0.into(),
             largest_bytes: usize::MAX.into(),
-        }
+        };
+        memory.total.shares.get_or_init(|| memory.shares().map(Arc::downgrade).into());
+        memory.shares().iter().for_each(|share| share.fit_to_total());
+        memory
     }
 
-    fn shares(&self) -> [&Budget; 10] {
+    fn shares(&self) -> [&Arc<Budget>; 10] {
         [
             &self.requests,
             &self.backlog,
@@ -143,19 +144,14 @@ impl Memory {
         }
     }
 
-    /// Gives the pool and the large requests the room that the account leaves for them.
-    pub(crate) fn resize_pool(&self, memory: &room::Memory) {
-        let [bytes, idle_bytes] = [memory.pool_bytes(), memory.idle_pool_bytes()]
-            .map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
-        self.pool.resize(bytes, large_part(bytes));
-        self.small_pages.resize(bytes / 4, bytes / 4);
-        self.requests.throttle(usize::try_from(memory.request_bytes()).unwrap_or(usize::MAX));
-        if let Some(least_bytes) = self.least_backlog_bytes {
-            let allowed_bytes = memory.allowed_bytes(self.backlog.used_bytes() as u64, Stage::Low);
-            let bytes = allowed_bytes.clamp(least_bytes, self.total_bytes) as usize;
-            self.backlog.resize(bytes, bytes / 4 * 3);
-        }
-        self.largest_bytes.store(large_part(idle_bytes), Relaxed);
+    /// Gives the budget, the pool and the large requests the room that the account leaves for them.
+    pub(crate) fn resize(&self, memory: &room::Memory) {
+        self.total.bytes.store(to_usize(self.total_bytes.min(memory.transit_bytes())), Relaxed);
+        self.shares().iter().for_each(|share| share.fit_to_total());
+        let pool_bytes = to_usize(memory.pool_bytes());
+        self.pool.resize(pool_bytes, large_part(pool_bytes));
+        self.requests.throttle(to_usize(memory.request_bytes()));
+        self.largest_bytes.store(large_part(to_usize(memory.idle_pool_bytes())), Relaxed);
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);
     }
 
@@ -164,7 +160,7 @@ impl Memory {
         self.largest_bytes.load(Relaxed)
     }
 
-    /// Logs the total, and warns if the machine has less.
+    /// Logs the size of the budget.
     pub fn announce(&self, node: &str, setting: Option<MemoryBudget>) {
         let total = self.total_bytes;
         let source = match setting {
@@ -173,18 +169,11 @@ impl Memory {
             None => "default",
         };
         log::info!("{node}: memory budget for data in transit: {} MiB ({source})", total >> 20);
-        if let Some(available) = machine::limit_bytes(Path::new("/")).filter(|it| total >= *it) {
-            log::warn!(
-                "{node}: this process may use only {} MiB, so overload can exhaust its memory; \
-                 lower the memory budget or raise the limit",
-                available >> 20
-            );
-        }
     }
 
     /// The total and the state of each share, for the metrics.
     pub fn describe(&self) -> Value {
-        let shares = self.shares().into_iter().chain([&*self.pool]);
+        let shares = self.shares().into_iter().chain([&self.pool]);
         let shares = shares.map(|share| (share.name().to_owned(), share.describe()));
         json!({ "totalBytes": self.total_bytes, "shares": Map::from_iter(shares) })
     }
@@ -207,17 +196,21 @@ impl Memory {
 
 /// The part of a pool of this size that large reservations may take.
 fn large_part(pool_bytes: usize) -> usize {
-    pool_bytes - (pool_bytes / 16).max(KEPT_FOR_SMALL_BYTES.min(pool_bytes / 3))
+    pool_bytes - (pool_bytes / 16).max(LARGE_BYTES.min(pool_bytes / 3))
+}
+
+fn to_usize(bytes: u64) -> usize {
+    bytes.try_into().unwrap_or(usize::MAX)
 }
 
 fn total_for(setting: Option<MemoryBudget>) -> u64 {
     setting.map_or_else(|| default_bytes(machine::limit_bytes(Path::new("/"))), MemoryBudget::bytes)
 }
 
-/// A quarter of the available memory, because the stored keys and the caches need the rest.
+/// Half of the available memory. The stored data may take from that half too.
 fn default_bytes(available_bytes: Option<u64>) -> u64 {
-    let quarter = available_bytes.unwrap_or(u64::MAX) / 4;
-    quarter.clamp(MemoryBudget::MIN.bytes(), MAX_DEFAULT_BYTES) >> 20 << 20
+    let half = available_bytes.unwrap_or(u64::MAX) / 2;
+    half.clamp(MemoryBudget::MIN.bytes(), MAX_DEFAULT_BYTES) >> 20 << 20
 }
 
 /// A response, with the memory that was reserved before it was built.
@@ -230,16 +223,41 @@ pub struct Reserved<T> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_shares_add_up_to_the_total() {
-        let memory = Memory::new(Some(MemoryBudget::MIN), &Arc::default());
-        assert_eq!(memory.shares().map(Budget::limit_bytes).iter().sum::<usize>(), 64 << 20);
+    const MIB: usize = 1 << 20;
+
+    fn flood(share: &Arc<Budget>) -> Vec<Reservation> {
+        std::iter::from_fn(|| share.try_reserve(MIB)).collect()
     }
 
     #[test]
-    fn the_default_is_a_quarter_of_the_memory_within_bounds() {
+    fn each_kind_takes_half_of_what_the_others_leave_and_none_is_kept_out() {
+        let memory = Memory::new(Some(MemoryBudget::MIN), &Arc::default());
+        let kinds = [&memory.read_responses, &memory.listings, &memory.watch_requests];
+        let held = kinds.map(flood);
+        assert_eq!(held.each_ref().map(Vec::len), [32, 16, 8]);
+        for share in [&memory.requests, &memory.peers, &memory.renewals] {
+            assert!(share.try_reserve(MIB).is_some(), "{}", share.name());
+        }
+        drop(held);
+        assert_eq!(flood(&memory.watch_requests).len(), 32);
+    }
+
+    #[test]
+    fn the_budget_shrinks_to_what_the_data_leaves() {
+        let memory = Memory::new(Some(MemoryBudget::MIN), &Arc::default());
+        let mut account = room::Memory::default();
+        account.measurement.limit_bytes = 100 << 20;
+        for (data_mib, expected) in [(10, 32), (73, 10), (99, 3)] {
+            account.holdings.key_bytes = data_mib << 20;
+            memory.resize(&account);
+            assert_eq!(flood(&memory.renewals).len(), expected, "{data_mib} MiB");
+        }
+    }
+
+    #[test]
+    fn the_default_is_half_of_the_memory_within_bounds() {
         for (available_mib, expected_mib) in
-            [(None, 1024), (Some(65_536), 1024), (Some(1001), 250), (Some(100), 64)]
+            [(None, 1024), (Some(65_536), 1024), (Some(1001), 500), (Some(100), 64)]
         {
             assert_eq!(default_bytes(available_mib.map(|mib| mib << 20)), expected_mib << 20);
         }

@@ -9,14 +9,9 @@ use disk::{Disk, Space};
 use raft::ShortcutBug;
 use room::{Account, Holdings, Stage, Traffic};
 
-use crate::limits::memory::calls::MIN_CALLS;
 use crate::limits::memory::meter;
-use crate::node::context::{Context, MAX_STREAMS};
+use crate::node::context::Context;
 
-/// What the buffers of an idle connection take, with its first stream.
-const CONNECTION_BYTES: u64 = 32 << 10;
-/// What a watch stream or a call that waits for a lock takes.
-const WAITER_BYTES: u64 = 11 << 10;
 /// What the countdown of a CASPaxos key takes, besides a copy of its name.
 const TTL_BYTES: u64 = 400;
 
@@ -25,19 +20,14 @@ impl Context {
     /// former, the previous measurement stays.
     pub fn measure_memory(&self) -> Account {
         let measurement = self.environment.memory();
-        let connections = self.clients.connection_count() as u64;
-        let waiters = self.waiters.used() as u64;
-        let connection_bytes =
-            connections * CONNECTION_BYTES + waiters.saturating_sub(connections) * WAITER_BYTES;
+        let connection_bytes = self.open_bytes(measurement.unwrap_or_default().socket_bytes);
         let mut traffic = Traffic { connection_bytes, ..self.memory().traffic() };
         traffic.queued_bytes += self.calls.bytes();
         let account = self.update_account(|account| {
             account.memory.measurement = measurement.unwrap_or(account.memory.measurement);
             account.memory.traffic = traffic;
         });
-        let allowed =
-            account.memory.allowed_bytes(waiters * WAITER_BYTES, Stage::Full) / WAITER_BYTES;
-        self.waiters.set_capacity(allowed.clamp(MIN_CALLS, MAX_STREAMS as u64) as usize);
+        self.limit_open(&account.memory);
         account
     }
 
@@ -75,7 +65,7 @@ impl Context {
 
     fn update_account(&self, change: impl FnOnce(&mut Account)) -> Account {
         let account = self.accountant.ledger.update(change);
-        self.memory().resize_pool(&account.memory);
+        self.memory().resize(&account.memory);
         self.calls.fit(account.memory.pool_bytes());
         account
     }

@@ -94,23 +94,21 @@ impl Registers {
     ) -> Result<Swap, Refusal> {
         let bytes = value_bytes(&write)?;
         let accountant = &self.admitter.context.accountant;
-        let is_admitted = expected.is_none()
-            || write == Write::Delete && accountant.account().holds_back_deletes();
-        if is_admitted {
-            let state = match expected {
-                Some(_) => Box::pin(self.read(key.clone())).await?,
-                None => State::default(),
-            };
-            accountant.admit(cost_of(&key, &state, &write))?;
-        }
+        let estimate = match (expected, &write) {
+            (Some(_), Write::Set(..) | Write::Renew(_)) => Cost::default(),
+            _ => cost_of(&key, &State::default(), &write),
+        };
+        let exact = async || match (expected, &write) {
+            (Some(_), Write::Delete) => Ok(cost_of(&key, &self.read(key.clone()).await?, &write)),
+            _ => Ok(estimate),
+        };
+        let cost = accountant.admit_write(estimate, exact).await?;
         let name_bytes = key.as_str().len();
         let accepts_absent = write == Write::Delete && expected.is_none();
         let (command, lifetime) = self.translation().swap(write, expected);
         let operation = Operation::Command(command.into(), lifetime, None);
         let (before, after) = self.run(key, operation, bytes).await?;
-        if !is_admitted {
-            accountant.record(cost_between(name_bytes, &before, &after));
-        }
+        accountant.settle(cost, cost_between(name_bytes, &before, &after));
         let is_done = after.index != before.index || (accepts_absent && after.value.is_none());
         Ok(if is_done { Swap::Done(after) } else { Swap::Conflict(after) })
     }
@@ -129,19 +127,19 @@ impl Registers {
     ) -> Result<(State, State), Refusal> {
         let accountant = &self.admitter.context.accountant;
         let name_bytes = key.as_str().len();
-        let account = accountant.account();
-        let is_limited = account.limits_clients() || account.holds_back_deletes();
-        if is_limited {
-            // A read decides, because even a round that changes nothing would create a register.
-            let state = Box::pin(self.read(key.clone())).await?;
-            if state.ttl_ms.is_none() {
-                match change(state.clone(), 0) {
-                    Some(write) => accountant.admit(cost_of(&key, &state, &write))?,
-                    // A round would also keep a deleted key from being collected.
-                    None if state.value.is_none() => return Ok((state.clone(), state)),
-                    None => {}
-                }
-            }
+        let mut absent = None;
+        let exact = async || {
+            let state = self.read(key.clone()).await?;
+            let Some(write) = change(state.clone(), 0) else {
+                absent = Some(state).filter(|state| state.value.is_none());
+                return Ok(Cost::default());
+            };
+            Ok(cost_of(&key, &state, &write))
+        };
+        let cost = accountant.admit_write(Cost::default(), exact).await?;
+        // Even a round that changes nothing would create a register, or keep one from being collected.
+        if let Some(state) = absent {
+            return Ok((state.clone(), state));
         }
         let change = Arc::new(change);
         let shared = change.clone();
@@ -159,9 +157,7 @@ impl Registers {
         });
         let bytes = size_bytes.min(MAX_VALUE_BYTES);
         let (before, after) = self.run(key, Operation::Function(function), bytes).await?;
-        if !is_limited {
-            accountant.record(cost_between(name_bytes, &before, &after));
-        }
+        accountant.settle(cost, cost_between(name_bytes, &before, &after));
         if before.index == after.index
             && let Some(skipped) = change(before.clone(), 0)
         {

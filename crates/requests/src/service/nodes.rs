@@ -1,9 +1,9 @@
 //! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits
 //! it; until then, plain ones run as commands on single keys.
 
-use std::pin::Pin;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use identity::RestoreMark;
 use kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
 use kv::{
@@ -32,14 +32,13 @@ impl Service {
         wait: Option<Duration>,
     ) -> Result<Indexed<Event>, Failure> {
         if self.has_keyspace() || !write.is_plain() {
-            let cost = write.cost();
-            self.admit_cost(&write.name, cost).await?;
+            let cost = self.admit_write(&write.name, write.cost()).await?;
             let admission = match write.is_renewal() {
                 true => self.admitter.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
                 false => self.admitter.admit(write.size_bytes()).await?,
             };
             let event = self.keyspace()?.write(write, admission).await?;
-            settle(cost, event.value.prev_node.is_some());
+            self.settle(cost, event.value.prev_node.is_some());
             return Ok(event);
         }
         let key = Key::try_from(write.name.as_str()).expect("a plain write names a key");
@@ -52,29 +51,32 @@ impl Service {
         Ok(Indexed::new(event, answer.index, answer.position))
     }
 
-    /// Puts a command on the node of this name to the account of room.
-    pub(super) async fn admit_cost(&self, name: &str, cost: Cost) -> Result<(), Refusal> {
-        if cost.adds_data() {
-            return self.context().accountant.admit(cost);
-        }
+    /// Puts a command on the node of this name to the account of room, and returns its cost there.
+    pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, Refusal> {
         // A delete leaves a dead register on CASPaxos, but nothing on Raft.
         let is_raft = self.v3.is_some() || matches!(self.route, super::Route::Replica(_));
-        if cost.history_bytes == 0 || is_raft {
-            return Ok(());
+        if !cost.adds_data() && (cost.history_bytes == 0 || is_raft) {
+            return Ok(Cost::default());
         }
-        if self.context().accountant.account().holds_back_deletes() && self.has_ttl(name).await {
-            return Ok(());
-        }
-        self.context().accountant.admit(cost)
+        // Deleting a key with a TTL frees more than it takes, so a lock can always be released.
+        let exact = async || match !cost.adds_data() && self.has_ttl(name).await {
+            true => Ok(Cost::default()),
+            false => Ok(cost),
+        };
+        self.context().accountant.admit_write(cost, exact).await
     }
 
-    /// Deleting a key with a TTL frees more than it takes, so a lock can always be released.
-    fn has_ttl<'a>(&'a self, name: &'a str) -> Pin<Box<dyn Future<Output = bool> + 'a>> {
+    fn has_ttl<'a>(&'a self, name: &'a str) -> LocalBoxFuture<'a, bool> {
         Box::pin(async move {
             let Ok(key) = Key::try_from(name) else { return false };
             let read = self.get_node(key, Consistency::Linearizable).await;
             read.is_ok_and(|node| node.value.is_some_and(|node| node.ttl.is_some()))
         })
+    }
+
+    /// Only the result of a write shows whether its key is new. An overwrite does not count.
+    pub(super) fn settle(&self, cost: Cost, has_existed: bool) {
+        self.context().accountant.settle(cost, if has_existed { Cost::default() } else { cost });
     }
 
     /// See [`Keyspace::load`]. The caller has checked the feature level.
@@ -157,6 +159,10 @@ impl Service {
             request.limit -= page.nodes.iter().filter(|node| request.counts(node)).count();
             bytes += page.nodes.iter().map(Node::size_bytes).sum::<usize>();
             if bytes > max_bytes {
+                if max_bytes < MAX_LISTING_BYTES {
+                    // This logs and counts the rejection, which more memory would avoid.
+                    self.context().memory().listings.reject();
+                }
                 let why = format!("the listing exceeds {max_bytes} bytes");
                 return Err(Refusal::TooLarge(why).into());
             }
@@ -215,11 +221,4 @@ impl Service {
 fn to_listing(Listed { records, index, position }: Listed) -> Indexed<Listing> {
     let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
     Indexed::new(Listing::new(None, nodes.collect()), index, position)
-}
-
-/// Only the result of a write shows whether its key is new. An overwrite does not count against its client.
-pub(super) fn settle(cost: Cost, has_existed: bool) {
-    if has_existed && cost.live_bytes > 0 {
-        crate::limits::clients::forget_growth(cost.live_bytes);
-    }
 }

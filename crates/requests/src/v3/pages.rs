@@ -82,18 +82,18 @@ impl Pages {
     /// Only the read can tell how large a page is. So a page that does not fit is dropped, and read
     /// again once its memory is reserved. Waiting watchers therefore hold nothing.
     async fn read_small(&self, fetch: &Fetch) -> Result<Page, Error> {
-        let budget = &self.context.memory().small_pages;
+        let budget = &self.context.memory().v3_watchers;
         let mut memory = budget.nothing();
         loop {
             let turn = self.small_reads.take(1).await;
             let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
             let page = result?;
-            let bytes = pooled_bytes(page.size_bytes());
-            if memory.try_resize(bytes) {
+            let bytes = page.size_bytes();
+            if memory.try_resize_with_pool(bytes, pooled_bytes(bytes)) {
                 return Ok(with_memory(page, memory));
             }
             drop((page, memory, turn));
-            memory = budget.reserve_eventually(bytes, bytes).await;
+            memory = budget.reserve_eventually(bytes, pooled_bytes(bytes)).await;
         }
     }
 

@@ -12,11 +12,8 @@ use tokio::time::Instant;
 
 use super::{INLINE_BYTES, V3, v3_error};
 use crate::limits::memory::read_steps::ReadSteps;
-use crate::limits::memory::{Budget, RESPONSE_TIMEOUT, Reserved, SMALL_BYTES};
+use crate::limits::memory::{Budget, LARGE_BYTES, RESPONSE_TIMEOUT, Reserved, SMALL_BYTES};
 use crate::limits::permit::Permit;
-
-/// A read that handles more than this also waits for its turn among the listings.
-const LARGE_BYTES: usize = 2 << 20;
 
 impl V3 {
     /// Reads the applied state, on the event loop if that turns out to be cheap and needs no disk.
@@ -55,6 +52,7 @@ impl V3 {
         let mut steps = ReadSteps::new(self.context().memory(), budget, self.encoding, LARGE_BYTES);
         loop {
             let memory = steps.reserve(Some(deadline)).await.map_err(v3_error)?;
+            // A large read waits for its turn among the listings.
             // A pool that is smaller than the first limit must not keep a long scan from running.
             let turn = match steps.wanted_bytes > LARGE_BYTES || steps.is_huge() {
                 true => Some(self.member.admitter.admit_large_read().await.map_err(v3_error)?),

@@ -43,6 +43,7 @@ async fn only_a_response_that_exceeds_the_whole_pool_is_refused() {
     assert_eq!(metric(&cluster, r#"gryadka_memory_rejected_total{share="pool"}"#), 1.0);
     wait_until("status shows it", || status(&cluster).contains("lacked the memory for 1 "));
     assert_eq!(get(&directory).status, 413);
+    assert_eq!(metric(&cluster, r#"gryadka_memory_rejected_total{share="listings"}"#), 1.0);
     let page = client.call(RangeRequest { limit: 2, ..all_of("k/") }).await.unwrap();
     assert_eq!(page.kvs.len(), 2);
     for target in [SortTarget::Key, SortTarget::Mod, SortTarget::Value] {
@@ -152,8 +153,8 @@ async fn watchers_that_stall_leave_room_for_reads() {
     }
     client.put("large", vec![b'v'; 300_000]).await.unwrap();
     let stalled = join_all((0..100).map(|_| stalled_watch(&cluster))).await;
-    wait_until("their pages are reserved", || {
-        metric(&cluster, r#"gryadka_memory_peak_bytes{share="pool"}"#) > f64::from(16 << 20)
+    wait_until("their pages fill their share", || {
+        metric(&cluster, r#"gryadka_memory_waiting{share="v3_watchers"}"#) > 0.0
     });
     assert_eq!(client.get("large").await.unwrap().unwrap().value.len(), 300_000);
     assert!(client.call(LeaseLeasesRequest {}).await.unwrap().leases.is_empty());
@@ -209,8 +210,6 @@ async fn a_burst_of_large_puts_waits_in_the_free_memory() {
     for result in join_all((0..300).map(|_| client.put("k", vec![b'v'; 100_000]))).await {
         result.unwrap();
     }
-    let backlog = r#"gryadka_memory_limit_bytes{share="backlog"}"#;
-    wait_until("it may take the whole budget", || metric(&cluster, backlog) == f64::from(64 << 20));
 }
 
 #[tokio::test]
@@ -228,4 +227,37 @@ async fn leaked_watch_streams_are_rejected_before_the_memory_runs_out() {
     crate::support::wait_for_log(cluster.node(0), "the limit on streams is reached");
     other.watch(create()).await.unwrap();
     wait_until("writes go on", || put(&format!("{}/k", cluster.url(0)), b"v").status == 204);
+}
+
+#[test]
+fn a_client_whose_connections_fill_the_memory_loses_some_and_others_keep_theirs() {
+    const CONNECTIONS: usize = 900;
+    rlimit::increase_nofile_limit(u64::MAX).unwrap();
+    crate::support::deadlines::lengthen();
+    let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
+    let host = cluster.host(0).parse::<std::net::SocketAddr>().unwrap();
+    let open = |source: [u8; 4]| {
+        let socket =
+            socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        socket.bind(&std::net::SocketAddr::from((source, 0)).into()).unwrap();
+        socket.connect(&host.into()).unwrap();
+        let mut stream = std::net::TcpStream::from(socket);
+        stream.write_all(b"GET /v2/keys/k?wait=true HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
+        stream
+    };
+    wait_until("watches work", || {
+        form_request("PUT", &format!("{}/v2/keys/t", cluster.url(0)), "value=v&ttl=600").status
+            < 300
+    });
+    let _modest = open([127, 0, 0, 2]);
+    let _leaked = Vec::from_iter((0..CONNECTIONS).map(|_| open([127, 0, 0, 3])));
+    let all = CONNECTIONS as f64 + 1.0;
+    crate::support::wait_for_value(all, || metric(&cluster, "gryadka_watchers"));
+
+    // With the process itself, the connections count as 37 MiB.
+    write_meminfo(&mut cluster, 0, 38 << 10, AMPLE_KIB);
+    cluster.wait_for_log(0, "closing a connection of 127.0.0.3, because the memory is full");
+    wait_until("writes go on", || put(&format!("{}/other", cluster.url(0)), b"v").status == 204);
+    assert!((100.0..all).contains(&metric(&cluster, "gryadka_watchers")));
+    assert!(!cluster.log(0).contains("closing a connection of 127.0.0.2"));
 }

@@ -72,6 +72,10 @@ impl Limit {
         lock(&self.0).held_by(client)
     }
 
+    pub(crate) fn held_on(&self, holder: Holder) -> usize {
+        lock(&self.0).held_on(holder)
+    }
+
     /// An empty grant, which can grow.
     pub fn nothing(&self) -> Grant {
         self.nothing_for(holder())

@@ -4,7 +4,7 @@ mod reservation;
 
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use kv::Refusal;
@@ -14,17 +14,23 @@ use tokio::time::{Instant, sleep};
 use util::lock;
 
 pub use self::reservation::Reservation;
+use super::LARGE_BYTES;
 use super::queue::Queue;
 use crate::limits::clients::{Grant, Holder, Limit, Registry, Rejected};
 
 /// Reservations are multiples of this.
 const UNIT_BYTES: usize = 1 << 10;
-/// A reservation above 2 MiB is large.
-const LARGE_UNITS: usize = (2 << 20) / UNIT_BYTES;
-/// How long a request waits before slow connections must make room, and how often that is checked.
-const PATIENCE: Duration = Duration::from_millis(500);
-/// The same for the connections of its own client. `etcdctl` gives up after 5 s.
-const OWN_PATIENCE: Duration = Duration::from_secs(2);
+/// How long a request waits before slow connections must make room, and how often it looks again.
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+/// How long it spares the slow connections of its own client. `etcdctl` gives up after 5 s.
+const OWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
+
+/// The one budget from which all kinds of messages take.
+#[derive(Default)]
+pub(super) struct Total {
+    pub bytes: AtomicUsize,
+    pub shares: OnceLock<Vec<Weak<Budget>>>,
+}
 
 /// An amount of memory that any thread may reserve parts of. Clients share it fairly.
 ///
@@ -38,8 +44,10 @@ pub struct Budget {
     large_units: AtomicUsize,
     /// The pool that each reservation also takes from, after it has got its part of this budget.
     pool: Option<Arc<Budget>>,
-    /// The part of them that only clients who hold little may use.
-    kept_units: usize,
+    /// The total that it is a share of, and the divisor of what the other shares leave of that.
+    total: Option<(Arc<Total>, usize)>,
+    /// Whether it keeps a part that only clients who hold little may use.
+    has_room_for_small: bool,
     all: Limit,
     large: Limit,
     /// Counts the reserved units that never have to give way.
@@ -63,7 +71,8 @@ impl Budget {
             units: units.into(),
             large_units: (units / 4 * 3).into(),
             pool: None,
-            kept_units: 0,
+            total: None,
+            has_room_for_small: false,
             all,
             large,
             lasting: Limit::new(0),
@@ -76,8 +85,28 @@ impl Budget {
 
     /// Keeps a sixteenth for small messages, so that they do not wait behind large ones.
     pub fn with_room_for_small(self) -> Budget {
-        let kept_units = self.units() / 16;
-        Budget { kept_units, all: Limit::new(self.units() - kept_units), ..self }
+        Budget { has_room_for_small: true, ..self }
+    }
+
+    fn kept_units(&self, units: usize) -> usize {
+        if self.has_room_for_small { units / 16 } else { 0 }
+    }
+
+    /// Makes it a share of a total, whose size follows what the other shares hold.
+    pub(super) fn share_of(self, total: &Arc<Total>, divisor: usize) -> Budget {
+        Budget { total: Some((total.clone(), divisor)), ..self }
+    }
+
+    /// Sizes a share by what the others leave. This is the dynamic threshold of a switch's shared
+    /// buffer (Choudhury and Hahne, 1998): no share takes all that is free, so the next one finds room.
+    pub(super) fn fit_to_total(&self) {
+        let Some((total, divisor)) = &self.total else { return };
+        let shares = total.shares.get().into_iter().flatten().filter_map(Weak::upgrade);
+        let others = shares.filter(|share| share.name != self.name);
+        let taken_bytes = others.map(|share| share.used_bytes()).sum();
+        let left_bytes = total.bytes.load(Relaxed).saturating_sub(taken_bytes);
+        let bytes = (left_bytes / divisor).max(LARGE_BYTES);
+        self.resize(bytes, bytes / 4 * 3);
     }
 
     /// Makes each reservation take from a pool as well.
@@ -90,7 +119,7 @@ impl Budget {
         let [units, large_units] = [limit_bytes, large_bytes].map(to_units);
         self.large_units.store(large_units, Relaxed);
         if self.units.swap(units, Relaxed) != units {
-            self.all.set_capacity(units - self.kept_units);
+            self.all.set_capacity(units - self.kept_units(units));
             self.large.set_capacity(large_units);
         }
     }
@@ -113,7 +142,7 @@ impl Budget {
 
     /// Makes reservations wait while more than this is reserved. The room for small messages stays.
     pub(super) fn throttle(&self, bytes: usize) {
-        self.all.throttle(to_units(bytes).max(self.kept_units));
+        self.all.throttle(to_units(bytes).max(self.kept_units(self.units())));
     }
 
     pub(super) fn has_waiters(&self) -> bool {
@@ -182,8 +211,8 @@ impl Budget {
             return Ok(reservation);
         }
         // Boxed to keep the futures of ordinary requests small.
-        let patience = OWN_PATIENCE.min(deadline.saturating_duration_since(Instant::now()) / 3);
-        Box::pin(self.queue.wait(deadline, self.wait_for(bytes, patience))).await
+        let grace = OWN_GRACE_PERIOD.min(deadline.saturating_duration_since(Instant::now()) / 3);
+        Box::pin(self.queue.wait(deadline, self.wait_for(bytes, grace))).await
     }
 
     /// Like [`Budget::reserve_with_pool`], for work that has no deadline and bounds its own waiters.
@@ -202,18 +231,18 @@ impl Budget {
     async fn reserve_own_eventually(self: &Arc<Self>, bytes: usize) -> Reservation {
         let _counted = self.queue.enter();
         loop {
-            match self.wait_for(bytes, OWN_PATIENCE).await {
+            match self.wait_for(bytes, OWN_GRACE_PERIOD).await {
                 Ok(reservation) => return reservation,
-                Err(Rejected) => sleep(PATIENCE).await,
+                Err(Rejected) => sleep(RETRY_INTERVAL).await,
             }
         }
     }
 
-    /// Slow connections of the waiter's own client get `patience` before they must make room.
+    /// Slow connections of the waiter's own client get the time `grace` before they must make room.
     async fn wait_for(
         self: &Arc<Self>,
         bytes: usize,
-        patience: Duration,
+        grace: Duration,
     ) -> Result<Reservation, Rejected> {
         let take = async |limit: &Limit, units| match units {
             0 => Ok(None),
@@ -230,17 +259,17 @@ impl Budget {
         tokio::select! {
             biased;
             result = reserve => result,
-            never = self.evict_slow_holders(Instant::now() + patience) => never,
+            never = self.evict_slow_holders(Instant::now() + grace) => never,
         }
     }
 
     /// Every waiter runs this, but only one of them acts in each period.
     async fn evict_slow_holders(&self, spares_own_until: Instant) -> ! {
         loop {
-            sleep(PATIENCE).await;
+            sleep(RETRY_INTERVAL).await;
             let spares_own = Instant::now() < spares_own_until;
             let evicted_at = &mut lock(&self.evicted_at)[usize::from(spares_own)];
-            if evicted_at.is_none_or(|at| at.elapsed() >= PATIENCE) {
+            if evicted_at.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL) {
                 *evicted_at = Some(Instant::now());
                 let why = "it transfers large messages slowly, and others wait for their memory";
                 [&self.large, &self.all].iter().for_each(|limit| {
@@ -293,7 +322,7 @@ fn to_units(bytes: usize) -> usize {
 }
 
 fn large_units(units: usize) -> usize {
-    if units > LARGE_UNITS { units } else { 0 }
+    if units > to_units(LARGE_BYTES) { units } else { 0 }
 }
 
 #[cfg(test)]

@@ -24,14 +24,15 @@ pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     visible.into_iter().chain(declared).min()
 }
 
-/// The memory of this process that the kernel cannot take back: its anonymous memory, in RAM or in
-/// swap, and the [`kernel_bytes`] of its own group, unless other processes hold the most there.
-pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<u64> {
+/// The memory of this process that the kernel cannot take back, and the part of it in socket buffers.
+/// That is its anonymous memory, in RAM or in swap, and the [`kernel_bytes`] of its own group, unless
+/// other processes hold the most there.
+pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<(u64, u64)> {
     let status = read_to_string(root.join("proc/self/status")).ok()?;
     let own_bytes = (field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10;
     let stat = groups.first().and_then(|own| read_to_string(own.join("memory.stat")).ok());
-    let stat = stat.filter(|stat| field(stat, "anon ") < Some(2 * own_bytes));
-    Some(own_bytes + stat.as_deref().map_or(0, kernel_bytes))
+    let stat = stat.filter(|stat| field(stat, "anon ") < Some(2 * own_bytes)).unwrap_or_default();
+    Some((own_bytes + kernel_bytes(&stat), field(&stat, "sock ").unwrap_or(0)))
 }
 
 /// What cgroup v2 charges to a group for socket buffers and for the kernel's own structures.
@@ -54,7 +55,7 @@ pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Opti
         let all =
             either("total_rss ", "anon ") + either("total_shmem ", "shmem ") + kernel_bytes(&stat);
         // What this process has allocated meanwhile must not count as another's.
-        let own_bytes = used_bytes.max(self::used_bytes(root, groups).unwrap_or(0));
+        let own_bytes = used_bytes.max(self::used_bytes(root, groups).unwrap_or_default().0);
         Some(limit.saturating_sub(all.saturating_sub(own_bytes)))
     });
     in_groups.chain(bytes("MemTotal:")).chain(reachable).min()
@@ -189,7 +190,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(root.path().join("proc/self")).unwrap();
         std::fs::write(root.path().join("proc/self/status"), "RssAnon: 1 kB\n").unwrap();
-        for (anonymous, expected) in [(1100, 1774), (9000, 1024)] {
+        for (anonymous, expected) in [(1100, (1774, 700)), (9000, (1024, 0))] {
             let stat = format!("anon {anonymous}\nfile 5000\nsock 700\nslab_unreclaimable 50\n");
             std::fs::write(root.path().join("memory.stat"), stat).unwrap();
             assert_eq!(used_bytes(root.path(), &[root.path().into()]), Some(expected));

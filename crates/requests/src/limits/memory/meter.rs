@@ -17,9 +17,6 @@ const CACHE_BYTES: usize = 32 << 20;
 const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_INTERVAL: Duration = Duration::from_secs(1);
-/// The limits take several files to read, so they are kept for this many intervals, within this time.
-const INTERVALS_PER_LIMIT: u32 = 8;
-const MAX_LIMIT_AGE: Duration = Duration::from_secs(2);
 
 /// The time from this measurement to the next.
 pub fn interval(measurement: &Measurement) -> Duration {
@@ -31,7 +28,7 @@ pub fn interval(measurement: &Measurement) -> Duration {
     Duration::from_millis(room_bytes / FASTEST_BYTES_PER_MS).clamp(MIN_INTERVAL, MAX_INTERVAL)
 }
 
-/// Remembers the limits between two measurements.
+/// Remembers the limits for up to [`MAX_INTERVAL`], because they take several files to read.
 pub struct Meter {
     groups: Vec<PathBuf>,
     /// The measurement with which the limits were read, and its time.
@@ -56,12 +53,11 @@ impl Meter {
 
     fn read(&mut self) -> Option<Measurement> {
         let root = Path::new("/");
-        let used_bytes = machine::used_bytes(root, &self.groups)?;
-        if let Some((limits, read_at)) = self.limits {
-            let measurement = Measurement { used_bytes, ..limits };
-            if read_at.elapsed() < MAX_LIMIT_AGE.min(INTERVALS_PER_LIMIT * interval(&measurement)) {
-                return Some(measurement);
-            }
+        let (used_bytes, socket_bytes) = machine::used_bytes(root, &self.groups)?;
+        if let Some((limits, read_at)) = self.limits
+            && read_at.elapsed() < MAX_INTERVAL
+        {
+            return Some(Measurement { used_bytes, socket_bytes, ..limits });
         }
         let limit_bytes = machine::lowest_limit(root, &self.groups)?.max(1);
         let available_bytes =
@@ -72,6 +68,7 @@ impl Meter {
             others_bytes: limit_bytes - available_bytes,
             base_bytes: PROCESS_BYTES + 2 * cache_bytes,
             used_bytes,
+            socket_bytes,
         };
         self.limits = Some((measurement, Instant::now()));
         Some(measurement)

@@ -5,17 +5,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 use etcd_proto::{Code, Error};
 use kv::Refusal;
 use tokio::time::{Instant, sleep};
 
-use super::budget::{Budget, Reservation};
+use super::budget::{Budget, RETRY_INTERVAL, Reservation};
 use super::{Memory, SMALL_BYTES};
 
-/// How long a read waits before it asks again for a pool that is smaller than usual.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// No gRPC client accepts a larger message.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 
@@ -103,8 +100,8 @@ impl<'a> ReadSteps<'a> {
         // Requests in transit, or memory that is measured but not counted, have shrunk the pool.
         let largest_bytes = self.memory.largest_bytes();
         let is_shrunk = self.limit_bytes < self.encoding.response_bytes(largest_bytes) / 32 * 31;
-        if is_shrunk && Instant::now() + RETRY_PAUSE < deadline {
-            sleep(RETRY_PAUSE).await;
+        if is_shrunk && Instant::now() + RETRY_INTERVAL < deadline {
+            sleep(RETRY_INTERVAL).await;
             return Ok(());
         }
         // This logs and counts the rejection. The client gets a more exact error.

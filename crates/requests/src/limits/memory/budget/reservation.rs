@@ -7,7 +7,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use util::lock;
 
-use super::{Budget, LARGE_UNITS, UNIT_BYTES, large_units};
+use super::{Budget, UNIT_BYTES, large_units};
 use crate::limits::clients::{Grant, Limit};
 
 /// Part of a budget, until it is dropped.
@@ -39,6 +39,12 @@ impl Reservation {
     /// Changes its size without waiting. Shrinking always succeeds; a failure changes nothing.
     #[must_use]
     pub fn try_resize(&mut self, bytes: usize) -> bool {
+        self.try_resize_with_pool(bytes, bytes)
+    }
+
+    /// The same for a message that will be copied before it is sent.
+    #[must_use]
+    pub(crate) fn try_resize_with_pool(&mut self, bytes: usize, pooled_bytes: usize) -> bool {
         let held_bytes = self.bytes();
         if !self.try_resize_own(bytes) {
             return false;
@@ -48,7 +54,8 @@ impl Reservation {
             self.pooled = None;
             return true;
         }
-        let fits = self.pooled.get_or_insert_with(|| pool.nothing().into()).try_resize_own(bytes);
+        let pooled = self.pooled.get_or_insert_with(|| pool.nothing().into());
+        let fits = pooled.try_resize_own(pooled_bytes);
         if !fits {
             self.shrink_own(held_bytes);
         }
@@ -86,6 +93,9 @@ impl Reservation {
     pub(super) fn try_resize_own(&mut self, bytes: usize) -> bool {
         let budget = &self.budget;
         let held = self.all.as_ref().map_or(0, Grant::amount);
+        if bytes > self.bytes() {
+            budget.fit_to_total();
+        }
         let units = budget.units_for(bytes);
         if units <= held {
             self.shrink_own(bytes);
@@ -108,12 +118,13 @@ impl Reservation {
 
     pub(super) fn try_borrow(&mut self, bytes: usize) -> bool {
         let budget = &self.budget;
-        if budget.kept_units == 0 {
+        if !budget.has_room_for_small {
             return false;
         }
         let units = budget.units_for(bytes);
         let grant = self.all.get_or_insert_with(|| budget.all.nothing());
-        let has_grown = units <= LARGE_UNITS && grant.try_borrow_to(units, budget.kept_units);
+        let kept_units = budget.kept_units(budget.units());
+        let has_grown = large_units(units) == 0 && grant.try_borrow_to(units, kept_units);
         budget.record_peak();
         has_grown
     }
