@@ -51,8 +51,8 @@
 //! - `crates/room` decides whether a command fits the memory, disk and quota (`admission.rs`), and
 //!   how much history stays in the compaction mode `fit` (`history.rs`). [`requests`] fills in its
 //!   account (`limits/survey.rs`), and compacts the history (`v3/fitting.rs`).
-//! - `crates/health` decides whether a member serves (`facts.rs`). `src/serving/health.rs` asks it
-//!   for the verdict of all probes and reports.
+//! - `crates/health` decides whether a member is serving (`facts.rs`). `src/serving/health.rs` uses
+//!   its verdict for all probes and reports.
 //!
 //! The others are `crates/log` (the storage engine), `crates/packed` (compact indexes),
 //! `crates/system` (all unsafe code), `crates/address` (server addresses), `crates/node-status`

@@ -1,9 +1,7 @@
-//! The acceptor actor: serves calls from its store, and answers when they are
-//! durable.
+//! The acceptor actor, which serves calls from its store and responds once they are durable.
 //!
-//! It has a thread of its own, since it waits for a disk or for Redis. That makes a
-//! group commit: while one group is written and synced, the next one collects in the
-//! mailbox.
+//! It has its own thread, because it blocks on a disk or on Redis. This results in group commit:
+//! while one group is written and synced, the next one collects in the mailbox.
 
 use std::fmt::Display;
 use std::io;
@@ -16,11 +14,11 @@ use crate::caspaxos::{AcceptorId, Reply};
 use crate::rpc::{RepeatedWarning, ServeAcceptor};
 use crate::store::{AcceptorStore, StoreError};
 
-/// An acceptor of this node, or one in a Redis that is driven from it.
+/// An acceptor that is embedded in this node, or stored in a Redis server that this node drives.
 pub struct Acceptor {
     name: String,
     store: Box<dyn AcceptorStore>,
-    /// What came since the last group was written.
+    /// The messages that arrived since the last group was written.
     group: Vec<ServeAcceptor>,
     group_calls: usize,
     unreachable: RepeatedWarning,
@@ -28,12 +26,12 @@ pub struct Acceptor {
 }
 
 impl Acceptor {
-    /// How many messages may wait; more are turned away.
+    /// The mailbox capacity. Further messages are rejected.
     const MAX_MESSAGES: usize = 4096;
     /// A group is written once it holds this many calls.
     const MAX_GROUP_CALLS: usize = 512;
 
-    /// Starts an acceptor on a thread of its own, which ends with it.
+    /// Starts an acceptor on its own thread, which exits when the acceptor stops.
     pub fn start_over(
         id: &AcceptorId,
         store: Box<dyn AcceptorStore>,
@@ -47,7 +45,7 @@ impl Acceptor {
         Ok((acceptor, arbiter))
     }
 
-    /// Has the store serve all calls that were gathered, and answers them.
+    /// Passes the collected calls to the store as one group, and sends the replies.
     fn serve_group(&mut self) {
         if self.group.is_empty() {
             return;
@@ -70,7 +68,7 @@ impl Acceptor {
                 }
                 let mut replies = replies.into_iter();
                 for (count, answer, _held) in waiting {
-                    // Who no longer listens has given the round up.
+                    // A closed channel means that the caller has abandoned the round.
                     let _ = answer.send(replies.by_ref().take(count).collect());
                 }
             }
@@ -94,13 +92,13 @@ impl Handler<ServeAcceptor> for Acceptor {
     type Result = ();
 
     fn handle(&mut self, message: ServeAcceptor, ctx: &mut Context<Self>) {
-        // Serving what its sender has given up would make all later batches late too.
+        // Serving a batch that its sender has abandoned would delay all later batches.
         if message.answer.is_closed() {
             return;
         }
         if self.group.is_empty() {
-            // It runs when the mailbox is empty, so that all that has come is one group:
-            // an actor goes on with its futures only then.
+            // An actor polls its futures only when its mailbox is empty, so all waiting messages
+            // join this group.
             ctx.spawn(fut::ready(()).map(|(), acceptor: &mut Self, _| acceptor.serve_group()));
         }
         self.group_calls += message.calls.len();
@@ -111,8 +109,7 @@ impl Handler<ServeAcceptor> for Acceptor {
     }
 }
 
-/// What to log of a call that the acceptor refused; `None` where a refusal is part of the
-/// protocol.
+/// The log message for a rejected call, or `None` if the reply is a normal part of the protocol.
 fn refusal(reply: &Reply, store: &dyn AcceptorStore) -> Option<String> {
     match reply {
         Reply::OtherCluster { held } => Some(format!(
@@ -129,7 +126,7 @@ fn refusal(reply: &Reply, store: &dyn AcceptorStore) -> Option<String> {
     }
 }
 
-/// Ends the process after a failed write or a corrupt read: `EX_IOERR` of sysexits.
+/// Exits with `EX_IOERR` from sysexits, after a failed write or a corrupt read.
 pub fn end_with_broken_disk(whose: impl Display, error: impl Display) -> ! {
     log::error!(
         "{whose}: {error}. The store can no longer be trusted, so this process exits; check \

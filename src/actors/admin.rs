@@ -1,5 +1,4 @@
-//! What operators ask of a proposer: its configuration, and its acceptors one
-//! by one.
+//! Operators' messages to a proposer, and the shared view and saved copy of its configuration.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -24,7 +23,7 @@ use crate::identity::{ClusterId, FeatureLevel, OwnCluster, RestoreMark};
 use crate::kv::Key;
 use crate::store::{StoredConfiguration, write_configuration};
 
-/// Makes a step to another configuration.
+/// Performs one step of a configuration change.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Reconfigure {
@@ -32,8 +31,7 @@ pub struct Reconfigure {
     pub step: ConfigurationStep,
     /// How long the operator waits.
     pub timeout: Duration,
-    /// The version that is in force and on this node's disk, or why the step
-    /// was not made.
+    /// Receives the epoch that is active and saved on this node's disk, or the step's error.
     pub answer: oneshot::Sender<Result<Epoch, ReconfigurationError>>,
 }
 
@@ -41,33 +39,33 @@ pub struct Reconfigure {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Collect {
-    /// Their keys, as far as is known, with the modified indices of the deletions.
+    /// The keys that are believed to be deleted, each with the modified index of its deletion.
     pub keys: Vec<(Key, u64)>,
-    /// How long it may take.
+    /// The time limit for the collection.
     pub timeout: Duration,
-    /// What it came to.
+    /// Receives the result.
     pub answer: oneshot::Sender<Collected>,
 }
 
-/// Asks one acceptor.
+/// Sends a request to one acceptor.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Inquire {
     /// The acceptor.
     pub to: AcceptorId,
-    /// Where it is, if the configuration does not say.
+    /// The acceptor's address, if the configuration lacks it.
     pub address: Option<AcceptorAddress>,
-    /// The question.
+    /// The request to send.
     pub request: Request,
     /// The reply; `None` when it is known that none will come.
     pub answer: oneshot::Sender<Option<Reply>>,
 }
 
-/// Asks a proposer what it knows and does, for people who look for a fault.
+/// Asks a proposer for its status, for troubleshooting.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Describe {
-    /// The description, in fields with names.
+    /// Receives the status as a JSON object.
     pub answer: oneshot::Sender<serde_json::Value>,
 }
 
@@ -76,7 +74,7 @@ pub struct Describe {
 #[rtype(result = "Obstacles")]
 pub(crate) struct FindObstacles;
 
-/// What keeps a proposer from writing.
+/// The conditions that keep a proposer from writing.
 #[derive(Default)]
 pub(crate) struct Obstacles {
     /// The acceptors that have rejected a write for lack of room.
@@ -87,7 +85,7 @@ pub(crate) struct Obstacles {
     pub is_stalled: bool,
 }
 
-/// Tells a proposer of all that share the keys of its node.
+/// Introduces a proposer to the other shards of its node.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Siblings(pub Vec<Recipient<Follow>>);
@@ -100,30 +98,29 @@ pub(crate) const MAX_TRANSFER_TIME: Duration = Duration::from_secs(60);
 #[rtype(result = "bool")]
 pub(crate) struct IsTransferring(pub AcceptorId);
 
-/// Tells a proposer of a configuration that is in force at a sibling.
+/// Notifies a proposer of a configuration that is active at another shard.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Follow(pub Configuration);
 
-/// What can be seen of a proposer from any thread.
+/// The part of a proposer's state that any thread can read.
 pub struct ProposerView {
     cluster: OwnCluster,
     configuration: RwLock<Configuration>,
     /// Copied from the configuration, because every request on every thread reads them.
     restore_mark: AtomicU64,
     feature_level: AtomicU8,
-    /// Where the acceptors of all configurations are that were in force here.
+    /// The acceptor addresses of every configuration that has been active on this node.
     addresses: RwLock<Vec<AcceptorAddress>>,
     pub(crate) store_problems: Arc<StoreProblems>,
 }
 
-// Part of the API since f643916. The disk lacks them, but the view only reads its status.
+// The public API promises these traits. The disk lacks them, but the view only reads its status.
 impl UnwindSafe for ProposerView {}
 impl RefUnwindSafe for ProposerView {}
 
 impl ProposerView {
-    /// The view of a proposer that starts with this cluster, if it was one of it
-    /// before, and this configuration.
+    /// Creates the view for a starting proposer. `cluster` is `None` if it has not joined one yet.
     pub fn new(cluster: Option<ClusterId>, configuration: Configuration) -> Arc<Self> {
         Self::with_problems(cluster, configuration, Arc::default())
     }
@@ -149,7 +146,7 @@ impl ProposerView {
         &self.cluster
     }
 
-    /// The configuration in force here.
+    /// The configuration that is active on this node.
     pub fn configuration(&self) -> Configuration {
         self.configuration.read().expect(LOCK).clone()
     }
@@ -162,7 +159,7 @@ impl ProposerView {
         FeatureLevel::new(self.feature_level.load(Ordering::SeqCst))
     }
 
-    /// Where the acceptors of this configuration and of earlier ones are.
+    /// The acceptor addresses of the current and all earlier configurations.
     pub fn addresses(&self) -> Vec<AcceptorAddress> {
         self.addresses.read().expect(LOCK).clone()
     }
@@ -180,7 +177,7 @@ impl ProposerView {
         *self.configuration.write().expect(LOCK) = configuration;
     }
 
-    /// What is to be kept, once the cluster is known.
+    /// The state to save on disk, once the cluster is known.
     pub(crate) fn to_store(&self) -> Option<StoredConfiguration> {
         Some(StoredConfiguration {
             cluster: self.cluster.get()?,
@@ -193,7 +190,7 @@ const LOCK: &str = "nothing panics while it holds the lock";
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// Keeps the configuration of a proposer on the disk, on a thread of its own.
+/// Saves a proposer's configuration on disk, using a dedicated thread.
 pub struct ConfigurationKeeper {
     path: PathBuf,
     jobs: Sender<Job>,
@@ -208,13 +205,13 @@ impl ConfigurationKeeper {
         Ok((ConfigurationKeeper { path, jobs }, thread))
     }
 
-    /// Keeps the cluster and the configuration.
+    /// Saves the cluster ID and the configuration in the background.
     pub fn keep(&self, kept: StoredConfiguration) {
         let path = self.path.clone();
         self.then(move || {
             match write_configuration(&path, &kept) {
                 Ok(()) => {}
-                // The former one is there still, and the acceptors tell the newest.
+                // The previous file is intact, and the acceptors report the newest configuration.
                 Err(error) if error.kind() == ErrorKind::StorageFull => {
                     log::error!("{}: cannot save the configuration: {error}", path.display());
                 }
@@ -226,9 +223,9 @@ impl ConfigurationKeeper {
         });
     }
 
-    /// Does something after all that is to be kept by now is kept.
+    /// Runs `what` after all pending saves have finished.
     pub fn then(&self, what: impl FnOnce() + Send + 'static) {
-        // The thread lives as long as this, or the process ends.
+        // The thread outlives the keeper unless the process exits.
         let _ = self.jobs.send(Box::new(what));
     }
 }

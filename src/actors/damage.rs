@@ -1,11 +1,11 @@
-//! The way from any thread that finds the store broken to whoever can repair it.
+//! A hook through which any thread that finds the store broken can start self-repair.
 
 use std::sync::OnceLock;
 
 static HANDLER: OnceLock<Box<dyn Fn(bool) + Send + Sync>> = OnceLock::new();
 
-/// Sets who starts a repair. It is told whether the failure is certain to be damage, and returns
-/// only if there is nothing that it can do.
+/// Sets the handler that starts a repair. Its argument says whether the failure is certainly
+/// corruption. The handler returns only if it cannot repair anything.
 pub(crate) fn on_damage(handler: impl Fn(bool) + Send + Sync + 'static) {
     let _ = HANDLER.set(Box::new(handler));
 }

@@ -10,8 +10,8 @@ use load::{LoadGenerator, LoadHandle, LoadPlan};
 use crate::client::Endpoint;
 use crate::config::LoadActor;
 
-/// Starts a load on an arbiter of its own, so that a slow reader of its output
-/// holds nothing else up.
+/// Starts a load generator on its own arbiter, so that a slow reader of its output blocks nothing
+/// else.
 pub fn start_load(load: &LoadActor) -> LoadHandle {
     let endpoints = load.endpoints.iter().map(|(name, url)| {
         Endpoint::new(name, &url.to_string()).expect("the deployment was checked")

@@ -1,4 +1,4 @@
-//! The actors of a node, and their messages.
+//! The actors of a node, and their messages. Start reading at `proposer.rs` or `replica.rs`.
 //!
 //! | actor | from clients | from other nodes | from operators |
 //! |---|---|---|---|
@@ -15,11 +15,11 @@
 //!
 //! The proposer and the replica share the node's consensus loop with the peer listener and the
 //! links to other nodes: a message between them is a push onto a queue, never a system call.
-//! An acceptor has a thread of its own, which waits for its disk or for Redis. A proposer with
-//! shards has an event loop, and links, for each but the first.
+//! An acceptor has its own thread, which blocks on its disk or on Redis. If the proposer is
+//! sharded, each shard except the first has its own event loop and links.
 //!
 //! Clients' messages come from the [`requests`] crate. It admits a bounded number of commands, and
-//! each of them has at most one round under way, so every mailbox behind it is bounded too. Links
+//! each has at most one round in flight, so every mailbox downstream is bounded too. Links
 //! and acceptors bound their own queues.
 
 mod acceptor;

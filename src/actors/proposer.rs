@@ -1,5 +1,5 @@
 //! The proposer actor: runs the effects of the pure
-//! [`Proposer`](crate::caspaxos::Proposer).
+//! [`Proposer`](crate::caspaxos::Proposer). Clients' commands enter in `proposer/commands.rs`.
 
 mod admin;
 pub(crate) mod commands;
@@ -40,8 +40,8 @@ use crate::kv::{Answer, Key, Outcome, Refusal};
 use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, LargeValueLink, RepeatedWarning, Replies};
 
-/// How often acceptors that were written to are marked. Of a copy of a store that
-/// is older than that it is noticed that it is one.
+/// How often acceptors that were written to get a new generation mark. A copy of a store that is
+/// older than this is detected as stale.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
@@ -53,12 +53,12 @@ struct Client {
     answer: Responder,
     /// Held until the command is answered.
     _permit: Option<Permit>,
-    /// The key of a write that is withdrawn if its client goes or the process pauses, and when the
-    /// write arrived.
+    /// The key and arrival time of a write. The write is withdrawn if its client disconnects or the
+    /// process pauses.
     write: Option<(Key, Moment)>,
 }
 
-/// Somebody who waits for the end of what concerns the whole cluster.
+/// A caller that waits for a cluster-wide operation to finish.
 enum Operator {
     OfStep(oneshot::Sender<Result<Epoch, ReconfigurationError>>),
     OfCollection(oneshot::Sender<Collected>),
@@ -70,13 +70,13 @@ struct ListingUnderWay {
     answer: Lister,
     /// How long the next page may take.
     timeout: Duration,
-    /// When it is given up, unless a page comes before.
+    /// When the listing fails, unless a page arrives first.
     deadline: Duration,
     /// When it began, or got its latest page.
     page_at: Duration,
-    /// Until then it begins anew when too many acceptors do not answer.
+    /// Until this time, the listing restarts if too many acceptors fail to respond.
     retries_until: Duration,
-    /// When it does so next, if it waits for that.
+    /// The time of the next restart, if one is scheduled.
     retries_at: Option<Duration>,
     #[expect(dead_code, reason = "it is only held")]
     permit: Permit,
@@ -86,42 +86,41 @@ struct ListingUnderWay {
 pub struct Proposer {
     core: caspaxos::Proposer,
     links: BTreeMap<AcceptorId, AcceptorLink>,
-    /// The second links to the acceptors on other nodes.
+    /// Separate links for large values, to the acceptors on other nodes.
     large_value_links: BTreeMap<AcceptorId, LargeValueLink>,
-    /// Where the links lead, as far as anybody said.
+    /// The address of each link, if one was given.
     linked_addresses: HashMap<AcceptorId, AcceptorAddress>,
     link_to: LinkTo,
     inquiries: HashMap<u64, oneshot::Sender<Option<Reply>>>,
     operators: HashMap<CommandId, Operator>,
-    /// Those that share the keys of the node with it.
+    /// The other shards of this node.
     siblings: Vec<Recipient<Follow>>,
-    /// One of them keeps the configuration for all.
+    /// Present on the one shard that saves the configuration for all.
     keeper: Option<ConfigurationKeeper>,
     view: Arc<ProposerView>,
     clients: foldhash::HashMap<CommandId, Client>,
     watchers: foldhash::HashMap<WatcherId, Watcher>,
     published: Arc<Published>,
-    /// Both are empty between messages; they keep their memory.
+    /// Reusable buffers, which are empty between messages.
     events: Vec<Event>,
     effects: Vec<Effect>,
     listings: HashMap<u64, ListingUnderWay>,
-    /// The last number that was given to a command, a listing, an inquiry or an operator's
-    /// request.
+    /// The last ID assigned to a command, a listing, an inquiry or an operator's request.
     serial: u64,
     /// The core times TTLs with it. A wake-up that comes early by this clock is set again.
     clock: Clock,
     /// Present on the shard that expires keys.
     clock_reader: Option<ClockReader>,
     timers: Timers<CallId>,
-    /// Those of long-lived tasks, which would keep spent timers behind them from being dropped.
+    /// The timers of long-lived tasks. In `timers`, they would block the cleanup of later timers.
     task_timers: Timers<Token>,
-    /// Acceptors that refuse this proposer.
+    /// The acceptors that reject this proposer's calls.
     refusing: HashMap<AcceptorId, admin::Refusals>,
-    /// Why it does not know its cluster.
+    /// Why the proposer does not know its cluster yet.
     unidentified: Option<(Unidentified, RepeatedWarning)>,
     /// Why self-repair has stopped all rounds.
     halted: Option<String>,
-    /// When the actor will look at its timers next, if it will.
+    /// The time of the next scheduled timer check, if any.
     wakes_at: Option<Duration>,
     /// When it next looks for abandoned writes.
     withdraws_at: Duration,
@@ -130,17 +129,17 @@ pub struct Proposer {
     is_stalled: bool,
 }
 
-/// Ballots that others have asked the acceptor of this node for.
+/// The ballots that other proposers have asked this node's acceptor to promise.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Preempted(pub Vec<(Key, Ballot)>);
 
-/// Makes the link of a proposer to an acceptor.
+/// Creates a proposer's link to an acceptor.
 pub type LinkTo =
     Box<dyn Fn(&AcceptorId, Option<&AcceptorAddress>, Addr<Proposer>) -> AcceptorLink + Send>;
 
 impl Proposer {
-    /// A proposer with a new incarnation, on the event loop of an arbiter.
+    /// Starts a proposer with a new incarnation on an arbiter's event loop.
     pub fn start_on(
         arbiter: &ArbiterHandle,
         id: ProposerId,
@@ -198,14 +197,14 @@ impl Proposer {
         })
     }
 
-    /// Makes the links that are missing.
+    /// Creates or updates the links to a configuration's acceptors.
     fn link(&mut self, configuration: &Configuration, ctx: &Context<Self>) {
         for acceptor in configuration.acceptors() {
             self.link_one(acceptor, configuration.addresses.get(acceptor), ctx);
         }
     }
 
-    /// Makes a link that is missing, or leads elsewhere.
+    /// Creates the link to an acceptor if it is missing or its address has changed.
     fn link_one(
         &mut self,
         acceptor: &AcceptorId,
@@ -245,7 +244,7 @@ impl Proposer {
         if let Some(reader) = &mut self.clock_reader {
             reader.read(now, &mut self.core, &self.clock, &self.published.time, &mut effects);
         }
-        // A call may stand before the effect that tells of its acceptor.
+        // Link first, because a call may precede the effect that introduces its acceptor.
         for effect in &effects {
             if let Effect::Seeks(configuration) | Effect::Configured(configuration) = effect {
                 self.link(configuration, ctx);
@@ -295,7 +294,7 @@ impl Proposer {
         }
     }
 
-    /// Keys are ordered each by itself: an answer stands where its key does.
+    /// Each key is ordered independently, so a response's index is the key's modified index.
     fn answer(&self, result: Result<Outcome, Failure>) -> Result<Answer, Refusal> {
         let outcome = result.map_err(|failure| self.explain(failure))?;
         Ok(Answer { index: outcome.after.modified_index, outcome, position: None })
@@ -312,7 +311,7 @@ impl Proposer {
         }
         self.wakes_at = Some(at);
         ctx.run_later(at.saturating_sub(self.now()), move |proposer, ctx| {
-            // An earlier wake-up may have been set since; this one is spent.
+            // An earlier wake-up may have replaced this one in `wakes_at`.
             if proposer.wakes_at == Some(at) {
                 proposer.wakes_at = None;
             }
@@ -324,7 +323,7 @@ impl Proposer {
         let now = self.now();
         let due = std::iter::from_fn(|| self.task_timers.take_due(now));
         let mut events: Vec<Event> = due.map(|token| Event::TimerFired { token }).collect();
-        // It takes system calls, so it is asked at most once for small keys and once for large ones.
+        // Checking for transfers takes system calls, so cache it for small and for large keys.
         let mut transferring = [None, None];
         while let Some(call_id) = self.timers.take_due(now) {
             let is_large = matches!(&call_id, CallId::Round(it) if self.core.is_large(&it.key));
@@ -347,7 +346,7 @@ impl Proposer {
                     }
                     self.on_listing_timer(id, now, ctx);
                 }
-                // Who asks has a timer of its own.
+                // The sender of an inquiry has its own timeout.
                 CallId::Inquiry(_) => {}
             }
         }
@@ -411,7 +410,7 @@ impl Handler<Preempted> for Proposer {
     }
 }
 
-/// What a refusal teaches.
+/// The event that the core should learn from a rejection, if any.
 fn lesson_of(by: &AcceptorId, reply: &Option<Reply>) -> Option<Event> {
     Event::lesson_of(by, reply.as_ref()?)
 }

@@ -1,6 +1,6 @@
 //! The replica actor, which receives the requests of clients and of other replicas.
 //!
-//! Its context would poll all of its futures whenever one is woken, so each runs as a task instead.
+//! An actor context polls all its futures when one is woken, so requests run as separate tasks.
 
 pub(super) mod storage;
 
@@ -17,12 +17,12 @@ use tokio::time::Instant;
 use crate::raft::{self, Reply};
 use crate::rpc::ServeReplica;
 
-/// The actor through which a node's replica is asked.
+/// The actor that passes requests to a node's Raft replica.
 #[derive(Clone)]
 pub struct Replica(pub raft::Replica);
 
 impl Replica {
-    /// Starts the actor on the current thread. Beside its mailbox, it has inboxes that yield batches.
+    /// Starts the actor on the current thread. Besides its mailbox, it reads batches from inboxes.
     pub(crate) fn run(
         self,
         mut ctx: Context<Self>,
@@ -94,7 +94,7 @@ impl Handler<List> for Replica {
                 return;
             }
             let state = replica.state().clone();
-            // It may read much: not here.
+            // A listing may read a lot of data, so keep it off the event loop.
             tokio::task::spawn_blocking(move || {
                 let _ = answer.send(state.list(&prefix, scope));
                 drop(permit);

@@ -23,10 +23,10 @@ pub(crate) struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
     /// The cluster in whose quorums the embedded acceptor counts.
     counts_in: Mutex<Option<ClusterId>>,
-    /// Whether the peers reach it.
+    /// Whether the peers can reach the embedded acceptor.
     reach: Mutex<Reach>,
     observed: Mutex<BTreeMap<AcceptorId, Problems>>,
-    /// The description of a repair that is under way.
+    /// The repair in progress, if any.
     repair: Mutex<Option<Repair>>,
 }
 
@@ -37,7 +37,7 @@ struct Problems {
 }
 
 impl StoreProblems {
-    /// What is full, if anything.
+    /// Says whether the disk or the memory is full, if either is.
     fn of_disk(disk: &Disk) -> Option<&'static str> {
         match disk.account().shortage()? {
             room::Shortage::Disk => Some("its disk is full"),

@@ -1,4 +1,4 @@
-//! What a client gets: an outcome and where it stands, or why there is none.
+//! The responses that clients get: an outcome with its index, or an error.
 
 use std::fmt::Display;
 use std::str::FromStr;
@@ -8,27 +8,27 @@ use serde::{Deserialize, Serialize};
 
 use super::{Key, Outcome, Record, Verdict, Weighed};
 
-/// Who has answered nothing for so long is called silent.
+/// A peer that has not responded for this long is reported as unresponsive.
 pub const SILENT: Duration = Duration::from_millis(500);
 
-/// An entry of a replicated log.
+/// The position of an entry in a replicated log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LogPosition {
-    /// Its index.
+    /// The entry's index.
     pub index: u64,
     /// The term of the leader that appended it.
     pub term: u64,
 }
 
-/// The outcome of a command, and where in the order of changes it stands.
+/// The outcome of a command, and its position in the order of changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Answer {
-    /// What the command found and left.
+    /// The record before and after the command.
     pub outcome: Outcome,
-    /// The newest modified index that the command could see: of all keys where
-    /// the protocol orders them together, of this key where it does not.
+    /// The highest modified index that the command could see. It covers all keys if the protocol
+    /// orders them together, and otherwise only this key.
     pub index: u64,
-    /// Where the replica's log stands, in a protocol that has one.
+    /// The replica's log position, if the protocol has a log.
     pub position: Option<LogPosition>,
 }
 
@@ -37,15 +37,15 @@ pub struct Answer {
 pub struct Listed {
     /// The records.
     pub records: Vec<(Key, Record)>,
-    /// As in [`Answer`]; the highest of the records where the protocol orders
-    /// each key by itself.
+    /// As in [`Answer`]. If the protocol orders each key independently, it is the highest
+    /// modified index among the records.
     pub index: u64,
     /// As in [`Answer`].
     pub position: Option<LogPosition>,
 }
 
 impl Listed {
-    /// What a key counts in a listing: the bytes of its name and value, and 64 more.
+    /// The size of a key in a listing: the bytes of its name and value, plus 64.
     pub fn entry_bytes(key: &Key, record: &Record) -> usize {
         64 + key.as_str().len() + record.size_bytes()
     }
@@ -54,40 +54,40 @@ impl Listed {
 /// Why a client gets no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Refusal {
-    /// It took no effect and never will.
+    /// The request had no effect and never will.
     #[error("{0}")]
     Failed(String),
-    /// It may have taken effect, or may do so later.
+    /// The request may have taken effect, or may do so later.
     #[error("{0}")]
     Unknown(String),
-    /// The node is about to end; it took no effect.
+    /// The node is shutting down. The request had no effect.
     #[error("the node is stopping; use another one")]
     Stopping,
-    /// Too much is under way; it took no effect.
+    /// Too many requests are in flight. The request had no effect.
     #[error("too many requests are in flight; try again later")]
     Overloaded,
-    /// The answer would be too large.
+    /// The response would be too large.
     #[error("{0}")]
     TooLarge(String),
-    /// The request's name was another request's before.
+    /// The request ID was already used for a different request.
     #[error(
         "this Idempotency-Key was already used for a different request on this key; use a new one"
     )]
     IdReused,
-    /// A later request of the same client is known, so this one's outcome is not.
+    /// The same client has made a later request, so this request's outcome is no longer stored.
     #[error(
         "this client has since made a request with a higher number on this key, so the outcome of \
          this one is no longer stored; use increasing numbers in Idempotency-Key"
     )]
     Superseded,
-    /// There is no space for it; it took no effect.
+    /// There is no space for the change. The request had no effect.
     #[error("{0}; nothing was changed")]
     Full(String),
 }
 
 impl Refusal {
-    /// The same, and who has not answered for how long: that is mostly why there is no
-    /// outcome. `kind` is what they are.
+    /// Appends the unresponsive peers, which are the usual cause, to a `Failed` or `Unknown`
+    /// message. `kind` is their role, such as "acceptor".
     pub fn naming_silent<Id: Display>(
         self,
         kind: &str,
@@ -107,7 +107,7 @@ impl Refusal {
 }
 
 impl Answer {
-    /// The answer, unless its outcome is that the request was refused.
+    /// Turns the verdicts that reject a request ID into errors.
     pub fn unless_refused(self) -> Result<Answer, Refusal> {
         match self.outcome.verdict {
             Verdict::IdReused => Err(Refusal::IdReused),
@@ -121,27 +121,27 @@ impl Answer {
     }
 }
 
-/// What a listing is to find out.
+/// How much a listing has to find.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Scope {
     /// Every live record.
     All,
-    /// Whether there may be one: it ends with the first that shows.
+    /// Only whether a live record may exist. The listing stops at the first candidate.
     Any,
 }
 
-/// What a read promises.
+/// The consistency level of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Consistency {
-    /// It shows all that was acknowledged before it began.
+    /// The read sees every write that was acknowledged before it began.
     #[default]
     Linearizable,
-    /// It shows what the node itself has applied, which may be old.
+    /// The read sees the node's local state, which may be out of date.
     Stale,
 }
 
-/// Why a text is not a [`Consistency`].
+/// The error for a string that is not a [`Consistency`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the consistency of a read is linearizable or stale")]
 pub struct BadConsistency;

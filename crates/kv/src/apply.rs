@@ -1,14 +1,14 @@
-//! The state machine: a command on a record.
+//! The state machine, which applies a command to a record.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Command, Record, VersionedJson};
 
-/// Whether a command did what it asks, or which precondition failed.
+/// Whether a command succeeded, or which precondition failed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Verdict {
-    /// It took place.
+    /// The command succeeded.
     Done,
     /// The key is absent.
     NotFound,
@@ -16,18 +16,18 @@ pub enum Verdict {
     AlreadyExists,
     /// The value or the index differs.
     CompareFailed,
-    /// The value is not a decimal integer, or the sum is beyond 64 bits.
+    /// The value is not a decimal integer, or the sum overflows 64 bits.
     NotANumber,
-    /// The request's name was another request's before; nothing was done.
+    /// The request ID was already used for a different request. Nothing was changed.
     IdReused,
-    /// A later request of the same client is remembered; nothing was done.
+    /// The same client has made a later request. Nothing was changed.
     Superseded,
 }
 
-/// What a command found and left.
+/// The result of a command, with the record before and after it.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Whether it took place.
+    /// Whether the command succeeded.
     pub verdict: Verdict,
     /// The record before the command.
     pub before: Record,
@@ -46,7 +46,7 @@ pub fn apply(before: &Record, command: &Command, index: u64) -> Outcome {
         }
         Ok(Change::To(value)) => {
             let is_new_life = !before.is_live() || matches!(command, Command::Set(_));
-            // A tombstone keeps the index of the life that it ended.
+            // A tombstone keeps the created index of the deleted key.
             let is_new_life = is_new_life && value.is_some();
             let created_index = if is_new_life { index } else { before.created_index };
             let after = Record { value, created_index, modified_index: index };

@@ -1,20 +1,19 @@
-//! The state machine with a table of requests: each takes effect once.
+//! The state machine with deduplication, so that a retried request takes effect only once.
 
 use super::{Outcome, Record, RequestTable, Submission, apply};
 
-/// The outcome of a request, and when it was made.
+/// The outcome of a request, and whether the request was a duplicate.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Applied {
-    /// What the request found and left when it was applied, or why its name
-    /// cannot be used.
+    /// The outcome of the request's first application, or the rejection of its ID.
     pub outcome: Outcome,
-    /// False when it was applied just now; else nothing has changed.
+    /// Whether the outcome came from the request table, in which case nothing has changed.
     pub is_duplicate: bool,
 }
 
-/// Applies a request to the record of a key, unless `requests` has its outcome;
-/// takes note of it there. `index` is as in [`apply()`]. A command without a
-/// name is applied and leaves the table alone.
+/// Applies a request to a key's record and records the outcome in `requests`, unless `requests`
+/// already has it. `index` is as in [`apply()`]. A command without a request ID is applied and
+/// leaves the table unchanged.
 pub fn apply_once(
     record: &Record,
     requests: &mut RequestTable,

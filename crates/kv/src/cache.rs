@@ -1,4 +1,4 @@
-//! Something for each of many keys, bounded in bytes.
+//! A per-key LRU cache with a size limit in bytes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,13 +7,13 @@ use lru::LruCache;
 
 use super::Key;
 
-/// What can say how much it takes.
+/// A value that can report its size.
 pub trait Weighed {
-    /// What grows with what clients store, in bytes.
+    /// The size in bytes of the part that grows with clients' data.
     fn size_bytes(&self) -> usize;
 }
 
-/// Something for each of many keys; the least recently used go first.
+/// A map from keys to values that evicts the least recently used entries when it is full.
 #[derive(Clone)]
 pub struct Cache<V> {
     by_key: LruCache<Key, V>,
@@ -22,53 +22,53 @@ pub struct Cache<V> {
 }
 
 impl<V: Weighed> Cache<V> {
-    /// What an entry takes besides its key and value, roughly.
+    /// The approximate size of an entry, excluding its key and value.
     const OVERHEAD_BYTES: usize = 200;
 
-    /// Keeps about `limit_bytes` in all.
+    /// Creates a cache that holds about `limit_bytes` in total.
     pub fn new(limit_bytes: usize) -> Self {
         Cache { by_key: LruCache::unbounded(), bytes: 0, limit_bytes }
     }
 
-    /// Takes out what is there.
+    /// Removes and returns the value of a key.
     pub fn take(&mut self, key: &Key) -> Option<V> {
         let value = self.by_key.pop(key)?;
         self.bytes -= Self::cost(key, &value);
         Some(value)
     }
 
-    /// What is there.
+    /// Returns the value of a key and marks it as recently used.
     pub fn get(&mut self, key: &Key) -> Option<&V> {
         self.by_key.get(key)
     }
 
-    /// Whether something is there. That is no use of it.
+    /// Whether the key is cached. This does not count as a use.
     pub fn contains(&self, key: &Key) -> bool {
         self.by_key.contains(key)
     }
 
-    /// How many there are.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.by_key.len()
     }
 
-    /// True when there is none.
+    /// Whether the cache has no entries.
     pub fn is_empty(&self) -> bool {
         self.by_key.is_empty()
     }
 
-    /// What they take, roughly.
+    /// The approximate size of all entries.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Drops all of them.
+    /// Removes all entries.
     pub fn clear(&mut self) {
         self.by_key.clear();
         self.bytes = 0;
     }
 
-    /// Puts something in, in place of what was there.
+    /// Inserts or replaces a value, and evicts entries until the cache is within its limit.
     pub fn insert(&mut self, key: Key, value: V) {
         self.bytes += Self::cost(&key, &value);
         if let Some((key, old)) = self.by_key.push(key, value) {
@@ -98,7 +98,7 @@ impl<V: Weighed> Cache<V> {
     }
 }
 
-/// In the order of the keys, whenever they were used.
+/// Prints the entries in key order, regardless of when they were used.
 impl<V: fmt::Debug> fmt::Debug for Cache<V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_map().entries(self.by_key.iter().collect::<BTreeMap<_, _>>()).finish()

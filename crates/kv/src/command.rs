@@ -1,20 +1,20 @@
-//! What a client may ask of one key.
+//! The commands that operate on a single key.
 
 use bytes::Bytes;
 use room::{Cost, Effect};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-/// What a client asks of one key.
+/// An operation on a single key.
 ///
-/// Raft's log and the calls between nodes hold it with the position of its variant: add
-/// others at the end, behind a new `identity::FeatureLevel`.
+/// The Raft log and calls between nodes encode a variant by its position. Add new variants at the
+/// end, gated by a new `identity::FeatureLevel`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Command {
     /// Reads the record. Gryadka's `read` and `id` are this too; they differ
     /// only in how an absent value is shown.
     Get,
-    /// Writes the value whatever is there; the key begins a new life.
+    /// Writes the value unconditionally, and resets the key's created index.
     Set(Bytes),
     /// Writes the value if the key is absent.
     Create(Bytes),
@@ -26,8 +26,8 @@ pub enum Command {
     Delete,
     /// Removes the key if it is present and compares equal.
     CompareAndDelete(Compare),
-    /// Adds to the decimal integer in the value; an absent key counts as 0. No API has it:
-    /// the simulators count with it.
+    /// Adds to the decimal integer in the value; an absent key counts as 0. No API exposes this
+    /// command: the simulators use it for counters.
     Add(i64),
     /// Gryadka's `write`: stores the pair under the next version if the
     /// stored pair has this version, else leaves it. Absent is version 0.
@@ -40,7 +40,7 @@ impl Command {
         matches!(self, Command::Get)
     }
 
-    /// What it needs on a key whose name has this length.
+    /// The space that the command needs, for a key name of this length.
     #[doc(hidden)]
     pub fn cost(&self, name_bytes: usize) -> Cost {
         match self {
@@ -53,7 +53,7 @@ impl Command {
         }
     }
 
-    /// How many bytes of value the command carries, those to compare with too.
+    /// The size in bytes of the command's values, including a value to compare with.
     pub fn value_bytes(&self) -> usize {
         let compared = |compare: &Compare| compare.value.as_ref().map_or(0, Bytes::len);
         match self {
@@ -66,7 +66,7 @@ impl Command {
     }
 }
 
-/// What a present record must equal; a part that is `None` always does.
+/// The condition that an existing record must meet. A field that is `None` always matches.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct Compare {
     /// The value.
@@ -76,7 +76,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    /// True when a record with this value and modified index is meant.
+    /// Whether a record with this value and modified index meets the condition.
     pub fn matches(&self, value: &Bytes, modified_index: u64) -> bool {
         self.value.as_ref().is_none_or(|wanted| wanted == value)
             && self.index.is_none_or(|wanted| wanted == modified_index)
@@ -100,7 +100,7 @@ struct StoredPair<'a> {
 }
 
 impl VersionedJson {
-    /// What `read` shows for an absent key.
+    /// The value that `read` returns for an absent key.
     pub const ABSENT: &'static str = r#"{"ver":0,"val":0}"#;
 
     /// The version of a stored pair; `None` when the value is not a pair.

@@ -11,10 +11,10 @@ use smol_str::SmolStr;
 #[serde(try_from = "SmolStr")]
 pub struct Key(SmolStr);
 
-/// Why a text is not a key.
+/// Why a string is not a valid key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum BadKey {
-    /// There is no key of no name.
+    /// The string is empty.
     #[error("the key is empty")]
     Empty,
     /// Longer than [`Key::MAX_BYTES`].
@@ -26,12 +26,12 @@ impl Key {
     /// The longest key, in bytes.
     pub const MAX_BYTES: usize = 4096;
 
-    /// The cluster's own: where CASPaxos decides its configurations.
+    /// The reserved key of the register in which CASPaxos decides its configurations.
     pub fn configuration() -> Key {
         Key(SmolStr::new("\0configuration"))
     }
 
-    /// True for a key that is the cluster's own; clients cannot use it.
+    /// Whether the key is reserved for the cluster, so that clients cannot use it.
     pub fn is_reserved(&self) -> bool {
         self.0.starts_with('\0')
     }

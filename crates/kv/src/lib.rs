@@ -1,11 +1,11 @@
 //! The key-value state machine that every protocol replicates.
 //!
-//! One [`Record`] per [`Key`]; a [`Command`] turns it into the next one and
-//! an [`Outcome`]. Nothing here knows how records are replicated, stored or
-//! asked for: [`apply()`] is a pure function, so every replica and every test
-//! that computes it gets the same answer. [`apply_once()`] is the same with a
-//! [`RequestTable`] of the requests that were made, by which one that comes again
-//! gets its first outcome.
+//! Each [`Key`] has one [`Record`]. A [`Command`] produces the next record and an [`Outcome`].
+//! The crate is independent of replication, storage and APIs: [`apply()`] is a pure function, so
+//! every replica and every test computes the same result. [`apply_once()`] adds a
+//! [`RequestTable`], so that a retried request gets its first outcome.
+//!
+//! Start reading at `apply.rs`. The `v2` module has the types of etcd's v2 API.
 
 mod answer;
 mod apply;
@@ -30,11 +30,11 @@ pub use record::Record;
 pub use request::{BadRequestId, RequestId, Submission};
 pub use request_table::RequestTable;
 
-/// The longest value that a client may store, in bytes. It is checked where a request comes
-/// in, since no command stores more than it brings.
+/// The longest value that a client may store, in bytes. It is checked when a request arrives,
+/// since no command stores more than it carries.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// The most that a listing may hold, in bytes ([`Listed::entry_bytes`]).
+/// The maximum size of a listing, in bytes ([`Listed::entry_bytes`]).
 pub const MAX_LISTING_BYTES: usize = 32 << 20;
 
 /// How far indices jump by default after a restore or a recovery. It must exceed the number of

@@ -1,18 +1,18 @@
-//! What is stored under a key.
+//! The record that is stored under a key.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// What is stored under a key. The default record is that of a key which was
-/// never written; a record without a value but with indices is a tombstone.
+/// The value and indices of a key. A key that was never written has the default record. A record
+/// with indices but no value is a tombstone.
 ///
-/// `modified_index` grows for ever, also across deletion and re-creation, so
-/// a compare-and-swap by index can never mistake a new life for an old one.
+/// `modified_index` only grows, even across deletion and re-creation, so a compare-and-swap by
+/// index can never mistake a re-created key for the old one.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct Record {
     /// The value; `None` when the key is absent.
     pub value: Option<Bytes>,
-    /// The index at which this life of the key began; 0 when never written.
+    /// The index at which the key was last created; 0 if it was never written.
     pub created_index: u64,
     /// The index of the last modification; 0 when never written.
     pub modified_index: u64,
@@ -24,7 +24,7 @@ impl Record {
         self.value.is_some()
     }
 
-    /// The value as text where it is UTF-8.
+    /// The value as text, if it is UTF-8.
     pub fn text(&self) -> Option<&str> {
         self.value.as_deref().and_then(|bytes| std::str::from_utf8(bytes).ok())
     }

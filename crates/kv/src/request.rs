@@ -1,4 +1,4 @@
-//! What names a request, so that it takes effect once however often it comes.
+//! Request IDs, which make a request take effect only once however often it is retried.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,21 +7,21 @@ use serde::{Deserialize, Serialize};
 
 use super::Command;
 
-/// A command, and the id of the request that asks for it, if it has one.
+/// A command with an optional request ID.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Submission {
     /// The command.
     pub command: Command,
-    /// What names the request; the same in every try.
+    /// The idempotency key, which is the same in every retry.
     pub request_id: Option<RequestId>,
-    /// Whether its client is told nothing of the record before, so that the outcome may leave
-    /// that out. It spares a read and changes no state, so it is neither sent nor stored.
+    /// Whether the response omits the previous record, so that the outcome may omit it too. This
+    /// only saves a read and changes no state, so the flag is neither sent nor stored.
     #[serde(skip)]
     pub ignores_before: bool,
 }
 
 impl Submission {
-    /// One whose whole outcome is wanted.
+    /// Creates a submission whose outcome includes the previous record.
     pub fn new(command: Command, request_id: Option<RequestId>) -> Self {
         Submission { command, request_id, ignores_before: false }
     }
@@ -31,12 +31,12 @@ impl Submission {
         self.command.is_read()
     }
 
-    /// The id of a request that is to be remembered: reads are not.
+    /// The request ID to deduplicate by. Reads are not deduplicated.
     pub fn id_to_remember(&self) -> Option<&RequestId> {
         self.request_id.as_ref().filter(|_| !self.is_read())
     }
 
-    /// What it carries besides its key, in bytes.
+    /// The size in bytes of the request ID and the command's values.
     pub fn size_bytes(&self) -> usize {
         let id_bytes = self.request_id.as_ref().map_or(0, |id| id.as_str().len());
         id_bytes + self.command.value_bytes()
@@ -49,32 +49,30 @@ impl From<Command> for Submission {
     }
 }
 
-/// What names a request: 1 to [`RequestId::MAX_BYTES`] visible ASCII
-/// characters.
+/// An idempotency key: 1 to [`RequestId::MAX_BYTES`] visible ASCII characters.
 ///
-/// `NAME:NUMBER`, with decimal digits behind the last colon, is the request of
-/// that number of the client NAME; a client numbers its requests upwards, and
-/// a later one replaces the earlier one in the [`RequestTable`](super::RequestTable) of a
-/// key. Any other text stands by itself.
+/// An ID of the form `NAME:NUMBER`, with decimal digits after the last colon, is a numbered request
+/// of the client NAME. A client uses increasing numbers, and its later request replaces its earlier
+/// one in a key's [`RequestTable`](super::RequestTable). Any other ID is unrelated to all others.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Arc<str>", into = "Arc<str>")]
 pub struct RequestId(Arc<str>);
 
-/// Why a text does not name a request.
+/// The error for a string that is not a valid request ID.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a request id must be 1 to {} visible ASCII characters", RequestId::MAX_BYTES)]
 pub struct BadRequestId;
 
 impl RequestId {
-    /// The longest name, in bytes.
+    /// The maximum length of an ID, in bytes.
     pub const MAX_BYTES: usize = 64;
 
-    /// The name of a client's request of this number.
+    /// Builds the ID `client:number`.
     pub fn numbered(client: &str, number: u64) -> Result<Self, BadRequestId> {
         RequestId::try_from(format!("{client}:{number}").as_str())
     }
 
-    /// The name as text.
+    /// The ID as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -1,4 +1,4 @@
-//! What a key remembers of the newest requests that were made of it.
+//! The per-key table of recent requests, which deduplicates retries.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -6,28 +6,28 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Command, Outcome, Record, RequestId, Submission, Verdict, apply};
 
-/// The newest requests with a name that changed a key, or that tried to.
+/// The most recent requests with an ID that changed a key or tried to.
 ///
-/// At most [`RequestTable::MAX_REQUESTS`] are kept, the oldest of them are forgotten
-/// first, and each client that numbers its requests has one entry.
+/// At most [`RequestTable::MAX_REQUESTS`] are kept, and the oldest is evicted first. A client that
+/// numbers its requests has only one entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RequestTable {
     /// The oldest first.
     requests: Vec<Remembered>,
 }
 
-/// A request that was applied: what it found. What it left follows from that
-/// and from the command, which a retry brings again.
+/// An applied request and the record before it. The record after it is recomputed from the
+/// command, which a retry carries again.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 struct Remembered {
     id: RequestId,
-    /// Tells the command from others.
+    /// A hash of the command, which detects a reused ID.
     fingerprint: u64,
     verdict: Verdict,
     /// The record before; a value beyond [`RequestTable::MAX_VALUE_BYTES`] is
     /// replaced by an empty one.
     before: Record,
-    /// The modified index after.
+    /// The modified index after the request.
     modified_index: u64,
 }
 
@@ -42,7 +42,7 @@ impl RequestTable {
         self.requests.is_empty()
     }
 
-    /// No less than what it takes when it is encoded, in bytes.
+    /// An upper bound on the table's encoded size, in bytes.
     pub fn size_bytes(&self) -> usize {
         const OVERHEAD_BYTES: usize = 64;
         let size = |request: &Remembered| {
@@ -52,9 +52,8 @@ impl RequestTable {
         self.requests.iter().map(size).sum()
     }
 
-    /// The outcome of a request that needs not be applied any more: its first
-    /// one if it is remembered, or a verdict that refuses it. `record` is the
-    /// one that the key has now.
+    /// Returns the first outcome of a retried request, or a verdict that rejects its ID. Returns
+    /// `None` if the request must be applied. `record` is the key's current record.
     pub fn recall(&self, record: &Record, submission: &Submission) -> Option<Outcome> {
         let id = submission.id_to_remember()?;
         let known = &self.requests[self.position_of(id)?];
@@ -71,7 +70,7 @@ impl RequestTable {
         })
     }
 
-    /// Takes note of the outcome of a request, if it has a name.
+    /// Records the outcome of a write that has a request ID.
     pub fn remember(&mut self, submission: &Submission, outcome: &Outcome) {
         let Some(id) = submission.id_to_remember() else { return };
         if let Some(position) = self.position_of(id) {
@@ -82,7 +81,7 @@ impl RequestTable {
         }
         let mut before = outcome.before.clone();
         before.value = before.value.map(|value| {
-            // A copy of its own: a part of a large buffer would keep all of it.
+            // Copy the value, because a slice would keep its whole buffer alive.
             if value.len() > Self::MAX_VALUE_BYTES {
                 Bytes::new()
             } else {
@@ -98,7 +97,7 @@ impl RequestTable {
         });
     }
 
-    /// The place of the request, or of another one of the same client.
+    /// Finds the entry of this request, or of another request from the same client.
     fn position_of(&self, id: &RequestId) -> Option<usize> {
         match id.client() {
             None => self.requests.iter().position(|request| request.id == *id),
@@ -108,7 +107,7 @@ impl RequestTable {
 }
 
 impl Remembered {
-    /// The outcome of the request, whose command this is.
+    /// Reconstructs the request's outcome from its command.
     fn outcome(&self, command: &Command) -> Outcome {
         let before = self.before.clone();
         let after = if self.modified_index == before.modified_index {
@@ -120,9 +119,9 @@ impl Remembered {
     }
 }
 
-/// A command that leaves what this one leaves where its condition is met: the
-/// value that it compares with may be forgotten. One whose result depends on a long value
-/// before would need to have its result remembered.
+/// Returns a command with the same effect but no comparison, because the value to compare with may
+/// not have been kept. A command whose result depended on a long previous value would need its
+/// result stored instead.
 fn without_condition(command: &Command, before: &Record) -> Command {
     match command {
         Command::CompareAndSwap(_, value) => Command::Update(value.clone()),
@@ -141,7 +140,7 @@ fn without_condition(command: &Command, before: &Record) -> Command {
     }
 }
 
-/// A number by which a command is told from others.
+/// A hash that distinguishes a command from other commands.
 fn fingerprint(command: &Command) -> u64 {
     let bytes = postcard::to_stdvec(command).expect("encoding into memory cannot fail");
     xxh3_64(&bytes)

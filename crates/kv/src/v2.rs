@@ -1,5 +1,5 @@
 //! The vocabulary of etcd's v2 keys API, shared by both protocols: writes, nodes, events,
-//! errors and watches.
+//! errors and watches. Start reading at `write.rs`, then `event.rs`.
 //!
 //! A *name* is a key or a directory without the leading slash. The root's name is empty.
 

@@ -1,7 +1,7 @@
 //! etcd v2's tree of keys and directories, for a protocol that orders all changes.
 //!
 //! The caller provides storage through [`Nodes`] and [`NodesMut`], and passes the time to
-//! [`Timers`]. Each change takes the next index and emits one event.
+//! [`Timers`]. Each change takes the next index and emits one event. Start reading at `write.rs`.
 //!
 //! # Directories
 //!

@@ -81,10 +81,10 @@ pub trait NodesMut: Nodes {
     /// Removes all keys, directories and leases below a name.
     fn clear_below(&mut self, name: &str);
 
-    /// The requests that a name remembers.
+    /// The request table of a name.
     fn requests(&self, key: &Key) -> Result<RequestTable, Self::Error>;
 
-    /// Replaces them.
+    /// Replaces the request table of a name.
     fn set_requests(&mut self, key: &Key, requests: RequestTable) -> Result<(), Self::Error>;
 
     /// Reports that a name has no key, so that its requests are eventually forgotten.

@@ -15,7 +15,7 @@ use kv::{
     Answer, Command, Key, Outcome, Record, Refusal, RequestTable, Submission, Verdict, apply_once,
 };
 
-/// The reserved name that remembers in-order writes to the root.
+/// The reserved name whose request table holds in-order writes to the root.
 const ROOT: &str = "\0root";
 /// The longest value or cause in a receipt; the rest is room for its indices.
 const MAX_TEXT_BYTES: usize = RequestTable::MAX_VALUE_BYTES - 64;
@@ -83,7 +83,7 @@ pub fn write<N: NodesMut>(
     write_with(nodes, write, Parents::Stored, is_awaited)
 }
 
-/// As [`write()`], with a choice of what becomes of the node's parents.
+/// Like [`write()`], but `parents` chooses whether the node's parents are stored.
 pub fn write_with<N: NodesMut>(
     nodes: &mut N,
     write: &Write,
@@ -165,7 +165,7 @@ fn encode(value: &impl Serialize) -> Bytes {
     postcard::to_stdvec(value).expect("encoding into memory cannot fail").into()
 }
 
-/// The part of a result that does not follow from the write, which a retry brings again.
+/// The part of a result that cannot be recomputed from the write, which a retry carries again.
 #[derive(Serialize, Deserialize)]
 enum Receipt {
     Done {

@@ -47,8 +47,8 @@ pub fn first_missing_parent<N: Nodes>(nodes: &mut N, key: &Key) -> Result<Option
     Ok(None)
 }
 
-/// The parents that may be stored, outermost first. They end before a part that no v2 path
-/// can name, which raw keys such as `a//b` contain.
+/// The parents that may be stored, outermost first. They stop before a segment that no v2 path
+/// can name, such as the empty segment in the raw key `a//b`.
 pub fn parents(key: &Key) -> impl Iterator<Item = &str> {
     let name = key.as_str();
     let is_nameable = |parent: &&str| !matches!(parent.rsplit('/').next(), Some("" | "." | ".."));

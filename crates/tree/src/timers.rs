@@ -10,10 +10,10 @@ use kv::v2::Ttl;
 
 /// A lease is checkpointed after a tenth of its remaining time, but not more often than this.
 const MIN_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-/// The nodes of one round of countdowns take about this much, which bounds their events.
+/// The approximate total size of the nodes in one round of countdowns, which bounds their events.
 const MAX_ROUND_BYTES: u64 = 8 << 20;
 
-/// When each lease ends.
+/// The expiry timers of all leases.
 #[derive(Default)]
 pub struct Timers {
     by_node: BTreeMap<(Kind, Key), Timer>,
@@ -60,7 +60,7 @@ impl Timers {
         }
     }
 
-    /// Stops the timers of all other nodes.
+    /// Stops the timers of the nodes for which `is_kept` is false.
     #[doc(hidden)]
     pub fn retain(&mut self, is_kept: impl Fn(&(Kind, Key)) -> bool) {
         self.by_node.retain(|node, _| is_kept(node));
@@ -80,7 +80,7 @@ impl Timers {
         self.by_node.len()
     }
 
-    /// The index of a node's lease, and its time left. Reads the clock only if there is one.
+    /// The index of a node's lease, and its time left. Reads the clock only if the lease exists.
     pub fn get(&self, kind: Kind, key: &Key, now: impl FnOnce() -> Duration) -> Option<(u64, Ttl)> {
         let timer = self.by_node.get(&(kind, key.clone()))?;
         Some((timer.lease.index, Ttl::from_millis(timer.remaining_ms(now()))))

@@ -16,9 +16,9 @@ type Written<E> = Result<Result<Event, Error>, E>;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Parents {
-    /// It stores them as automatic directories, as etcd does.
+    /// The write stores them as automatic directories, as etcd does.
     Stored,
-    /// It stores none, and a delete removes the automatic ones that it leaves empty.
+    /// The write stores no parents, and a delete removes the automatic ones that it leaves empty.
     Implicit,
 }
 
@@ -166,7 +166,7 @@ fn remove_empty_parents<N: NodesMut>(nodes: &mut N, key: &Key) -> Result<(), N::
     Ok(())
 }
 
-/// The existing node that a write means, if it passes the write's comparison.
+/// Finds the existing node that a write targets, and checks the write's comparison.
 fn find<N: NodesMut>(
     nodes: &mut N,
     key: &Key,
@@ -202,7 +202,7 @@ fn store<N: NodesMut>(
     let kind = if node.dir { Kind::Directory } else { Kind::Key };
     match kind {
         Kind::Key => nodes.set_record(key, record_of(node)),
-        // It may have been meant for a key, whose name must stay available.
+        // A plain write may have been meant for a key, whose name must stay available.
         Kind::Directory if write.is_plain() => {}
         Kind::Directory => {
             nodes.set_directory(key.as_str(), Some(Directory { index, is_explicit: true }));

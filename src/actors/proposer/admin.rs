@@ -1,4 +1,4 @@
-//! What operators ask of a proposer.
+//! Handles operators' messages to a proposer, and logs problems with the cluster's membership.
 
 use actix::{Context, Handler, MessageResult};
 use node_status::{AcceptorLink, ProposerStatus};
@@ -17,19 +17,19 @@ use crate::identity::ClusterId;
 use crate::rpc::CallId;
 use crate::rpc::RepeatedWarning;
 
-/// What is done about an acceptor that lost data.
+/// The advice for an acceptor that has lost data.
 const ANEW: &str =
     "unless self-repair does so, remove it and add it again: gryadkactl acceptors shrink";
 
 /// For this long, a round that has succeeded shows that there is a quorum.
 const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
 
-/// What the log has said about an acceptor that does not serve this proposer.
+/// Rate-limits the warnings about an acceptor that does not serve this proposer.
 #[derive(Default)]
 pub(super) struct Refusals {
     cause: RepeatedWarning,
     remedy: RepeatedWarning,
-    /// How many rounds had succeeded at its previous refusal, and when that was.
+    /// The number of successful rounds at the acceptor's previous rejection, and its time.
     successes: Option<(u64, std::time::Instant)>,
 }
 
@@ -77,7 +77,7 @@ impl Proposer {
         self.unidentified = Some((why, complaints));
     }
 
-    /// Tells people of an acceptor whose store is an old copy.
+    /// Warns about an acceptor whose store is a stale copy.
     pub(super) fn found_old_copy(&mut self, old: &OldCopy) {
         let OldCopy { acceptor, told, witness, known } = old;
         let why = format!(
@@ -93,7 +93,7 @@ impl Proposer {
         self.complain(acceptor, &why, Some(remedy));
     }
 
-    /// Tells people of an acceptor that serves this proposer no more.
+    /// Warns if the reply shows that an acceptor no longer serves this proposer.
     pub(super) fn note_refusal(&mut self, id: &AcceptorId, reply: &Reply) {
         let (why, remedy) = match reply {
             Reply::NotAMember => (
@@ -117,7 +117,7 @@ impl Proposer {
         self.complain(id, &why, remedy);
     }
 
-    /// The `remedy` needs a quorum, so it is advised only after the others have shown to be one.
+    /// Logs a warning. The `remedy` needs a quorum, so it is included only if rounds still succeed.
     fn complain(&mut self, id: &AcceptorId, why: &str, remedy: Option<String>) {
         if !self.is_member(id) {
             return;
@@ -150,7 +150,7 @@ impl Proposer {
     ) {
         if let Some(Operator::OfStep(answer)) = self.operators.remove(&id) {
             let tell = move || drop(answer.send(result));
-            // What is in force is on the disk before the operator hears of it.
+            // Respond only after the active configuration has been saved.
             match &self.keeper {
                 Some(keeper) => keeper.then(tell),
                 None => tell(),
@@ -203,13 +203,13 @@ impl Handler<Inquire> for Proposer {
 
     fn handle(&mut self, message: Inquire, ctx: &mut Context<Self>) {
         let Inquire { to, address, request, answer } = message;
-        // Who asks hears no answer.
+        // Dropping `answer` tells the caller that no reply will come.
         let Some(call) = self.core.call(&to, request) else { return };
         let id = self.next_serial();
-        // Where a member is, the configuration says.
+        // For a member, the configuration's address takes precedence.
         let address = address.filter(|_| !self.is_member(&to));
         self.link_one(&to, address.as_ref(), ctx);
-        // Those who gave up do not come back for their answers.
+        // Forget the inquiries whose callers have given up.
         self.inquiries.retain(|_, answer| !answer.is_closed());
         self.inquiries.insert(id, answer);
         self.links[&to].send(CallId::Inquiry(id), call, false);

@@ -1,4 +1,4 @@
-//! Takes clients' commands in: in batches from hand-offs, or one by one from the mailbox.
+//! Receives clients' commands, in batches from hand-offs or one by one from the mailbox.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A message with a client's command.
 pub(crate) trait ClientCommand: Send + 'static {
-    /// Passes it to the core, and leaves the effects for [`Proposer::handle_events`].
+    /// Passes the command to the core, and leaves the effects for [`Proposer::handle_events`].
     fn submit_to(self, proposer: &mut Proposer, now: Duration);
 }
 
@@ -36,7 +36,7 @@ impl ClientCommand for SubmitTimed {
     fn submit_to(self, proposer: &mut Proposer, now: Duration) {
         let SubmitTimed { key, operation, timeout, answer, permit, overdue } = self;
         let (id, deadline) = (proposer.next_serial(), now + timeout);
-        // A function may serve many clients, and leaves out those that have gone.
+        // A change function may serve many clients, and skips disconnected ones itself.
         let is_write = matches!(&operation, Operation::Command(it, ..) if !it.is_read());
         let write = is_write.then(|| (key.clone(), Moment::now()));
         let client = Client { answer: Responder::Timed(answer), _permit: permit, write };
@@ -59,7 +59,7 @@ impl ClientCommand for SubmitTimed {
 
 impl Proposer {
     /// Keeps abandoned writes from being tried again: a late delete could free the lock of the
-    /// next holder. It must precede the events that let rounds go on.
+    /// next holder. Call this before handling any event that lets a round continue.
     pub(crate) fn withdraw_abandoned(&mut self, now: Duration) {
         if now < self.withdraws_at {
             return;

@@ -22,19 +22,19 @@ impl Countdowns {
         Countdowns([shards.proposers[0].clone()])
     }
 
-    /// The page after a key; `None` when the node stops.
+    /// Returns the page of countdowns after a key, or `None` if the node is stopping.
     pub async fn page(&self, after: Option<Key>) -> Option<CountdownPage> {
         Shards::new(&self.0).ask_first(|answer| ListCountdowns { after, answer }).await.ok()
     }
 
-    /// Takes over all countdowns of a peer, once it can be reached.
+    /// Copies all of a peer's countdowns, retrying until the peer is reachable.
     pub async fn learn_from(self, peer: InquiryClient) {
         let (mut after, mut pause) = (None, FIRST_RETRY);
         loop {
             match peer.page(after.clone()).await {
                 Ok((countdowns, more_after)) => {
                     let is_taken = self.0[0].send(LearnCountdowns(countdowns)).await.is_ok();
-                    // That includes the end, which is `None`.
+                    // This also detects the last page, because `None` sorts before every key.
                     if !is_taken || more_after <= after {
                         return;
                     }

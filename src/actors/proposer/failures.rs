@@ -6,7 +6,7 @@ use super::Proposer;
 use crate::caspaxos::{AcceptorId, Failure, Unidentified};
 use crate::kv::Refusal;
 
-/// Shorter than the timeout of any request.
+/// An acceptor is unresponsive after this long, which is less than any request's timeout.
 pub(super) const MAX_SILENCE: Duration = Duration::from_millis(500);
 
 impl Proposer {
@@ -18,11 +18,11 @@ impl Proposer {
         match (&failure, &self.unidentified) {
             (Failure::Failed, Some((why, _))) => Refusal::Failed(self.explain_unidentified(why)),
             (Failure::Full(full), _) => {
-                // An acceptor's reply does not say which of the two is full.
+                // An acceptor's reply does not say whether its disk or its memory is full.
                 let generic = |rest| format!("{}, or in memory", Failure::Full(rest));
                 Refusal::Full(self.with_reasons(full, generic))
             }
-            // A quorum that is missing shows by its silence, whatever the mark.
+            // Blame the restore mark only if a quorum responds. Otherwise, report the lost quorum.
             (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {
                 Refusal::Failed(mark.rejection().into())
             }

@@ -4,7 +4,7 @@ use actix::{Context, Handler, Message};
 
 use super::Proposer;
 
-/// Stops all rounds for this reason, which clients then get as their error. `None` ends that.
+/// Stops all rounds, and gives clients this reason as their error. `None` resumes the rounds.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Halt(pub Option<String>);

@@ -1,4 +1,4 @@
-//! Listings, which the proposer asks of the acceptors page by page.
+//! Listings, which the proposer fetches from the acceptors page by page.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
 use crate::kv::{Listed, Refusal, Scope};
 use crate::rpc::CallId;
 
-/// After so long a listing begins anew that too few acceptors have answered.
+/// The delay before restarting a listing to which too few acceptors have responded.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 impl Proposer {
@@ -38,8 +38,7 @@ impl Proposer {
         self.listings.insert(id, ListingUnderWay { retries_at: None, ..under_way });
     }
 
-    /// Begins the listing anew if the proposer has followed a fence; false when
-    /// it has not.
+    /// Restarts the listing if the proposer has adopted a newer fence. Returns false if it has not.
     pub(super) fn restart_listing(&mut self, id: u64, ctx: &mut Context<Self>) -> bool {
         let Some(under_way) = self.listings.get(&id) else { return true };
         let (caller, configuration) = (self.core.caller(), self.core.configuration());
@@ -51,8 +50,7 @@ impl Proposer {
         true
     }
 
-    /// Begins a listing anew that waits for that, or ends one of which no page has come in
-    /// time.
+    /// Restarts a listing whose retry is due, or fails a listing whose next page is overdue.
     pub(super) fn on_listing_timer(&mut self, id: u64, now: Duration, ctx: &mut Context<Self>) {
         match self.listings.get(&id) {
             Some(under_way) if under_way.retries_at.is_some_and(|at| at <= now) => {
@@ -87,14 +85,14 @@ impl Proposer {
         if under_way.retries_at.is_some() {
             return;
         }
-        // Anything else is no answer to a listing.
+        // Any other reply counts as no response.
         let (page, annotations) = match reply {
             Some(Reply::Listed(page)) => (Some(page), Vec::new()),
             Some(Reply::Observed(Observed::Scanned(page, all))) => (Some(page), all),
             _ => (None, Vec::new()),
         };
         match under_way.listing.on_scanned(from.clone(), page, annotations) {
-            // A node comes back soon, or a step of the configuration ends.
+            // Retry, since a node may come back or a configuration step may finish soon.
             Err(ListingError::NoQuorum) if now + RETRY_AFTER < under_way.retries_until => {
                 let retries_at = now + RETRY_AFTER;
                 under_way.retries_at = Some(retries_at);
@@ -105,7 +103,7 @@ impl Proposer {
                 let Some(done) = self.listings.remove(&id) else { return };
                 self.respond_to_lister(done.answer, Ok(done.listing));
             }
-            // Nobody waits for it any more.
+            // The client has disconnected.
             Ok(_) if under_way.answer.is_closed() => drop(self.listings.remove(&id)),
             Ok(Some(call)) => {
                 (under_way.page_at, under_way.deadline) = (now, now + under_way.timeout);

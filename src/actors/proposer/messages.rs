@@ -27,7 +27,7 @@ pub(crate) struct SubmitTimed {
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
     /// `None` for the reads of a backup, which limits its own concurrency.
     pub permit: Option<Permit>,
-    /// The leases of the key that the first shard found overdue, if this is another one.
+    /// The key's leases that the first shard found overdue. Empty for the first shard itself.
     pub overdue: Vec<Lease>,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct SubmitTimed {
 #[rtype(result = "()")]
 pub(crate) struct OpenInbox<T: Send + 'static>(pub Inbox<T>);
 
-/// What the first shard publishes to other threads.
+/// The state that the first shard publishes to other threads.
 #[derive(Default)]
 pub(crate) struct Published {
     pub is_enabled: AtomicBool,
@@ -88,8 +88,8 @@ pub(crate) struct ListCountdowns {
 #[rtype(result = "()")]
 pub(crate) struct LearnCountdowns(pub Vec<Countdown>);
 
-/// Has the first shard time the lease that a command left at another shard, and fill in the
-/// remaining times.
+/// Asks the first shard to start timing a lease that a command set at another shard, and to fill
+/// in the remaining times.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct TimeLeases {

@@ -1,4 +1,4 @@
-//! Tells a node's proposers what other nodes ask of its acceptor.
+//! Notifies a node's proposers of the calls that other nodes make to its acceptor.
 
 use actix::{Addr, Context, Handler, Message};
 use requests::shard_of;

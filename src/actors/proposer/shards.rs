@@ -22,9 +22,9 @@ use crate::kv::{Answer, Command, Key, Refusal, Submission, Verdict};
 
 pub(crate) const STOPPED: &str = identity::reasons::STOPPED_BEFORE_END;
 
-/// While expiry lags by more than this, a write that creates a key with a TTL is answered later.
+/// While expiry lags by more than this, the response to a write that adds a TTL is delayed.
 const TOLERATED_LAG_MS: u64 = 1000;
-/// The delay is this fraction of the further lag, up to the limit.
+/// The delay is the excess lag divided by this, up to `MAX_DELAY_MS`.
 const LAG_PER_DELAY: u64 = 50;
 const MAX_DELAY_MS: u64 = 100;
 
@@ -32,19 +32,19 @@ const MAX_DELAY_MS: u64 = 100;
 #[derive(Clone, Copy)]
 pub(crate) struct Shards<'a> {
     pub proposers: &'a [Addr<Proposer>],
-    /// One for each proposer, or none to use their mailboxes.
+    /// One hand-off for each proposer. If this is empty, commands go to their mailboxes.
     pub handoffs: &'a [Handoff<SubmitTimed>],
     /// `None` unless the commands come from clients.
     pub(crate) published: Option<&'a Published>,
 }
 
 impl<'a> Shards<'a> {
-    /// Reaches them through their mailboxes.
+    /// Addresses the proposers through their mailboxes.
     pub fn new(proposers: &'a [Addr<Proposer>]) -> Self {
         Shards { proposers, handoffs: &[], published: None }
     }
 
-    /// A new hand-off to each proposer.
+    /// Opens a new hand-off to each proposer.
     pub(crate) fn open_inboxes<C: ClientCommand>(self) -> Vec<Handoff<C>> {
         handoff::attach();
         let open = |proposer: &Addr<Proposer>| {

@@ -1,4 +1,4 @@
-//! What a proposer does about links that are slow, or that carry no writes.
+//! How a proposer handles links that are slow, or over which writes fail.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::caspaxos::{AcceptorId, Call, Token};
 use crate::raft::STALL_TIME;
 use crate::rpc::CallId;
 
-/// How long an acceptor may take to reply over a link that rivals' values fill.
+/// How long an acceptor may take to reply over a link congested by other proposers' values.
 pub(super) const MAX_CONGESTED_SILENCE: Duration = Duration::from_secs(3);
 
 impl Proposer {
@@ -25,9 +25,9 @@ impl Proposer {
         self.links[to].send(CallId::Round(token), call, may_wait);
     }
 
-    /// The acceptors with a large transfer that is advancing. There are none unless a quorum can be
-    /// expected once those transfers have ended. The links for large values count only for a key that
-    /// `is_large`.
+    /// The acceptors with a large transfer that is advancing. The result is empty unless a quorum
+    /// can be expected once those transfers finish. The links for large values count only for a key
+    /// that `is_large`.
     pub(super) fn transferring_acceptors(&self, is_large: bool) -> Vec<AcceptorId> {
         let (mut working, mut transferring) = (Vec::new(), Vec::new());
         for (id, link) in &self.links {

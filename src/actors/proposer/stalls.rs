@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::caspaxos::{AcceptorId, Call, Configuration, RegisterRequest, Reply, Request};
 use crate::raft::STALL_TIME;
 
-/// An acceptor owes nothing once no write has been tried on it for this long.
+/// An acceptor's unanswered calls are forgotten once it has been sent no write for this long.
 const FORGET_AFTER: Duration = Duration::from_secs(30);
-/// One lost call and the next one, which is on its way, are no stall.
+/// The fewest unanswered calls that make a stall. One lost call plus one in flight is too few.
 const MIN_CALLS: u32 = 3;
 const PREPARE: usize = 0;
 const ACCEPT: usize = 1;
@@ -20,8 +20,8 @@ struct Unanswered {
     first: Duration,
     latest: Duration,
     calls: u32,
-    /// Whether it has answered a read since the stall began, and whether a write was tried after
-    /// that. Only then is the stall no trace of an outage that has ended.
+    /// Whether the acceptor has answered a read since the stall began, and whether a write was
+    /// tried after that. Without both, the stall may be left over from an outage that has ended.
     has_read: bool,
     is_selective: bool,
 }
@@ -32,7 +32,7 @@ impl Unanswered {
     }
 }
 
-/// What each acceptor owes of each phase.
+/// Each acceptor's unanswered prepares and accepts.
 #[derive(Default)]
 pub struct WriteStalls(Vec<(AcceptorId, [Option<Unanswered>; 2])>);
 
@@ -62,13 +62,13 @@ impl WriteStalls {
         let Some((_, owed)) = self.0.iter_mut().find(|(id, _)| id == from) else { return };
         match reply {
             Reply::Prepared { .. } => owed[PREPARE] = None,
-            // A conflict shows a rival, and says nothing against the acceptor. A full one is named as such.
+            // A conflict is not the acceptor's fault, and a full acceptor is reported separately.
             Reply::Accepted | Reply::Conflict { .. } | Reply::Full => *owed = [None; 2],
             _ => owed.iter_mut().flatten().for_each(|it| it.has_read = it.is_stalled()),
         }
     }
 
-    /// The acceptors that have taken no write for [`STALL_TIME`], if the others are no quorum.
+    /// The acceptors that have taken no write for [`STALL_TIME`], if every quorum needs one.
     pub fn blocking(&self, now: Duration, configuration: &Configuration) -> Vec<AcceptorId> {
         self.blocking_by(now, configuration, Unanswered::is_stalled)
     }

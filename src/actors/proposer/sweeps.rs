@@ -25,7 +25,7 @@ pub struct Raised {
     pub due: Option<TombstoneFloor>,
 }
 
-/// Removes the tombstones of these keys, as far as they are due.
+/// Removes those tombstones of these keys that are due for removal.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Sweep {

@@ -1,11 +1,11 @@
-//! Timers of an actor, in the order of their times.
+//! An actor's timer queue.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Timers that are set; times count from an origin of the actor's choice.
+/// Pending timers. Times are relative to an origin that the actor chooses.
 pub struct Timers<T> {
-    /// By time, then by age.
+    /// Ordered by due time, then by insertion order.
     timers: BTreeMap<(Duration, u64), T>,
     serial: u64,
 }
@@ -23,19 +23,19 @@ impl<T> Timers<T> {
         self.timers.insert((at, self.serial), what);
     }
 
-    /// When the first one is due.
+    /// When the earliest timer is due.
     pub fn first(&self) -> Option<Duration> {
         self.timers.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Drops the first ones for as long as nobody waits for them.
+    /// Drops timers from the front of the queue while `is_spent` holds.
     pub fn drop_while(&mut self, is_spent: impl Fn(&T) -> bool) {
         while let Some(first) = self.timers.first_entry().filter(|first| is_spent(first.get())) {
             first.remove();
         }
     }
 
-    /// Takes out the first one that is due at `now`.
+    /// Removes and returns the earliest timer, if it is due at `now`.
     pub fn take_due(&mut self, now: Duration) -> Option<T> {
         self.timers.first_entry().filter(|first| first.key().0 <= now).map(|first| first.remove())
     }

@@ -1,4 +1,4 @@
-//! Tells the proposer, and the node's Redis clients, what the acceptors' wall clocks show.
+//! Reports the acceptors' wall clocks to the proposer and to the node's Redis clients.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -10,7 +10,7 @@ use requests::context::context;
 use crate::caspaxos::{AcceptorId, Effect, Proposer};
 use crate::raft::Clock;
 
-/// The least time between two readings. They happen only along with other events.
+/// The minimum time between two readings. A reading is only taken while handling other events.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// The time that the clocks of a majority of the acceptors have reached.
@@ -37,7 +37,7 @@ impl MajorityTime {
     }
 }
 
-/// What the shard that expires keys needs in order to read the clocks.
+/// Reads the acceptors' clocks for the shard that expires keys.
 pub(crate) struct ClockReader {
     own_acceptor: Option<AcceptorId>,
     next_at: Duration,
@@ -48,7 +48,7 @@ impl ClockReader {
         ClockReader { own_acceptor, next_at: Duration::ZERO }
     }
 
-    /// Gives the clocks to the proposer if that is due at `now`, and publishes their time.
+    /// If a reading is due, passes the clocks to the proposer and publishes the majority's time.
     pub fn read(
         &mut self,
         now: Duration,

@@ -16,7 +16,7 @@ use crate::kv::v2::{self, Cursor};
 
 /// How soon a watcher whose queue is full is tried again.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
-/// After this many tries in a row, the watcher gets events anyway, which drops it.
+/// After this many retries in a row, events are sent anyway, which drops the slow watcher.
 const MAX_RETRIES: u32 = 250;
 
 #[derive(Message)]
@@ -32,7 +32,7 @@ impl Proposer {
         self.published.is_enabled.store(is_enabled, Ordering::Relaxed);
     }
 
-    /// Passes on what the core has for watchers and metrics.
+    /// Publishes the core's metrics, and delivers its notices to the watchers.
     pub(super) fn publish(&mut self, ctx: &mut Context<Self>) {
         let (tracked, expired) = self.core.ttl_counts();
         self.published.tracked.store(tracked, Ordering::Relaxed);

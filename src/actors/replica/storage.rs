@@ -11,9 +11,9 @@ use crate::raft::{Job, Store};
 /// A group is written once it holds this many jobs.
 const MAX_GROUP_JOBS: usize = 256;
 
-/// Starts the thread that waits for the disk of a replica. While one group is
-/// written, the next one collects in the queue. It ends when nobody can send jobs any
-/// more; join it then to know that the disk is closed.
+/// Starts the thread that writes to a replica's disk. While one group is written, the next one
+/// collects in the queue. The thread exits when all senders are dropped. Join it to be sure that
+/// the disk is closed.
 pub fn start_replica_storage(store: Store, jobs: Receiver<Job>) -> io::Result<JoinHandle<()>> {
     let thread = std::thread::Builder::new().name("storage-replica".into());
     thread.spawn(move || run(store, jobs))

@@ -1,4 +1,4 @@
-//! Why a v2 request has no result.
+//! The errors of the v2 API.
 
 use serde::{Deserialize, Serialize};
 
@@ -87,9 +87,9 @@ impl Error {
 /// Why a v2 request has no result.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Failure {
-    /// The state of the keys does not permit it.
+    /// The state of the keys does not permit the request.
     Rejected(Error),
-    /// The cluster could not serve it.
+    /// The cluster could not serve the request.
     Refused(Refusal),
 }
 

@@ -14,12 +14,12 @@ pub struct Ttl {
 }
 
 impl Ttl {
-    /// This many milliseconds.
+    /// Creates a TTL from milliseconds.
     pub fn from_millis(remaining_ms: u64) -> Self {
         Ttl { remaining_ms }
     }
 
-    /// This many seconds.
+    /// Creates a TTL from seconds.
     pub fn from_seconds(seconds: u32) -> Self {
         Ttl::from_millis(u64::from(seconds) * 1000)
     }
@@ -34,7 +34,7 @@ impl Ttl {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Node {
-    /// Its name.
+    /// The node's name.
     pub key: Key,
     /// `None` for a directory and for a deleted key.
     pub value: Option<Bytes>,
@@ -75,19 +75,19 @@ impl Node {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Action {
-    /// It was written unconditionally.
+    /// The node was written unconditionally.
     Set,
-    /// It was created.
+    /// The node was created.
     Create,
-    /// It existed and was written.
+    /// An existing node was written.
     Update,
-    /// It compared equal and was written.
+    /// The node matched the comparison and was written.
     CompareAndSwap,
-    /// It was deleted.
+    /// The node was deleted.
     Delete,
-    /// It compared equal and was deleted.
+    /// The node matched the comparison and was deleted.
     CompareAndDelete,
-    /// Its time to live ran out.
+    /// The node's time to live ran out.
     Expire,
 }
 
@@ -153,8 +153,8 @@ impl Listing {
     }
 }
 
-/// A position in the changes below a prefix where keys have no common order. It is opaque
-/// to clients: at most [`Cursor::MAX_BYTES`] of `A-Z a-z 0-9 - _ .`.
+/// A position in the changes below a prefix, for protocols that do not order keys together. It is
+/// opaque to clients: at most [`Cursor::MAX_BYTES`] of `A-Z a-z 0-9 - _ .`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct Cursor(std::sync::Arc<str>);
 
@@ -175,7 +175,7 @@ impl Cursor {
     }
 }
 
-/// A result and its place in the order of changes.
+/// A result and its position in the order of changes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Indexed<T> {
@@ -200,7 +200,7 @@ impl<T> Indexed<T> {
         Indexed { cursor, ..self }
     }
 
-    /// Transforms the result and keeps its place.
+    /// Transforms the result and keeps its position.
     pub fn map<U>(self, transform: impl FnOnce(T) -> U) -> Indexed<U> {
         let Indexed { value, index, position, cursor } = self;
         Indexed { value: transform(value), index, position, cursor }

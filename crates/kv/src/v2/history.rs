@@ -13,7 +13,7 @@ pub struct History {
     bytes: usize,
     /// Every event above this index is present.
     cleared_index: u64,
-    /// The indices that floors have skipped, oldest first.
+    /// The index ranges that were skipped by raising the index floor, oldest first.
     gaps: VecDeque<RangeInclusive<u64>>,
 }
 
@@ -57,7 +57,7 @@ impl History {
 
     /// The events at or above `index`, or error 401 if some are no longer kept.
     pub fn since(&self, index: u64) -> Result<impl Iterator<Item = &(Event, SystemTime)>, Error> {
-        // Whoever has seen an index in a gap has seen changes that this cluster has lost.
+        // A client that saw an index in a gap saw changes that this cluster has lost.
         let gap = self.gaps.iter().find(|gap| *gap.start() < index && index <= *gap.end());
         let cleared_index = self.cleared_index.max(gap.map_or(0, |gap| *gap.end()));
         if index <= cleared_index {

@@ -21,7 +21,7 @@ pub struct PageRequest {
     pub hidden: bool,
     /// The maximum number of keys, or of children if it is not recursive.
     pub limit: usize,
-    /// The page ends after examining this much, listed or not.
+    /// The page ends after examining this many bytes of nodes, whether or not they are listed.
     pub max_bytes: usize,
 }
 
@@ -38,7 +38,7 @@ impl PageRequest {
         }
     }
 
-    /// What the names inside the directory start with.
+    /// The prefix of all names inside the directory.
     pub fn prefix(&self) -> String {
         if self.name.is_empty() { String::new() } else { format!("{}/", self.name) }
     }
@@ -79,14 +79,14 @@ pub struct Page {
 
 /// Fills a [`Page`] from nodes in path order.
 pub struct PageBuilder {
-    /// Its cursor, limit and size advance with the page.
+    /// The rest of the request. Its cursor, limit and size are updated as the page fills.
     rest: PageRequest,
     prefix: String,
     page: Page,
 }
 
 impl PageBuilder {
-    /// An empty page of a directory, which may be stored.
+    /// Starts an empty page. `directory` is the directory's own node, if it is stored.
     pub fn new(request: PageRequest, directory: Option<Node>) -> Self {
         let page = Page { directory, ..Page::default() };
         PageBuilder { prefix: request.prefix(), rest: request, page }
@@ -97,7 +97,7 @@ impl PageBuilder {
         (format!("{}{}", self.prefix, self.rest.after), self.skips_contents())
     }
 
-    /// Whether the page has ended before the directory.
+    /// Whether the page ended before the end of the directory.
     pub fn is_full(&self) -> bool {
         self.page.next.is_some()
     }
@@ -139,7 +139,7 @@ impl PageBuilder {
         self.page.next = Some(cursor.to_owned());
     }
 
-    /// The page. Unless it is full, storage must have nothing more.
+    /// Returns the page. Unless it is full, the caller must have pushed all remaining nodes.
     pub fn finish(self) -> Page {
         self.page
     }
@@ -163,7 +163,7 @@ impl PageBuilder {
         self.rest.after.ends_with('/') && self.rest.cut(&self.rest.after).is_some()
     }
 
-    /// `None` for the root.
+    /// The directory at `path` that `content` implies, or `None` for the root.
     fn implied_directory(&self, path: &str, content: &Node) -> Option<Node> {
         let name = format!("{}{path}", self.prefix);
         let key = Key::try_from(name.trim_end_matches('/')).ok()?;

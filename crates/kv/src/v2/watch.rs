@@ -27,7 +27,7 @@ pub struct Watch {
     pub stream: bool,
     /// Where it starts.
     pub since: Since,
-    /// Identifies the client's connection; 0 if unknown. Where indices are per key, it tells
+    /// Identifies the client's connection; 0 if unknown. If indices are per key, it determines
     /// which listing or event [`Since::Index`] refers to.
     pub connection: u64,
 }

@@ -54,7 +54,7 @@ impl Operation {
         }
     }
 
-    /// What it compares with.
+    /// The condition of a compare-and-swap or compare-and-delete.
     pub fn compare(&self) -> Option<&Compare> {
         match self {
             Operation::CompareAndSwap(compare) | Operation::CompareAndDelete(compare) => {
@@ -88,7 +88,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// The most that a [renewal](Write::is_renewal) carries.
+    /// The maximum size of a [renewal](Write::is_renewal).
     pub const MAX_RENEWAL_BYTES: usize = 4 << 10;
 
     /// A write without options.
@@ -105,7 +105,7 @@ impl Write {
         }
     }
 
-    /// True if [`Write::command`] expresses all of it.
+    /// Whether [`Write::command`] expresses the whole write.
     pub fn is_plain(&self) -> bool {
         let has_option = self.ttl_seconds.is_some() || self.refresh || self.dir || self.recursive;
         !has_option && self.operation != Operation::CreateInOrder
@@ -117,7 +117,7 @@ impl Write {
         self.refresh && matches!(self.operation, Set | Update | CompareAndSwap(_))
     }
 
-    /// What it needs.
+    /// The space that the write needs.
     #[doc(hidden)]
     pub fn cost(&self) -> Cost {
         if self.only_refreshes() {
@@ -139,7 +139,7 @@ impl Write {
         self.operation.command(self.value.clone())
     }
 
-    /// What it carries besides its name, in bytes.
+    /// The size in bytes of the write's values and request ID.
     pub fn size_bytes(&self) -> usize {
         let compared = self.operation.compare().and_then(|compare| compare.value.as_ref());
         let id_bytes = self.request_id.as_ref().map_or(0, |id| id.as_str().len());
