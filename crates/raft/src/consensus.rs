@@ -43,7 +43,7 @@ pub struct Consensus {
     /// openraft's own channel changes with every message from a leader. This one wakes its waiters
     /// only when leadership changes.
     leadership: watch::Sender<Leadership>,
-    /// Any thread can read it without a lock.
+    /// The current term, which any thread can read without a lock.
     term: Arc<AtomicU64>,
 }
 
@@ -77,11 +77,11 @@ pub struct Committed {
 /// The outcome of a proposal. With [`NotLeader`], nothing was appended.
 pub type Proposed = Result<Result<Committed, Refusal>, NotLeader>;
 
-/// What the time of the next campaign depends on.
+/// The state that determines when this replica campaigns next.
 pub struct ElectionState {
     pub is_leading: bool,
     pub is_candidate: bool,
-    /// When it last heard from a leader or voted.
+    /// When this replica last heard from a leader or voted.
     pub since: Option<Instant>,
     pub leader: Option<ReplicaId>,
     pub voters: Vec<ReplicaId>,
@@ -89,7 +89,7 @@ pub struct ElectionState {
 
 /// Starting, and observing the state.
 impl Consensus {
-    /// Must be called within [`Runtime::scope`](crate::Runtime::scope). `term` is the stored one.
+    /// Must be called within [`Runtime::scope`](crate::Runtime::scope). `term` is the stored term.
     pub async fn start(
         id: ReplicaId,
         config: openraft::Config,
@@ -112,12 +112,12 @@ impl Consensus {
         self.with_metrics(Metrics::clone)
     }
 
-    /// Reads the metrics. The algorithm waits meanwhile.
+    /// Reads the metrics. openraft cannot update them until `read` returns.
     pub fn with_metrics<T>(&self, read: impl FnOnce(&Metrics) -> T) -> T {
         read(&self.raft.metrics().borrow_watched())
     }
 
-    /// Reads the newest membership in the Raft log. The algorithm waits meanwhile.
+    /// Reads the newest membership in the Raft log. openraft cannot update it until `read` returns.
     pub fn with_membership<T>(&self, read: impl FnOnce(&Membership) -> T) -> T {
         read(self.raft.server_metrics().borrow_watched().membership_config.membership())
     }
@@ -130,7 +130,7 @@ impl Consensus {
         self.raft.server_metrics().borrow_watched().vote
     }
 
-    /// Who was elected as far as this replica knows, whether or not a quorum still hears it.
+    /// The last elected leader that this replica knows of. It may have lost its quorum since.
     pub fn elected(&self) -> Option<ReplicaId> {
         self.leadership.get().leader
     }
@@ -139,12 +139,12 @@ impl Consensus {
         self.leadership.get().is_leading
     }
 
-    /// Waits until [`Consensus::elected`] `fits`. After the algorithm has stopped, that is forever.
+    /// Waits until `fits` accepts [`Consensus::elected`]. Hangs once the algorithm has stopped.
     pub async fn until_elected(&self, fits: impl Fn(Option<ReplicaId>) -> bool) {
         self.leadership.subscribe().wait_until(|now| fits(now.leader)).await;
     }
 
-    /// Waits until the metrics fit, or the algorithm has stopped. Every message wakes the caller.
+    /// Waits until `fit` accepts the metrics or the algorithm stops. Each message wakes the caller.
     pub async fn until_metrics(&self, fit: impl Fn(&Metrics) -> bool) {
         self.raft.metrics().wait_until(fit).await;
     }
@@ -178,7 +178,7 @@ impl Consensus {
         .await
     }
 
-    /// The oldest entry that it can tell of, and then the last entry of each recent term.
+    /// The oldest entry whose term is known, followed by the last entry of each recent term.
     pub async fn term_ends(&self) -> Result<Vec<Position>, Stopped> {
         self.inspect(term_ends).await
     }
@@ -191,7 +191,7 @@ impl Consensus {
     }
 }
 
-/// The messages of other replicas.
+/// Handlers for the messages of other replicas.
 impl Consensus {
     /// Responds once the vote and the entries up to the request's last one are durable. So a
     /// heartbeat does not wait for entries that came before it.
@@ -234,8 +234,8 @@ impl Consensus {
     }
 }
 
-/// What this replica initiates. The methods without a result do nothing once the algorithm has
-/// stopped, which the metrics report.
+/// Actions that this replica initiates. The methods without a result do nothing once the algorithm
+/// has stopped, which the metrics report.
 impl Consensus {
     /// Writes the first entry and campaigns, unless another member's log has arrived first.
     pub async fn bootstrap(&self, members: BTreeMap<ReplicaId, Member>) -> Result<(), Stopped> {
@@ -254,7 +254,7 @@ impl Consensus {
         self.raft.trigger().heartbeat().await.map_err(stopped)
     }
 
-    /// openraft's own transfer, which only a planted bug uses.
+    /// Starts openraft's own leadership transfer, which only a planted bug uses.
     pub async fn start_transfer(&self, to: ReplicaId) {
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
@@ -312,7 +312,7 @@ impl Consensus {
     }
 }
 
-/// Ends with the algorithm, which it does not keep alive.
+/// Forwards changes of leader and term. Ends when the algorithm stops, and does not keep it alive.
 async fn track_leadership(
     mut metrics: watch::Receiver<RaftServerMetrics<Types>>,
     leadership: watch::Sender<Leadership>,

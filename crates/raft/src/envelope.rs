@@ -1,11 +1,11 @@
-//! The place for new messages between replicas.
+//! The extension point for new messages between replicas.
 //!
 //! [`Call`](crate::Call) and [`Reply`](crate::Reply) are public and exhaustive, so they can get no
 //! new variant. A new message is a variant of [`PeerRequest`] and of [`PeerResponse`] instead. Both
 //! travel in an [`Envelope`], from [`LEVEL_6`](crate::support::levels::LEVEL_6) on.
 //!
-//! An envelope is only bytes to the batch around it. So a member that does not know a request
-//! rejects that one alone, and still serves the votes and heartbeats beside it.
+//! An envelope is opaque bytes to the batch that carries it. So a member that does not know a
+//! request rejects only that request, and still serves the votes and heartbeats in the same batch.
 //!
 //! To add a request, append its variant, give it an arm in `Replica::serve_request`,
 //! and send it with `OwnPeers::request`.
@@ -19,31 +19,32 @@ use crate::machine::receipts::WriteId;
 /// Bounds the work of decoding one envelope.
 const MAX_BYTES: usize = 256 << 10;
 
-/// What one replica asks of another. Variants are sent by position: add new ones at the end.
+/// A request to another replica. Variants are encoded by position: add new ones at the end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum PeerRequest {
     /// For the leader: the sender has this priority.
     Priority(u32),
-    /// For its successor: an operator has chosen it to lead this term.
+    /// For the leader's successor: an operator has chosen the receiver to lead this term.
     Pin(u64),
-    /// For the leader: the sender's priority, and with how many voters it has no contact both ways.
+    /// For the leader: the sender's priority, and the number of voters it lacks two-way contact
+    /// with.
     Standing { priority: u32, unreached: u32 },
-    /// For the leader: append none of the sender's writes up to this one any more.
+    /// For the leader: stop appending the sender's writes with IDs up to this one.
     Revoke(WriteId),
     /// For a follower: call the sender.
     CallBack,
-    /// For a follower: nobody could renew a lease or a TTL lately.
+    /// For a follower: restart all countdowns, because leases and TTLs could not be renewed.
     RestartCountdowns,
 }
 
 /// The response to a [`PeerRequest`]. Variants are sent by position: add new ones at the end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum PeerResponse {
-    /// The receiver has recorded what the request says.
+    /// The receiver has recorded the request.
     Recorded,
-    /// The revoked writes that are ever committed precede the committed entry with this index.
+    /// Any revoked write that is ever committed precedes the committed entry with this index.
     Revoked(u64),
-    /// Whether the call has succeeded.
+    /// Whether the follower could call the sender.
     CalledBack(bool),
 }
 

@@ -1,11 +1,12 @@
 //! Replacing a leader whose process has died, without waiting for the election timeout.
 //!
-//! A follower takes its leader for gone if all connections *from* the leader have closed and calls
-//! *to* it fail at once. A proxy that restarts in front of either member causes only one of these.
-//! If the proxies of all members restart, a follower loses all its callers at once, and ignores that.
-//! The follower then ends the leader's lease and asks for pre-votes. Each voter makes the same check
-//! before it grants one, so an election begins only when a majority has seen the failure. Followers
-//! take turns in the order of their IDs, which avoids split votes.
+//! A follower considers its leader dead if all connections *from* the leader have closed and calls
+//! *to* it fail immediately. A proxy that restarts in front of either member causes only one of
+//! these. If the proxies of all members restart, a follower loses all its incoming connections
+//! together, and ignores that. Once the leader is dead, the follower ends its lease and asks for
+//! pre-votes. Each voter makes the same check before it grants one, so an election begins only when
+//! a majority has seen the failure. Followers take turns in the order of their IDs, which avoids
+//! split votes.
 //!
 //! No safety rule depends on this: the lease only protects a working leader from needless elections.
 
@@ -32,9 +33,9 @@ use util::lock;
 
 /// The time between the two calls that must fail. Listeners that reopen together do so within it.
 const RECHECK: Duration = Duration::from_millis(8);
-/// The time between the turns of two followers, besides their round trips.
+/// The time between the turns of two followers, in addition to their round trips.
 const TURN: Duration = Duration::from_millis(15);
-/// A member with priority 0 waits this many further turns. So does one that has granted a pre-vote.
+/// The extra turns that a member waits if it has priority 0, or has granted a pre-vote.
 const DEFERRED_TURNS: u32 = 6;
 
 /// Watches the connections of a follower's leader.
@@ -55,9 +56,9 @@ pub struct Failover {
 
 #[derive(Default)]
 struct Memory {
-    /// The leader whose lease it has ended. That lease is never renewed.
+    /// The leader whose lease this replica has ended. That lease is never renewed.
     released_lease: Option<Vote>,
-    /// When it last granted a pre-vote.
+    /// When this replica last granted a pre-vote.
     pre_voted_at: Option<Instant>,
 }
 
@@ -90,7 +91,7 @@ impl Failover {
         self.connections.open(from)
     }
 
-    /// Starts over whenever a caller has disconnected. It never ends. The replica campaigns only if
+    /// Runs forever, and starts over whenever a peer disconnects. The replica campaigns only if
     /// `prepare_campaign` allows it.
     pub async fn replace_dead_leaders(&self, prepare_campaign: impl AsyncFn() -> bool) {
         let mut disconnects = self.connections.disconnects.subscribe();
@@ -164,7 +165,7 @@ impl Failover {
         Ok(response)
     }
 
-    /// The vote of another member that leads, and that this one has heard within the lease time.
+    /// The vote of the leader, if that is another member and was heard within the lease time.
     fn leased_vote(&self) -> Option<Vote> {
         let vote = self.consensus.vote();
         let is_leased = self.leader_contact.silence() < self.election.1;
@@ -172,12 +173,12 @@ impl Failover {
         (follows && is_leased && self.peers.is_confirmed()).then_some(vote)
     }
 
-    /// Ends the lease of a leader that is gone. Returns whether it is.
+    /// Ends the leader's lease if the leader is dead. Returns whether it is dead.
     async fn release_if_gone(&self, vote: Vote) -> bool {
         let leader = vote.leader_id.voted_for;
         let Some(url) = self.consensus.url_of(leader) else { return false };
         let fails = async || {
-            // A call that times out shows nothing, so this one is abandoned before it can.
+            // A timeout proves nothing, so the call is abandoned before it can time out.
             let patience = self.election.0 / 2;
             let probe = || self.peers.call(leader, &url, Lane::Control, Call::Probe, 2 * patience);
             self.connections.is_disconnected(leader)

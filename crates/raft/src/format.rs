@@ -23,19 +23,19 @@ use identity::ReplicaId;
 
 /// A type whose encoding is defined in this module.
 pub trait Format: Sized {
-    /// As [`Serialize::serialize`].
+    /// Serializes the value, like [`Serialize::serialize`].
     fn write<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error>;
 
-    /// As [`Deserialize::deserialize`].
+    /// Deserializes a value, like [`Deserialize::deserialize`].
     fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
 }
 
-/// For `#[serde(with = "format")]`.
+/// The serializer that `#[serde(with = "format")]` calls.
 pub fn serialize<T: Format, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     value.write(serializer)
 }
 
-/// For `#[serde(with = "format")]`.
+/// The deserializer that `#[serde(with = "format")]` calls.
 pub fn deserialize<'de, T: Format, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     T::read(deserializer)
 }

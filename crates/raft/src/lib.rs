@@ -4,8 +4,8 @@
 //! section. "The dissertation" is Ongaro's.
 //!
 //! openraft implements the algorithm: elections with pre-vote, log replication, commitment, joint
-//! membership and leadership transfer, with [eight exceptions](#where-we-depart-from-openraft).
-//! This crate adds log storage, the state machine, snapshots, request handling, bootstrap and
+//! membership and leadership transfer, with [nine exceptions](#where-we-depart-from-openraft). This
+//! crate adds log storage, the state machine, snapshots, request handling, bootstrap and
 //! self-repair.
 //!
 //! The crate uses no actors and no sockets. It sends messages through the [`Peers`] trait, and
@@ -85,9 +85,9 @@
 //! 4. **A waiting message without entries is replaced by the next message** (`transport/thrifty.rs`).
 //!    openraft lets a transport merge messages. The newer one has the same vote, and a commit index
 //!    that is no lower. Bug: `SendsOlderMessage`, which a unit test finds.
-//! 5. **A follower ends the lease of a leader that is gone** (`failover.rs`). It passes
-//!    openraft a synthetic leadership transfer to another member. openraft then never renews that
-//!    lease, so the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
+//! 5. **A follower ends the lease of a dead leader** (`failover.rs`). It passes openraft a
+//!    synthetic leadership transfer to another member. openraft then never renews that lease, so
+//!    the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
 //! 6. **A snapshot that the log covers is treated as a commit notice** (`serving/receiving.rs`). The
 //!    follower passes openraft a synthetic heartbeat that names the snapshot's last entry. If that
 //!    entry matches, so do all before it (§5.3), and the follower keeps its state and its log.
@@ -95,9 +95,9 @@
 //! 7. **A distant leader confirms reads with its own heartbeats** (`serving/reads.rs`). They name no
 //!    entry and no commit index, so a follower only compares the vote. A quorum that accepts it after
 //!    the read began shows that no later leader existed then. Bug: `CountsAnyReply`.
-//! 8. **A leader sends the request for a transfer itself** (`placement/handover.rs`). Its own openraft
-//!    goes on leading until it sees the successor's term, so a failed transfer needs no election.
-//!    No read relies on the lease that the successor overrides. Bug: `TransfersBlindly`.
+//! 8. **A leader sends the request for a transfer itself** (`placement/handover.rs`). Its own
+//!    openraft keeps leading until it sees the successor's term, so a failed transfer needs no
+//!    election. No read relies on the lease that the successor overrides. Bug: `TransfersBlindly`.
 //! 9. **Granted pre-votes are held back while a rival with a lower ID campaigns**
 //!    (`transport/precedence.rs`). openraft drops its own round of pre-votes when it grants the rival's
 //!    vote, and then ignores the late grants. Bug: `CampaignsBesideRival`.

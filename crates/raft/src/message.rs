@@ -1,4 +1,4 @@
-//! What replicas say to each other.
+//! The messages between replicas. A `Message` carries a `Call`, and its response is a `Reply`.
 
 mod raft_rpcs;
 
@@ -24,70 +24,67 @@ use kv::{Answer, Key, LogPosition, Refusal, Submission};
 #[doc(hidden)]
 pub use raft_rpcs::{AppendResponse, VoteRequest};
 
-/// What one replica sends to another.
+/// A request from one replica to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Message {
-    /// The cluster of the sender, or the one that it wants to join; unknown to one
-    /// that still asks for it.
+    /// The sender's cluster, or the cluster that it wants to join. `None` if it knows neither yet.
     pub cluster: Option<ClusterId>,
-    /// What it wants.
+    /// The request.
     pub call: Call,
 }
 
-/// What one replica wants of another.
+/// The kinds of requests between replicas.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Call {
-    /// Append these entries (§5.3); without any it is a heartbeat.
+    /// Appends entries (§5.3). Without any, it is a heartbeat.
     Append(#[serde(with = "format")] AppendRequest),
-    /// Vote for me (§5.2).
+    /// Requests a vote (§5.2).
     Vote(VoteRequest),
-    /// Would you vote for me? (§9.6 of the dissertation)
+    /// Requests a pre-vote (§9.6 of the dissertation).
     PreVote(VoteRequest),
-    /// Take over from me (§3.10 of the dissertation).
+    /// Announces a leadership transfer (§3.10 of the dissertation).
     TransferLeader(#[serde(with = "format")] TransferRequest),
-    /// A piece of a snapshot (§7).
+    /// A chunk of a snapshot (§7).
     Snapshot(SnapshotChunk),
-    /// Up to where must a read that starts now have been applied? (§6.4 of the
-    /// dissertation) For the leader.
+    /// For the leader: requests a read index (§6.4 of the dissertation).
     ReadIndex,
-    /// Run this command. For the leader.
+    /// For the leader: runs a command on one key.
     Submit {
         /// The key.
         key: Key,
-        /// The command, and the name of the request.
+        /// The command, and its request ID.
         submission: Submission,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
     },
-    /// Change the members. For the leader.
+    /// For the leader: changes the membership.
     Change {
-        /// How.
+        /// The change.
         change: MemberChange,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
     },
-    /// Note a member in the log. For the leader.
+    /// For the leader: records a member's nonce and profile in the log.
     Publish(Publication),
-    /// What cluster are you of? Answered to every caller.
+    /// Asks which cluster the receiver belongs to. Any caller gets a response.
     Identify,
-    /// Let me in. Asked of any member by one that was added and has no data.
+    /// Asks to join. A member that was added and has no data sends it to any member.
     Join(Publication),
-    /// Am I still a member? Asked by who hears of no leader. A follower with watchers sends it too,
-    /// because a leader delays no entries to its sender for a while.
+    /// Asks whether the sender is still a member, when it hears no leader. A follower with watchers
+    /// also sends it, because the leader then sends it entries without delay for a while.
     Hello,
-    /// Can you call me, and could you lead? One voter asks another, again and
-    /// again.
+    /// Asks whether the receiver can call the sender and could lead. Voters send it periodically.
     Probe,
-    /// Here I am, with this data: is it all that I had?
+    /// Announces the generation of the sender's store, so that a stale copy is detected.
     Announce(Announcement),
-    /// Raise a cluster-wide number. For the leader.
+    /// For the leader: raises a cluster-wide number.
     Raise {
-        /// Which, and to what.
+        /// The number and its new value.
         raise: Raise,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
     },
-    /// Run this command of a state machine. For the leader.
+    /// For the leader: runs a command of a state machine.
     Execute {
         /// The command.
         command: Command,
@@ -96,102 +93,100 @@ pub enum Call {
     },
 }
 
-/// What a replica tells the others before it takes part, and again whenever its
-/// store has come to another generation.
+/// The message that a replica sends to the other members before it participates, and whenever its
+/// store reaches a new generation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
-    /// That of its store, which is durable.
+    /// The durable generation of the sender's store.
     pub generation: Generation,
-    /// The newest members that it knows; the other answers with those that it knows.
+    /// The newest membership that the sender knows. The receiver responds with its own.
     #[serde(with = "format")]
     pub members: StoredMembership,
 }
 
-/// Which cluster a replica is of, as it answers [`Call::Identify`].
+/// A replica's cluster and nonces: its response to [`Call::Identify`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// Its cluster, if it knows it.
     pub cluster: Option<ClusterId>,
-    /// Its nonce.
+    /// The nonce of its store.
     pub nonce: Nonce,
-    /// The digest of the members that it founds a cluster with; `None` when it
-    /// joins one.
+    /// The hash of its initial member list, or `None` if it joins a running cluster.
     pub started_with: Option<u64>,
-    /// The founders of its cluster and their nonces, if it is one of them.
+    /// The initial members of its cluster and their nonces, if it is one of them.
     pub founders: BTreeMap<ReplicaId, Nonce>,
     /// The nonces of all members that it knows of.
     pub nonces: BTreeMap<ReplicaId, Nonce>,
 }
 
-/// A piece of a snapshot, in the format of its file. The last one installs it.
+/// A chunk of a snapshot, in the format of a snapshot file. The last chunk installs the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotChunk {
     /// The leader that sends it.
     #[serde(with = "format")]
     pub vote: Vote,
-    /// What the snapshot holds.
+    /// The snapshot's last entry and membership.
     #[serde(with = "format")]
     pub meta: SnapshotMeta,
-    /// Where in the file the piece belongs, in bytes.
+    /// The chunk's offset in the file, in bytes.
     pub offset: u64,
-    /// The piece.
+    /// The chunk's contents.
     pub data: Bytes,
-    /// How long the file is, in bytes.
+    /// The length of the file, in bytes.
     pub total_bytes: u64,
 }
 
-/// A change of members that an operator asks for.
+/// A membership change that an operator requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberChange {
-    /// Add a member; it votes when it has caught up.
+    /// Adds a member, which votes once it has caught up.
     Add {
-        /// Its id, never used before.
+        /// The member's ID, which must never have been used.
         id: ReplicaId,
         /// The base URL of its peer listener.
         peer_url: String,
     },
-    /// Remove a member for good.
+    /// Removes a member permanently.
     Remove {
-        /// Its id.
+        /// The member's ID.
         id: ReplicaId,
     },
-    /// Change the address of a member, which must then be restarted there.
+    /// Changes the address of a member, which must then be restarted there.
     Update {
-        /// Its id.
+        /// The member's ID.
         id: ReplicaId,
         /// The new base URL of its peer listener.
         peer_url: String,
     },
 }
 
-/// How a change of members ended.
+/// The outcome of a successful membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Changed {
-    /// It is committed.
+    /// The change is committed.
     Done,
-    /// The new member is added and does not vote yet; it will when it has
-    /// caught up.
+    /// The member was added as a learner. It will vote once it has caught up.
     Learner {
-        /// What it waits for.
+        /// Why it does not vote yet.
         why: String,
     },
 }
 
-/// Why members were not changed.
+/// Why a membership change failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum ChangeError {
-    /// It contradicts the members as they are.
+    /// The change conflicts with the current membership.
     #[error("{0}")]
     Conflict(String),
     /// There is no such member.
     #[error("{0}")]
     NotFound(String),
-    /// Something else kept it from being done, or from being known to be.
+    /// The change failed for another reason, or its outcome is unknown.
     #[error(transparent)]
     Refused(#[from] Refusal),
 }
 
-/// What a member says of itself when it is probed.
+/// A member's response to a probe.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Probed {
     /// Whether it can call the prober.
@@ -210,7 +205,7 @@ impl Probed {
     }
 }
 
-/// The answer to a [`Call`].
+/// The response to a [`Call`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Reply {
     /// To [`Call::Append`].
@@ -235,32 +230,31 @@ pub enum Reply {
     Published(Published),
     /// To [`Call::Identify`].
     Identity(Identity),
-    /// To [`Call::Join`]: whether the sender may begin.
+    /// To [`Call::Join`]: whether the sender may start.
     Joined(Published),
-    /// To anything but a question for the cluster: this replica is of another
-    /// one than the sender, or knows none yet. It did nothing.
+    /// To any call but `Identify`: the receiver belongs to a different cluster than the sender, or
+    /// to none yet. It did nothing.
     OtherCluster {
-        /// Its cluster.
+        /// The receiver's cluster.
         held: Option<ClusterId>,
     },
-    /// To whatever only the leader answers: somebody else is, as far as this
-    /// replica knows. It did nothing.
+    /// To any call for the leader: the receiver is not the leader. It did nothing.
     NotLeader {
-        /// Who leads, if it knows.
+        /// The leader, if the receiver knows it.
         leader: Option<ReplicaId>,
     },
-    /// To anything, when the sender was removed from the cluster.
+    /// To any call: the sender has been removed from the cluster.
     Removed,
-    /// To anything: it was not served, and why.
+    /// To any call: it was rejected for this reason.
     Refused(String),
     /// To [`Call::Probe`].
     Probed(Probed),
     /// To [`Call::Announce`].
     Announced {
-        /// The generations that the replica knows, its own among them. That of the
-        /// sender is the one that was announced, unless it knew a later one.
+        /// The generations that the receiver knows, including its own. The sender's is the
+        /// announced generation, unless the receiver knew a later one.
         known: KnownGenerations,
-        /// The newest members that it knows.
+        /// The newest membership that the receiver knows.
         #[serde(with = "format")]
         members: StoredMembership,
     },
@@ -268,15 +262,15 @@ pub enum Reply {
     Executed(Result<Box<Indexed<Output>>, Refusal>),
 }
 
-/// The answer to a piece of a snapshot.
+/// The response to a chunk of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SnapshotReply {
-    /// It is kept; the next piece begins here.
+    /// The receiver expects another chunk.
     Taken {
-        /// In bytes.
+        /// The offset of that chunk, in bytes.
         next_offset: u64,
     },
-    /// It was the last one and the snapshot is installed.
+    /// The snapshot is complete and installed.
     Installed {
         /// The vote of the receiver.
         #[serde(with = "format")]
@@ -290,7 +284,8 @@ pub enum SnapshotReply {
     },
 }
 
-/// What may not wait behind what: each lane to a replica is a link of its own.
+/// A class of calls. Each lane has its own link to a replica, so that lanes do not block each
+/// other.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Lane {
     /// Entries of the log.
@@ -301,7 +296,7 @@ pub enum Lane {
     Read,
     /// Clients' commands on their way to the leader, which wait for entries.
     Forward,
-    /// Changes of members, which may wait for a new one.
+    /// Membership changes, which may wait for a new member.
     Members,
     /// Snapshots.
     Snapshot,
@@ -315,9 +310,8 @@ impl Lane {
     }
 }
 
-/// What a message takes, in a batch as in memory: the length of its texts and
-/// values, and for each number in it as much as the items take that small numbers
-/// can make up.
+/// Estimates the size of a message, both in a batch and in memory. It counts the length of strings
+/// and values, plus a fixed amount per number, since a small number may decode into a larger item.
 struct Size(usize);
 
 const NUMBER_BYTES: usize = 16;
@@ -345,13 +339,13 @@ fn size_bytes(message: &impl Serialize) -> usize {
     size.expect("messages have no parts that cannot be written")
 }
 
-/// No less than what an entry takes in a message, in bytes.
+/// An upper bound on the size of an entry in a message, in bytes.
 pub fn entry_bytes(entry: &Entry) -> usize {
     size_bytes(&Formatted(entry))
 }
 
 impl Call {
-    /// No less than what the call takes in a batch, in bytes.
+    /// An upper bound on the size of the call in a batch, in bytes.
     pub fn size_bytes(&self) -> usize {
         size_bytes(self)
     }
@@ -379,8 +373,8 @@ impl Call {
         }
     }
 
-    /// Whether it promises and acknowledges nothing, so that a replica may ask and
-    /// answer it before the others know it.
+    /// Whether the call involves no vote or acknowledgement, so that a replica may send and serve
+    /// it before it participates.
     pub fn is_preliminary(&self) -> bool {
         use Call::{Announce, Hello, Identify, Join, Probe};
         matches!(self, Identify | Join(_) | Hello | Probe | Announce(_))
@@ -389,13 +383,13 @@ impl Call {
 }
 
 impl Reply {
-    /// No less than what the reply takes in a batch, in bytes.
+    /// An upper bound on the size of the reply in a batch, in bytes.
     pub fn size_bytes(&self) -> usize {
         size_bytes(self)
     }
 }
 
-/// Another replica leads, as far as this one knows, or nobody. Nothing was done.
+/// This replica is not the leader, and did nothing. The field is the leader, if one is known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct NotLeader(pub Option<ReplicaId>);
 

@@ -3,37 +3,32 @@
 
 use std::cell::Cell;
 
-/// A way to break the rules of this module, each taken from a real system.
+/// A way to break the invariants of this crate, each taken from a real system.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
-    /// A vote is answered before it is on disk: a crash forgets it, and the
-    /// voter votes twice in one term.
+    /// A vote is granted before it is durable. After a crash, the voter votes twice in one term.
     VoteNotDurable,
-    /// Who led last answers reads without asking whether it still does.
+    /// The last leader serves reads without confirming that it still leads.
     ReadWithoutReadIndex,
-    /// The applied index is written apart from the data: a crash between the
-    /// two applies entries twice.
+    /// The applied index is written separately from the data: a crash between the two applies
+    /// entries twice.
     AppliedIndexApart,
-    /// A snapshot is installed as soon as it has come, over whatever the
-    /// replica has applied meanwhile.
+    /// A snapshot is installed on arrival, even over a newer applied state.
     SnapshotOverNewerState,
-    /// A request that comes again is applied again, though its key remembers
-    /// it.
+    /// A retried request is applied again, although it is in the key's request table.
     ForgetsRequests,
-    /// A leader goes on with its heartbeats though no quorum hears them, so that
-    /// those who do hear them elect nobody else (openraft before its
-    /// `quorum_loss_probe_interval`).
+    /// A leader keeps sending heartbeats although no quorum receives them, so the followers that do
+    /// receive them elect no other leader (openraft before its `quorum_loss_probe_interval`).
     HeartbeatsWithoutQuorum,
-    /// A leader goes on though its followers cannot call it.
+    /// A leader keeps leading although its followers cannot call it.
     LeadsUnreachable,
-    /// A replica whose data is an older copy takes part all the same.
+    /// A replica participates although its data is an older copy.
     OldCopyIsLetIn,
-    /// So does one whose data is gone.
+    /// A replica participates although its data is gone.
     EmptiedMemberIsLetIn,
-    /// A replica serves those that are of another cluster.
+    /// A replica serves members of another cluster.
     OtherClusterIsServed,
-    /// A replica without space takes no commands, though a new leader cannot commit them
-    /// without it.
+    /// A replica without space accepts no entries, although a new leader cannot commit without it.
     FullDisksEndReads,
     /// A replica that restarts treats the TTLs on its disk as elapsed.
     RestartEndsTtls,
@@ -41,7 +36,7 @@ pub enum Bug {
     RefreshKeepsDeadline,
     /// The index falls back when a key expires, as if it were derived from the live keys.
     ExpiryFreesIndices,
-    /// Watchers are not told that a snapshot has skipped changes.
+    /// Watchers are not notified that a snapshot has skipped changes.
     SnapshotBypassesWatchers,
     /// A bug in etcd v3's store, watches or leases.
     V3(mvcc::Bug),
@@ -76,19 +71,19 @@ pub enum ReplyBug {
 pub enum ShortcutBug {
     /// A follower reports a snapshot as installed without checking that its log covers it.
     SkipsSnapshot,
-    /// openraft hears of the conflict of a message that overtook its predecessor.
+    /// The conflict of a message that overtook its predecessor is reported to openraft.
     ReportsEarlyConflicts,
     /// A message without entries is sent, although later ones were taken while it waited.
     SendsOlderMessage,
-    /// A member with a new store takes part without an admission.
+    /// A member with a new store participates without an admission.
     VotesBeforeAdmission,
-    /// A leader admits a member on the strength of the vote that it had from its former life.
+    /// A leader admits a member by relying on the vote of that member's previous incarnation.
     CountsOldVote,
     /// Members with new stores count towards the quorum that admits them.
     RepairsTwoAtOnce,
     /// A store is set aside although no quorum of the others has confirmed that it is intact.
     DiscardsLastCopy,
-    /// A member that has cut a torn tail takes part at once.
+    /// A member that has truncated a torn tail participates immediately.
     TrustsTornTail,
     /// An empty member bootstraps although a cluster calls it.
     IgnoresCallers,
@@ -100,9 +95,9 @@ pub enum ShortcutBug {
     CopiesUnverifiedStore,
     /// A follower forwards a write again before its log shows that the first attempt is lost.
     ResendsEarly,
-    /// A follower takes the receipts of other followers for its own.
+    /// A follower mistakes the receipts of other followers for its own.
     ClaimsOthersWrites,
-    /// A follower takes a write for lost although a snapshot may cover it.
+    /// A follower considers a write lost although a snapshot may cover it.
     OverlooksSnapshots,
     /// A follower grants a pre-vote without checking that its leader is gone.
     TrustsOneWitness,
@@ -118,7 +113,7 @@ pub enum ShortcutBug {
     IsReadyBeforeVoting,
     /// A leader hands over to a member that fewer members can reach.
     IgnoresReach,
-    /// The priority of a member counts as soon after a failure as before it.
+    /// A member's priority takes effect without backoff after a failure.
     ForgetsFailures,
     /// A leader reports that it has revoked the IDs of writes, but still appends them.
     IgnoresRevocations,
@@ -130,7 +125,7 @@ pub enum ShortcutBug {
     TrustsForwardedExpiries,
     /// A leader starts a transfer however far its successor lags, and never gives it up.
     TransfersBlindly,
-    /// A leader stays although another voter could serve members that are cut off from it.
+    /// A leader stays although another voter could serve members that are partitioned from it.
     StrandsFollowers,
     /// A leader resumes however often it has lost its quorum.
     AlwaysResumes,
@@ -141,7 +136,7 @@ pub enum ShortcutBug {
     /// No room is set aside for deletes, and none is ever held back.
     #[doc(hidden)]
     DeletesAreFree,
-    /// A response takes its share, but nothing of the pool.
+    /// A response is charged to its share of memory, but not to the pool.
     #[doc(hidden)]
     SkipsPool,
     /// The mode `fit` discards history for a shortage that other programs cause on one host.
@@ -163,7 +158,7 @@ impl ShortcutBug {
         SHORTCUT_BUG.set(bug);
     }
 
-    /// Whether it has an effect on this thread.
+    /// Whether this bug is active on this thread.
     pub fn is_planted(self) -> bool {
         cfg!(feature = "planted-bugs") && SHORTCUT_BUG.get() == Some(self)
     }
@@ -181,7 +176,7 @@ pub fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {
     cfg!(feature = "planted-bugs") && planted == Some(bug)
 }
 
-/// As [`is_planted`].
+/// Like [`is_planted`], for a `ReplyBug`.
 pub fn has_reply_bug(planted: Option<Bug>, bug: ReplyBug) -> bool {
     #[cfg(feature = "planted-bugs")]
     return planted == Some(Bug::Reply(bug));

@@ -1,4 +1,4 @@
-//! What the parts of a replica share.
+//! The `Replica` handle, and the state that all parts of a replica share.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -77,11 +77,11 @@ pub struct Inner {
     pub(super) repair: Repair,
     pub(super) failover: Failover,
     pub(super) placement: Placement,
-    /// What further refreshes may write to a full disk.
+    /// The remaining bytes that TTL refreshes may write to a full disk.
     pub(super) refresh_bytes: tokio::sync::Semaphore,
     /// The leader's commit index, and when this follower first got entries with it while it was full.
     pub(super) commit_seen: std::sync::Mutex<Option<(Option<u64>, tokio::time::Instant)>>,
-    /// Held while members change: one change at a time.
+    /// Held during a membership change, so that only one runs at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
     pub(super) warnings: Warnings,
 }
@@ -100,14 +100,14 @@ impl Replica {
         &self.state
     }
 
-    /// Who leads, as far as this replica knows; not itself when no quorum hears it,
-    /// and nobody until it takes part.
+    /// The leader, as far as this replica knows. It is `None` until this replica participates, and
+    /// on a leader that has lost its quorum.
     pub fn leader(&self) -> Option<ReplicaId> {
         let elected = self.consensus.elected().filter(|_| self.takes_part());
         elected.filter(|leader| *leader != self.settings.id || !self.quorum.is_lost())
     }
 
-    /// What openraft tells of itself.
+    /// A copy of openraft's metrics.
     pub fn metrics(&self) -> Metrics {
         self.consensus.metrics()
     }
@@ -129,7 +129,7 @@ impl Replica {
         self.failover.note_connection(from)
     }
 
-    /// How each of the other voters answers.
+    /// How well each other voter responds to probes.
     pub fn contacts(&self) -> BTreeMap<ReplicaId, Contact> {
         let mut contacts = self.quorum.reachability.contacts(Instant::now());
         let members = self.state.members();
@@ -143,17 +143,17 @@ impl Replica {
         Some(self.incoming.progress()).filter(|(_, total_bytes)| *total_bytes > 0)
     }
 
-    /// How often this replica has seen another leader, the first one included.
+    /// The number of leader changes that this replica has seen, counting the first leader.
     pub fn leader_changes(&self) -> u64 {
         self.quorum.leader_changes.load(Ordering::Relaxed)
     }
 
-    /// What its store knows of generations.
+    /// The generations that this replica's store knows.
     pub fn generations(&self) -> ReplicaGenerations {
         lock(&self.log).generations.clone()
     }
 
-    /// Waits until this replica can go on no more, by itself.
+    /// Waits until this replica stops on its own, and returns the reason.
     pub async fn ended(&self) -> End {
         let mut ended = self.peers.ended();
         let end = ended.wait_for(Option::is_some).await;
@@ -161,13 +161,13 @@ impl Replica {
         end.ok().and_then(|end| end.clone()).unwrap_or(End::Removed)
     }
 
-    /// Whether enough of the others know this replica to have all its data, so that
-    /// it votes, acknowledges and serves.
+    /// Whether a quorum has confirmed that this replica's data is current. Only then does it vote,
+    /// acknowledge entries and serve clients.
     pub fn takes_part(&self) -> bool {
         self.peers.is_confirmed()
     }
 
-    /// Waits until the replica takes part.
+    /// Waits until the replica participates.
     pub(super) async fn wait_until_confirmed(&self, deadline: Instant) -> Result<(), Refusal> {
         while !self.takes_part() {
             if Instant::now() >= deadline {

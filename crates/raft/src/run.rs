@@ -1,4 +1,4 @@
-//! A replica from its start to its end.
+//! Starts a replica, and runs its background tasks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,18 +36,16 @@ use super::types::{Member, Published};
 use identity::{OwnCluster, ReplicaId};
 use util::lock;
 
-/// How often a replica looks after itself.
+/// The interval of a replica's background maintenance.
 const TICK: Duration = Duration::from_millis(100);
-/// How long a replica that was removed still serves, so that the others learn
-/// of it from their leader.
+/// How long a removed replica keeps serving, so that the others learn of the removal from their
+/// leader.
 const FAREWELL: Duration = Duration::from_millis(500);
-/// How long after it heard of a leader last a replica asks whether it is still
-/// a member.
+/// After this long without hearing a leader, a replica asks whether it is still a member.
 const LEADERLESS: Duration = Duration::from_millis(500);
-/// How long the leader may take to note a member, and how long it takes at most until
-/// that is applied here.
+/// How long the leader may take to record a member's profile, and this replica to apply that.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a replica asks whether it has moved, because its peers may be slow or starting.
+/// How many times a replica asks whether it has moved, because its peers may be slow or starting.
 const MOVE_CHECKS: usize = 10;
 
 /// Why a replica does not start.
@@ -56,7 +54,7 @@ pub enum StartError {
     /// The settings contradict each other.
     #[error("{0}")]
     Settings(String),
-    /// The others call it at another address.
+    /// The cluster knows this replica at a different address.
     #[error(
         "its peer address is configured as {own}, but the cluster knows it as {known}. If you \
          have updated its address, stop the process at {known}, and start this one again while \
@@ -66,20 +64,20 @@ pub enum StartError {
     Moved {
         /// The replica.
         id: ReplicaId,
-        /// What it is set up to be called at.
+        /// The configured address.
         own: String,
-        /// What its log says.
+        /// The address in the Raft log.
         known: String,
     },
-    /// openraft refuses what the disk holds.
+    /// openraft rejects the stored data.
     #[error("the replica cannot be started: {0}")]
     Raft(String),
 }
 
 impl Replica {
-    /// Starts a replica on what a store holds; the caller runs the jobs of
-    /// the store meanwhile. Must be called within a `LocalSet`. `cluster` is that
-    /// which the store knows; a replica of none finds out, or ends.
+    /// Starts a replica on a store, whose jobs the caller must run meanwhile. Must be called within
+    /// a `LocalSet`. `cluster` is the cluster that the store records. If there is none, the replica
+    /// determines its cluster, or stops.
     pub fn start(
         settings: Settings,
         cluster: OwnCluster,
@@ -116,7 +114,7 @@ impl Replica {
             let stored = lock(&log).belonging.as_ref().map(|belonging| belonging.cluster);
             let initial = first_condition(state.disk(), options, stored, first_last);
             let initial = initial.map_err(|error| StartError::Raft(error.to_string()))?;
-            // The tag is drawn at each start, and the ID sets members apart whatever their seeds.
+            // The tag is random for each start, and the ID distinguishes members with equal seeds.
             let drawn = settings.seed ^ lock(&log).generations.own.tag;
             state
                 .forwarded_writes()
@@ -199,8 +197,8 @@ impl Replica {
         self.failover.replace_dead_leaders(async || self.prepare_campaign(true).await).await;
     }
 
-    /// Refuses a replica whose own address is not the one that the cluster knows: it would call
-    /// the others, be elected by them, and be called by nobody.
+    /// Fails if the configured address differs from the one that the cluster knows. The replica
+    /// could call the others and be elected, but no member could call it.
     async fn check_address(&self) -> Result<(), StartError> {
         let id = self.settings.id;
         let members = self.newest_members().await;
@@ -234,7 +232,7 @@ impl Replica {
             && roster.urls.get(&id).is_some_and(is_at_url)
     }
 
-    /// Looks after the replica and, while it leads, after the members.
+    /// Joins the cluster, and then runs the background maintenance.
     async fn tend(self) {
         if !self.belong().await {
             return;
@@ -270,8 +268,7 @@ impl Replica {
             if leader == Some(me) {
                 self.tend_members(&metrics).await;
             } else if silence > LEADERLESS.max(self.settings.election.1) {
-                // Who does not vote goes on believing in a leader that it no longer
-                // hears of.
+                // A learner never campaigns, so it keeps naming a leader that it no longer hears.
                 self.greet().await;
             }
             self.compact(&metrics).await;
@@ -286,8 +283,7 @@ impl Replica {
         }
     }
 
-    /// Asks the others whether this replica is still a member: those that it has
-    /// heard of, and those that it was started with.
+    /// Asks all known and configured members whether this replica is still a member.
     async fn greet(&self) {
         let members = self.state.members();
         let heard_of = members.membership.nodes().map(|(id, member)| (*id, &member.peer_url));
@@ -295,7 +291,7 @@ impl Replica {
         let mut known: BTreeMap<ReplicaId, &String> = given.chain(heard_of).collect();
         known.remove(&self.settings.id);
         for (id, url) in known {
-            // One that was removed is told so, whatever it asks.
+            // Any call from a removed replica gets `Reply::Removed`.
             let _ = self
                 .peers
                 .call(id, url, Lane::Control, Call::Hello, self.settings.election.1)
@@ -303,7 +299,7 @@ impl Replica {
         }
     }
 
-    /// Has the leader note this replica. False when that is to be tried again at once.
+    /// Asks the leader to record this replica's profile. Returns false to retry without a pause.
     async fn publish_itself(&self) -> bool {
         if self.state.members().url(self.settings.id).is_none() {
             return false;

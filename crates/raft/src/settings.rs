@@ -1,4 +1,4 @@
-//! How a replica is set up.
+//! The configuration of a replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,47 +9,46 @@ use super::repair::reports::{Doubt, SelfRepair};
 use super::types::Profile;
 use identity::{ClusterId, ReplicaId};
 
-/// How a replica is set up.
+/// The configuration of a replica.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Its id.
+    /// The replica's ID.
     pub id: ReplicaId,
-    /// The peer listeners of the first members, this one among them, or those
-    /// that are known of a cluster that it joins.
+    /// The peer URLs of the initial members, including this one, or of the known members of the
+    /// cluster that it joins.
     pub members: BTreeMap<ReplicaId, String>,
-    /// Whether it waits for a running cluster to add it, instead of founding
-    /// one, when it has no data.
+    /// Whether a replica without data joins a running cluster, instead of bootstrapping one.
     pub joins: bool,
-    /// What it tells the others about itself.
+    /// The name and client URLs that it publishes.
     pub profile: Profile,
-    /// How often a leader shows that it lives.
+    /// The interval between a leader's heartbeats.
     pub heartbeat: Duration,
-    /// How long a follower waits for that, at least and at most.
+    /// The shortest and the longest election timeout.
     pub election: (Duration, Duration),
-    /// A snapshot is made after so many entries.
+    /// A snapshot is made after this many entries.
     pub snapshot_entries: u64,
-    /// A snapshot is made when the log has grown by so much, in bytes.
+    /// A snapshot is made when the log has grown by this many bytes.
     pub snapshot_bytes: u64,
-    /// How many entries stay behind a snapshot, for members that are slow.
+    /// How many entries before a snapshot are kept for slow members.
     pub keep_entries: u64,
-    /// How many bytes they have at most.
+    /// The maximum size of those entries, in bytes.
     pub keep_bytes: u64,
-    /// What election times are drawn from.
+    /// The seed for random choices, such as election timeouts.
     pub seed: u64,
     /// A bug that a test has planted.
     pub bug: Option<Bug>,
 }
 
-/// What [`Settings`] cannot be extended by.
+/// Further settings. They are separate because [`Settings`] cannot get new fields.
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
     /// As in etcd, only the membership says where a member is, so that one can move while it is
     /// down. All members must agree on that.
     pub ignores_address: bool,
-    /// What it does about a store that may have lost data.
+    /// What the replica does about a store that may have lost data.
     pub self_repair: SelfRepair,
-    /// What the process knows of the store.
+    /// Why the process distrusts the store, if it does.
     pub doubt: Option<Doubt>,
     /// Whether it has a peer listener, where an existing cluster could call it.
     pub can_be_called: bool,
@@ -63,10 +62,10 @@ pub struct Options {
     /// The fit voter with the highest priority leads, and one with 0 only if no other can. The
     /// default is 1.
     pub priority: Option<u32>,
-    /// Has openraft assert that no follower's log shrinks, for simulations in which none can.
+    /// Makes openraft assert that no follower's log shrinks, for simulations in which none can.
     #[doc(hidden)]
     pub asserts_log_growth: bool,
-    /// The time that it gives to revisions, for simulations, whose logs must be repeatable.
+    /// A fixed timestamp for revisions, for simulations, whose logs must be reproducible.
     #[doc(hidden)]
     pub fixed_time: Option<std::time::SystemTime>,
 }

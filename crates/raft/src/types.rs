@@ -1,4 +1,4 @@
-//! The types of the Raft log, and the names by which this crate knows those of openraft.
+//! The types of the Raft log, and this crate's aliases for openraft's types.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,7 +18,7 @@ use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};
 
 openraft::declare_raft_types!(
-    /// The types of our log.
+    /// The type configuration for openraft.
     pub Types:
         D = Request,
         R = Response,
@@ -29,21 +29,21 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-/// Where a log ends, or a position in it.
+/// The term and index of a log entry.
 pub type LogId = alias::LogIdOf<Types>;
-/// Whom a replica has voted for.
+/// A replica's vote: a term and a candidate.
 pub type Vote = alias::VoteOf<Types>;
 /// An entry of the log.
 pub type Entry = alias::EntryOf<Types>;
-/// The members, and the entry that made them so.
+/// A membership, and the log entry that established it.
 pub type StoredMembership = alias::StoredMembershipOf<Types>;
-/// What a snapshot holds.
+/// A snapshot's last entry and membership.
 pub type SnapshotMeta = alias::SnapshotMetaOf<Types>;
 /// A term, and the member that leads it or campaigns in it.
 pub type LeaderId = alias::LeaderIdOf<Types>;
-/// What an entry holds.
+/// The contents of an entry.
 pub type Payload = alias::EntryPayloadOf<Types>;
-/// The members, and who of them votes.
+/// The members, and which of them are voters.
 pub type Membership = alias::MembershipOf<Types>;
 /// A change of the [`Membership`].
 pub type MembershipChange = alias::MembershipEditOf<Types>;
@@ -97,7 +97,7 @@ pub fn position_of(id: LogId) -> Position {
 pub struct Member {
     /// The base URL of its peer listener, such as `http://10.0.0.1:12379`.
     pub peer_url: String,
-    /// The nonce of a founder, or a reserved value: see [`Member::admission`].
+    /// The nonce of an initial member, or a reserved value: see [`Member::admission`].
     pub nonce: Option<Nonce>,
 }
 
@@ -117,8 +117,8 @@ impl Member {
         self.nonce.filter(|_| self.admission() == Admission::Automatic)
     }
 
-    /// Whether a URL leads to its listener. How it is spoken to does not count: nodes that
-    /// have certificates use them, whatever was said when one was added.
+    /// Whether a URL has this member's host and port. The scheme is ignored: nodes that have
+    /// certificates use TLS, whichever scheme a member was added with.
     pub fn is_at(&self, url: &str) -> bool {
         let authority = |url: &str| {
             address::Address::parse(url).map_or_else(|| url.to_owned(), |url| url.authority())
@@ -133,16 +133,16 @@ impl fmt::Display for Member {
     }
 }
 
-/// What the log carries besides the changes of members.
+/// The contents of a log entry, other than a membership change.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Clients' commands, one after the other.
+    /// Clients' commands on single keys, in order.
     Submit(Vec<(Key, Submission)>),
-    /// A member begins, and tells how clients know and reach it.
+    /// A starting member's nonce, name and client URLs.
     Publish(Publication),
     /// A cluster-wide number rises.
     Raise(Raise),
-    /// Commands of any state machine, one after the other.
+    /// Commands of any state machine, in order.
     Execute(Vec<Command>),
 }
 
@@ -203,13 +203,12 @@ impl fmt::Display for Request {
     }
 }
 
-/// What applying an entry gave.
+/// The result of applying an entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Response {
-    /// Of each command what it found and left, and the number of changes then,
-    /// which is the modified index of the newest of them.
+    /// The outcome of each command, and the modified index of the latest change after it.
     Applied(Vec<(Outcome, u64)>),
-    /// Of a publication what became of it.
+    /// The outcome of a publication.
     Published(Published),
     /// The entry carried no request.
     Nothing,
@@ -217,19 +216,18 @@ pub enum Response {
     Executed(Vec<(Output, u64)>),
 }
 
-/// What a member has noted in the log about itself when it starts.
+/// The data that a member records about itself in the log when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publication {
     /// The member.
     pub id: ReplicaId,
-    /// Drawn when its store was created: a member whose data is gone has
-    /// another one.
+    /// A random number that was generated with its store. It changes if the member loses its data.
     pub nonce: Nonce,
-    /// How it is called and reached.
+    /// Its name and client URLs.
     pub profile: Profile,
 }
 
-/// How clients know and reach a member.
+/// A member's name and client URLs.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Profile {
     /// The node's name.
@@ -246,10 +244,10 @@ impl Profile {
     }
 }
 
-/// What became of a [`Publication`].
+/// The outcome of a [`Publication`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Published {
-    /// It is noted.
+    /// The publication was recorded.
     Noted,
     /// There is no such member.
     NotMember,

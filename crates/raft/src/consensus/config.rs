@@ -17,18 +17,18 @@ pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
         enable_pre_vote: Some(true),
         // A leader that restarts may not campaign before the others have checked its store.
         enable_leader_restore: Some(false),
-        // Entries go out while this replica's disk still writes them.
+        // Entries are replicated while this replica is still writing them to disk.
         broadcast_submitted_on_append: Some(true),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries.max(1)),
-        // What goes is decided in `compaction`, in bytes too.
+        // `compaction` decides which entries to purge, because it also counts bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // Whose next entry is still in the log gets entries.
+        // A follower gets entries, not a snapshot, while its next entry is still in the log.
         replication_lag_threshold: u64::MAX,
-        // What one message holds is bounded in bytes by the log.
+        // The log store also limits each message in bytes.
         max_payload_entries: 4096,
         install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
-        // The log of a repaired member is shorter than what its former life acknowledged.
-        // A leader cannot tell which members have self-repair.
+        // The log of a repaired member is shorter than what it acknowledged before the repair. A
+        // leader cannot know which members have self-repair enabled.
         allow_log_reversion: Some(!options.asserts_log_growth),
         ..Config::default()
     };

@@ -1,4 +1,4 @@
-//! What committed entries do to records and members.
+//! Applies committed entries to the records and the membership.
 
 use std::sync::Arc;
 
@@ -16,16 +16,16 @@ use disk::StoreError;
 use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
 
-/// When applied entries have changed so much, in bytes, it is written. One entry more may
-/// change 256 keys that remember 128 KiB each and copy 8 times 3 MiB of values, and all of it must
-/// fit into a segment of the log. An oversized command changes less, and has its own entry.
+/// Applied changes are written to disk once they reach this size. One more entry may change 256
+/// keys with request tables of 128 KiB each, and copy 8 times 3 MiB of values. All of that must fit
+/// into one segment of the store. An oversized command changes less, and has its own entry.
 const MAX_APPLIED_BYTES: usize = 4 << 20;
 
-/// The commands of an entry whose outputs somebody waits for.
+/// The commands of an entry whose outputs a client is waiting for.
 #[derive(Clone, Copy)]
 enum Awaited<'a> {
     All,
-    /// Sorted by position.
+    /// The positions and ID numbers of this replica's forwarded writes, sorted by position.
     Claims(&'a [(usize, u64)]),
 }
 
@@ -38,7 +38,7 @@ impl Awaited<'_> {
     }
 }
 
-/// Entries being applied, before what they change is written.
+/// A batch of entries that are being applied, and whose changes are not yet written.
 pub struct Application<'a> {
     summary: Summary,
     /// Whether the members have changed.
@@ -53,7 +53,7 @@ pub struct Application<'a> {
 }
 
 impl<'a> Application<'a> {
-    /// Begins at the applied state. With `needs_previous`, every event has its previous node.
+    /// Starts from the applied state. With `needs_previous`, every event has its previous node.
     pub fn new(
         state: &'a State,
         resident: &'a mut Resident,
@@ -75,8 +75,8 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Whether it must be committed before the next entry. A sweep changes request tables, so it
-    /// has to run at the same point of the log on every replica.
+    /// Whether the batch must be committed before the next entry. A sweep changes request tables,
+    /// so it has to run at the same point of the log on every replica.
     pub fn is_full(&self) -> bool {
         self.rows.size_bytes() + self.v3.size_bytes() >= MAX_APPLIED_BYTES
             || self.rows.has_sweep()
@@ -84,7 +84,7 @@ impl<'a> Application<'a> {
             || self.is_compared
     }
 
-    /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
+    /// Applies the next entry. Outcomes are returned only if the entry `is_awaited`.
     pub fn apply(&mut self, entry: Entry, is_awaited: bool) -> Result<Response, StoreError> {
         self.apply_with(entry, if is_awaited { Awaited::All } else { Awaited::Claims(&[]) })
     }
@@ -134,7 +134,7 @@ impl<'a> Application<'a> {
                 }
                 Ok(Response::Nothing)
             }
-            // Only an output can tell of a rejection.
+            // Only an `Output` can report a rejection.
             Payload::Normal(Request::Submit(commands)) if !self.summary.restore.admits(None) => {
                 let commands = commands.into_iter().map(|(key, it)| Command::Submit(key, it));
                 self.execute_all(&commands.collect::<Vec<_>>(), awaited)
@@ -170,7 +170,8 @@ impl<'a> Application<'a> {
         Ok(Response::Executed(outputs))
     }
 
-    /// Below [`LEVEL_3`] it admits everything, as the replicas of older releases do.
+    /// Whether the restore mark permits a command. Always true below [`LEVEL_3`], as on old
+    /// releases.
     fn admits(&self, command: &Command) -> bool {
         self.summary.level < LEVEL_3
             || command.is_admitted(self.summary.restore)
@@ -200,7 +201,7 @@ impl<'a> Application<'a> {
             }
             Command::Repair(call) => Ok(Output::Repair(RepairReply::Applied(self.repair(call)))),
             Command::Receipts(_) => Ok(Output::Nothing),
-            // No leader appends them.
+            // No leader appends these commands.
             Command::Members(_)
             | Command::Authenticated(_)
             | Command::Tracked(..)
@@ -232,7 +233,7 @@ impl<'a> Application<'a> {
         Ok(rejected)
     }
 
-    /// Has the disk begin to read the record that a command needs.
+    /// Starts reading the record that a command needs from the disk.
     fn prefetch(&self, command: &Command, is_awaited: bool) {
         match command {
             Command::Submit(key, submission) => {
@@ -260,7 +261,7 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// The summary after these entries, and what they changed.
+    /// Returns the summary after these entries, and their changes.
     pub fn finish(mut self) -> (Summary, Effects, Option<mvcc::Changes>) {
         self.summary.applied.changes = self.rows.index;
         let mut effects = self.rows.finish();

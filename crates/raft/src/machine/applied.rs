@@ -1,4 +1,4 @@
-//! How far a replica has applied the log, and the members as of then.
+//! How far a replica has applied the log, and the membership at that point.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::types::{LogId, Membership, Profile, Publication, Published, StoredMem
 use identity::{Nonce, ReplicaId};
 use kv::LogPosition;
 
-/// Where a replica stands.
+/// How far a replica has applied the Raft log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
     /// The last entry that was applied.
@@ -21,7 +21,7 @@ pub struct Applied {
 }
 
 impl Applied {
-    /// The same for clients.
+    /// The position of the last applied entry, in the form that clients see.
     pub fn position(&self) -> Option<LogPosition> {
         self.last.as_ref().map(position)
     }
@@ -32,32 +32,32 @@ impl Applied {
     }
 }
 
-/// A log id for clients.
+/// Converts a log ID to the form that clients see.
 pub fn position(id: &LogId) -> LogPosition {
     LogPosition { index: id.index, term: **id.committed_leader_id() }
 }
 
-/// Who belongs to the cluster, as far as it was applied.
+/// The cluster's members as of the last applied entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// The members, and who of them votes.
+    /// The members, and which of them are voters.
     #[serde(with = "format")]
     pub membership: StoredMembership,
-    /// What members have told about themselves.
+    /// The name and client URLs that each member has published.
     pub profiles: BTreeMap<ReplicaId, Profile>,
-    /// The nonces of the members that have begun.
+    /// The nonce of each member that has started.
     pub nonces: BTreeMap<ReplicaId, Nonce>,
-    /// Ids of former members, which are never used again.
+    /// The IDs of removed members, which are never reused.
     pub retired: BTreeSet<ReplicaId>,
 }
 
 impl Members {
-    /// Takes note of an entry that changes the members.
+    /// Applies a membership entry.
     pub fn change(&mut self, log_id: LogId, membership: Membership) {
         let now = StoredMembership::new(Some(log_id), membership);
         let before = std::mem::replace(&mut self.membership, now);
         for (id, member) in self.membership.nodes() {
-            // A founder that was repaired has another nonce.
+            // An initial member that was repaired has a newer nonce, which must stay.
             if let Some(nonce) = member.founder_nonce() {
                 self.nonces.entry(*id).or_insert(nonce);
             }
@@ -71,8 +71,8 @@ impl Members {
         }
     }
 
-    /// Notes a member that begins. One that had another nonce before has lost its
-    /// data, and with it what it promised and acknowledged.
+    /// Records a starting member's nonce and profile. A member whose nonce has changed is rejected:
+    /// it has lost its data, including its votes and acknowledged entries.
     pub fn publish(&mut self, publication: &Publication) -> Published {
         if let Some(refusal) = self.refusal_of(publication) {
             return refusal;
@@ -83,7 +83,7 @@ impl Members {
         Published::Noted
     }
 
-    /// Why a member is not noted, if it is not.
+    /// The reason to reject a publication, if there is one.
     pub fn refusal_of(&self, Publication { id, nonce, .. }: &Publication) -> Option<Published> {
         if self.url(*id).is_none() {
             return Some(Published::NotMember);

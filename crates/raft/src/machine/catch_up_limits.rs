@@ -1,4 +1,4 @@
-//! Decides how much memory catching up may take beside the data, on both of its sides.
+//! Limits the extra memory that catching up may use, on both the leader and the follower.
 
 /// Roughly what an entry of the Raft log, or a row of the v3 history, takes in the store's index.
 const PLACE_BYTES: u64 = 16;
@@ -13,13 +13,13 @@ impl CatchUpLimits {
     pub const UNLIMITED: CatchUpLimits = CatchUpLimits { budget_bytes: u64::MAX };
 
     /// How many entries the log may keep for a member that is behind. A state with more rows takes
-    /// longer to send, and the entries of that time must stay.
+    /// longer to send, and the entries appended meanwhile must be kept.
     pub fn max_kept_entries(self, rows: u64) -> u64 {
         self.budget_bytes / 4 / PLACE_BYTES + rows / 2
     }
 
-    /// How much the view of a snapshot with so many rows may note while it is sent. A compaction
-    /// always fits, because its notes only take the place of the rows that it removes.
+    /// The memory that a snapshot's view may use to track changes while it is sent. A compaction
+    /// always fits, because tracking a removed row takes no more memory than the row did.
     pub fn max_noted_bytes(self, rows: u64) -> u64 {
         self.budget_bytes / 2 + rows * PLACE_BYTES
     }

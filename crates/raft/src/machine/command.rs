@@ -34,7 +34,7 @@ use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
 use tree::Countdown;
 
-/// What each write of a [`Command::Load`] counts besides its name and value.
+/// The size that each write of a [`Command::Load`] counts for, besides its name and value.
 const LOADED_BYTES: usize = 32;
 
 /// A change to the replicated state. Variants are stored by position: add new ones at the end.
@@ -69,10 +69,10 @@ pub enum Command {
     /// The last command of an entry that has writes with IDs. It changes nothing.
     #[doc(hidden)]
     Receipts(Receipts),
-    /// How feature level 5 sends a message about who should lead. It never enters the Raft log.
+    /// A message about who should lead, as feature level 5 sends it. It never enters the Raft log.
     #[doc(hidden)]
     Leadership(LeadershipCall),
-    /// A request for one replica. It never enters the Raft log.
+    /// A request to another replica. It never enters the Raft log.
     #[doc(hidden)]
     Envelope(Envelope),
 }
@@ -89,13 +89,13 @@ pub enum ClientWrite {
     V3(mvcc::Proposal),
 }
 
-/// What one voter tells another about leadership.
+/// A message between voters about which of them should lead.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum LeadershipCall {
     /// For the leader: the sender has this priority.
     Priority(u32),
-    /// For its successor: an operator has chosen it to lead this term.
+    /// For the leader's successor: an operator has chosen the receiver to lead this term.
     Pin(u64),
 }
 
@@ -136,7 +136,7 @@ impl From<UnsignedWrite> for Command {
     }
 }
 
-/// What a restore writes with one command.
+/// The data that one command of a restore writes.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RestoreBatch {
@@ -147,8 +147,8 @@ pub enum RestoreBatch {
 }
 
 impl Command {
-    /// Whether it may take effect under this restore mark. While clients are held off, nothing
-    /// expires either, because they could not renew it.
+    /// Whether the command may take effect under this restore mark. While a restore blocks clients,
+    /// nothing expires either, because they could not renew it.
     pub(crate) fn is_admitted(&self, mark: RestoreMark) -> bool {
         match self {
             Command::Restore(run, _) => mark.admits(Some(*run)),
@@ -162,13 +162,13 @@ impl Command {
         }
     }
 
-    /// Whether the receiver serves it by itself, instead of appending it with clients' writes.
+    /// Whether the receiver handles the command separately, instead of batching it with writes.
     pub(crate) fn is_peer_message(&self) -> bool {
         use Command::{Envelope, Leadership, Members, Repair};
         matches!(self, Members(_) | Repair(_) | Leadership(_) | Envelope(_))
     }
 
-    /// Its write, if it is one of the v2 API.
+    /// The v2 write in this command, if there is one.
     pub(crate) fn as_write(&self) -> Option<&Write> {
         match self {
             Command::Write(write) | Command::ImplicitWrite(write) => Some(write),
@@ -176,13 +176,13 @@ impl Command {
         }
     }
 
-    /// Whether it is a batch of a restore in the form that names no run.
+    /// Whether this is a restore batch that does not name its restore run.
     pub(crate) fn is_unmarked_batch(&self) -> bool {
         matches!(self, Command::Load(_))
             || matches!(self, Command::V3(it) if matches!(it.command(), Ok(mvcc::Command::Import(_))))
     }
 
-    /// Whether it is a client's write that names no user, so that only its member can check it.
+    /// Whether this is a client's write without a user, which only the receiving member can check.
     pub(crate) fn is_unsigned_write(&self) -> bool {
         matches!(self, Command::Submit(..) | Command::Write(_) | Command::ImplicitWrite(_))
     }
@@ -233,7 +233,7 @@ impl Command {
         self.as_v3().is_some_and(mvcc::Proposal::is_oversized)
     }
 
-    /// Whether the v3 keyspace may have a new revision after it.
+    /// Whether the command may create a v3 revision.
     pub(crate) fn may_add_revision(&self) -> bool {
         self.as_v3().is_some_and(|proposal| !proposal.is_renewal())
     }
@@ -265,7 +265,7 @@ impl Command {
         }
     }
 
-    /// The most indices that it takes.
+    /// The maximum number of modified indices that the command uses up.
     pub(crate) fn max_changes(&self) -> u64 {
         match self {
             Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
@@ -328,25 +328,25 @@ impl Command {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Output {
-    /// Of [`Command::Submit`].
+    /// The result of [`Command::Submit`].
     Submitted(Outcome),
-    /// Of [`Command::Write`] and [`Command::ImplicitWrite`].
+    /// The result of [`Command::Write`] and [`Command::ImplicitWrite`].
     Written(Result<Event, Failure>),
-    /// Of [`Command::CountDown`].
+    /// The result of [`Command::CountDown`].
     CountedDown,
-    /// Of [`Command::V3`].
+    /// The result of [`Command::V3`].
     V3(Result<mvcc::Output, mvcc::Error>),
-    /// Of [`Command::Load`]: the errors of the rejected writes.
+    /// The result of [`Command::Load`]: the errors of the rejected writes.
     Loaded(Vec<Error>),
-    /// Of any command that this restore mark did not admit. The leader turns it into a refusal.
+    /// This restore mark did not permit the command. The leader turns that into an error.
     NotAdmitted(RestoreMark),
-    /// Of [`Command::Repair`].
+    /// The result of [`Command::Repair`].
     #[doc(hidden)]
     Repair(RepairReply),
-    /// Of [`Command::Receipts`].
+    /// The result of [`Command::Receipts`].
     #[doc(hidden)]
     Nothing,
-    /// Of [`Command::Envelope`].
+    /// The result of [`Command::Envelope`].
     #[doc(hidden)]
     Envelope(Envelope),
 }

@@ -1,4 +1,4 @@
-//! What the applied entries prove about the writes that this replica has forwarded. No I/O.
+//! Derives the outcome of this replica's forwarded writes from the applied entries. No I/O.
 //!
 //! A write is appended only in the term of its [`WriteId`], and terms never decrease along the
 //! committed log. So once an entry of a later term is applied, the write has either been applied
@@ -30,7 +30,7 @@ pub struct ForwardedWrites {
     sender: u64,
     next_number: u64,
     applied_term: u64,
-    /// By the number of their first ID.
+    /// The open batches, keyed by the number of their first ID.
     batches: BTreeMap<u64, Batch>,
 }
 
@@ -42,7 +42,7 @@ struct Batch {
 }
 
 impl ForwardedWrites {
-    /// Sets the name that IDs carry. No other process may ever use it.
+    /// Sets the sender that all IDs carry. No other process may ever use the same value.
     pub fn set_sender(&mut self, sender: u64) {
         self.sender = sender;
     }
@@ -97,13 +97,13 @@ impl ForwardedWrites {
         }
     }
 
-    /// Records that the entry is applied which follows the [revocation](crate::serving::revoking) of
-    /// a batch.
+    /// Records that the entry after the [revocation](crate::serving::revoking) of a batch has been
+    /// applied.
     pub fn note_revoked(&mut self, first: WriteId) {
         self.batches.get_mut(&first.number).expect("the batch is open").is_revoked = true;
     }
 
-    /// Whether later entries can tell nothing more about the write at `offset` in a batch.
+    /// Whether later entries can reveal nothing more about the write at `offset` in a batch.
     pub fn is_settled(&self, first: WriteId, offset: usize) -> bool {
         let batch = &self.batches[&first.number];
         batch.outputs[offset].is_some() || self.applied_term > batch.term

@@ -9,7 +9,7 @@ use super::rows::AFTER_RECORDS;
 use super::v3_rows::broken;
 use disk::{DiskView, Pairs, Space, StoreError, encode};
 
-/// A state at one moment. It holds a view, so drop it soon.
+/// A point-in-time copy of the state. It holds a view of the disk, so drop it soon.
 pub struct Capture {
     pub view: Arc<DiskView>,
     pub state_number: u32,
@@ -45,12 +45,12 @@ impl Capture {
     }
 }
 
-/// What [`State::hash`](crate::State::hash) finds.
+/// The result of [`State::hash`](crate::State::hash).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateHash {
-    /// Where the replica stood.
+    /// How far the replica had applied the log.
     pub applied: Applied,
-    /// How many records it holds.
+    /// The number of records.
     pub keys: u64,
     /// XXH3 of all rows in the order of their keys.
     pub hash: u64,

@@ -1,4 +1,7 @@
 //! The replicated state machine: its rows, how entries change them, and how they are read.
+//!
+//! Read `command.rs` first: it defines `Command` and `Output`. `Application` applies entries, and
+//! `State` serves reads of the result. `StateMachine` is the adapter that openraft calls.
 
 pub mod application;
 pub mod applied;

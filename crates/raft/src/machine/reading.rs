@@ -20,12 +20,12 @@ use tree::{Directory, Kind, Nodes};
 const PART_BYTES: usize = 128 << 10;
 
 impl State {
-    /// How many rows of any kind it has.
+    /// The number of rows of all kinds.
     pub fn row_count(&self) -> usize {
         self.disk().key_count(Space::State(self.summary().state_number))
     }
 
-    /// Reads the key of this name, or else the directory.
+    /// Reads the key with this name, or else the directory with this name.
     pub fn get_node(&self, key: &Key) -> Result<Indexed<Node>, Failure> {
         let (record, ttl, applied) = self.record(key)?;
         if record.is_live() {
@@ -103,7 +103,7 @@ impl State {
     }
 }
 
-/// The nodes of one moment.
+/// Reads v2 nodes from a point-in-time view.
 struct Reader<'a> {
     state: &'a State,
     view: Arc<DiskView>,

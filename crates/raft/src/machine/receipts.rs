@@ -1,11 +1,11 @@
-//! The names by which a follower finds its forwarded writes in the Raft log.
+//! The IDs by which a follower finds its forwarded writes in the Raft log.
 //!
 //! A follower sends each write with a [`WriteId`]. The leader appends the write without it, and ends
 //! the entry with [`Receipts`] that say which commands came with which IDs.
 
 use serde::{Deserialize, Serialize};
 
-/// Names one attempt to have a write appended.
+/// Identifies one attempt to append a write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WriteId {
     /// Identifies the follower's process.

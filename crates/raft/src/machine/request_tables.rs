@@ -1,14 +1,12 @@
-//! What is remembered of the requests on each key, as a replica stores it.
+//! Stores each key's request table, which remembers recent requests so that retries are detected.
 //!
-//! The request table of a key is a row of its own beside that of its record, so that
-//! commands without a name neither read nor write it, and so that a deleted key
-//! leaves nothing where records are listed.
+//! A key's request table is a separate row from its record. So commands without a request ID
+//! neither read nor write it, and a deleted key leaves nothing among the records that are listed.
 //!
-//! A key that is absent has nothing else, and its table must not stay for ever. So
-//! absent keys with a table take the slots of a ring: the command that leaves the
-//! `i`-th absent key behind gives it slot `i` modulo the length of the ring, and the
-//! key that had the slot is forgotten. Those commands are counted with the records,
-//! so that it depends on the log alone, as everything that replicas store must.
+//! The table of an absent key must not stay forever. So absent keys with a table take the slots of
+//! a ring: the `i`-th such key gets slot `i` modulo the ring's length, and the table of the slot's
+//! previous key is dropped. The counter is stored with the records, so eviction depends only on the
+//! log, as all replicated state must.
 
 use std::collections::BTreeMap;
 
@@ -18,53 +16,52 @@ use super::rows::Row;
 use disk::{Disk, Space, StoreError, Writes, decode, encode};
 use kv::{Key, RequestTable};
 
-/// How many absent keys are remembered: the slots of the ring.
+/// The number of slots in the ring, and so of absent keys whose tables are kept.
 pub const ABSENT_KEYS: u64 = 100_000;
 
-/// What is stored of a key's requests.
+/// A key's request table as it is stored.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 struct StoredTable {
     requests: RequestTable,
-    /// How many slots had been given when the key got its own, if it has one. A key
-    /// that was created anew keeps it until it is another's turn.
+    /// The sequence number of the key's slot, if it has one. A key that is created again keeps its
+    /// slot until the ring reassigns it.
     slot_number: Option<u64>,
 }
 
-/// The tables of all keys, as entries that are being applied see them.
+/// The request tables of all keys, including the changes that are not yet written.
 pub struct RequestTables<'a> {
     disk: &'a Disk,
     space: Space,
     ring_length: u64,
-    /// What has changed: the tables, which key has which slot, and how many slots were
-    /// given so far.
+    /// The unwritten changes: tables, slot assignments, and the count of slots assigned so far.
     tables: BTreeMap<Key, Option<StoredTable>>,
     ring: BTreeMap<u64, Option<Key>>,
     slots_given: Option<u64>,
 }
 
 impl<'a> RequestTables<'a> {
-    /// Those in the state of this number.
+    /// Opens the tables of the state with this number.
     pub fn new(disk: &'a Disk, state_number: u32, ring_length: u64) -> Self {
         let space = Space::State(state_number);
         let (tables, ring) = (BTreeMap::new(), BTreeMap::new());
         RequestTables { disk, space, ring_length, tables, ring, slots_given: None }
     }
 
-    /// What a key remembers.
+    /// Returns a key's request table.
     pub fn get(&self, key: &Key) -> Result<RequestTable, StoreError> {
         Ok(self.find(key)?.unwrap_or_default().requests)
     }
 
-    /// Replaces what a key remembers.
+    /// Replaces a key's request table.
     pub fn put(&mut self, key: &Key, requests: RequestTable) -> Result<(), StoreError> {
         let stored = self.find(key)?.unwrap_or_default();
         self.tables.insert(key.clone(), Some(StoredTable { requests, ..stored }));
         Ok(())
     }
 
-    /// Gives a key that is absent the next slot on the ring, if it remembers
-    /// anything. `is_live` tells whether another key is present. Gives about how much is to
-    /// be written for that, in bytes.
+    /// Assigns the next slot of the ring to an absent key, if it has a table. `is_live` says
+    /// whether another key exists. Returns the approximate number of bytes that this adds to the
+    /// commit.
     pub fn give_slot(
         &mut self,
         key: &Key,
@@ -99,7 +96,7 @@ impl<'a> RequestTables<'a> {
         Ok(slot_number)
     }
 
-    /// What has changed.
+    /// Adds the changes to `writes`.
     pub fn write_to(&self, writes: &mut Writes) {
         for (key, stored) in &self.tables {
             let row = Row::Requests(key.clone()).to_bytes();

@@ -11,7 +11,7 @@ use tree::{Directory, Kind, Lease};
 /// The size of the record cache.
 const CACHE_BYTES: usize = 32 << 20;
 
-/// Copies of rows.
+/// In-memory copies of rows.
 pub struct Resident {
     /// Recently used records: reading one from the disk costs more than applying a command.
     pub records: Cache<Record>,
@@ -42,7 +42,7 @@ impl Resident {
         })
     }
 
-    /// Frees all of it.
+    /// Frees all copies.
     pub fn clear(&mut self) {
         self.records = Cache::new(CACHE_BYTES);
         self.directories.clear();
@@ -56,7 +56,7 @@ impl Resident {
     }
 }
 
-/// What a directory counts towards the budget. Replicas must agree on it.
+/// The bytes that a directory counts towards the directory budget. Replicas must agree on this.
 pub fn directory_bytes(name: &str) -> usize {
     64 + name.len()
 }

@@ -1,8 +1,8 @@
-//! The rows of a replica's state, and how their keys are told apart.
+//! The kinds of rows in a replica's state, and the prefixes that distinguish them.
 //!
-//! A record stands under its key as it is. No key, being UTF-8, begins with one
-//! of the bytes that stand in front of the other rows, and these are behind all
-//! records. The bytes `0xf5` to `0xf9` belong to [`mvcc`], and so does the extended row `t`.
+//! A record is stored under its key, without a prefix. Keys are UTF-8, so none begins with the
+//! prefix of another kind of row, and those rows sort after all records. The bytes `0xf5` to `0xf9`
+//! belong to [`mvcc`], and so does the extended row `t`.
 //!
 //! All one-byte prefixes are taken. A new kind of row is an *extended row*: its prefix is `0xfa` and
 //! a second byte of its own, which leaves room for 256 kinds. It needs feature level 6 or later. No
@@ -21,7 +21,7 @@ pub const TREE_LEVEL: FeatureLevel = FeatureLevel::new(2);
 
 /// The first byte of the two-byte prefix of an extended row.
 pub const EXTENDED: u8 = 0xfa;
-/// The row of the [`RestoreMark`]. It has no second byte, so it is no extended row.
+/// The row of the [`RestoreMark`]. It has no second byte, so it is not an extended row.
 pub const RESTORE_MARK: &[u8] = &[EXTENDED];
 /// The prefix of a stored directory.
 pub const DIRECTORY: u8 = 0xfb;
@@ -29,23 +29,23 @@ pub const DIRECTORY: u8 = 0xfb;
 const KEY_LEASE: u8 = 0xfc;
 /// The prefix of a directory's lease.
 const DIRECTORY_LEASE: u8 = 0xfd;
-/// What stands in front of the key of a request table.
+/// The prefix of a request table.
 const REQUESTS: u8 = 0xfe;
-/// What stands in front of a slot of the ring.
+/// The prefix of a slot in the ring of absent keys.
 const SLOT: u8 = 0xff;
-/// The least key that is not one of a record.
+/// The lowest row key that sorts after all records.
 pub const AFTER_RECORDS: &[u8] = &[0xf5];
 
-/// Names a row.
+/// Identifies a row.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Row {
     /// The record of a key.
     Record(Key),
-    /// What a key remembers of requests.
+    /// The request table of a key.
     Requests(Key),
-    /// The number of the next slot that is given.
+    /// The sequence number of the next slot to assign.
     NextSlot,
-    /// Which absent key has a slot of the ring.
+    /// The absent key that holds a slot of the ring.
     Slot(u64),
 }
 
@@ -60,7 +60,7 @@ impl Row {
         }
     }
 
-    /// Says that the row cannot be read.
+    /// Builds the error for this row being corrupt.
     pub fn damaged(&self, why: &str) -> StoreError {
         let what = match self {
             Row::Record(key) => format!("the record of key {key:?}"),
@@ -72,7 +72,7 @@ impl Row {
     }
 }
 
-/// The record of a key; the default one where there is none.
+/// Reads the record of a key, or returns the default record if there is none.
 pub fn record(disk: &Disk, state_number: u32, key: &Key) -> Result<Record, StoreError> {
     match disk.get(Space::State(state_number), key.as_str().as_bytes())? {
         None => Ok(Record::default()),
@@ -104,7 +104,7 @@ pub fn tagged(tag: u8, name: &str) -> Vec<u8> {
     [&[tag], name.as_bytes()].concat()
 }
 
-/// The end of the rows that continue a prefix with UTF-8, which has no byte `0xff`.
+/// The exclusive upper bound of the names with this prefix. UTF-8 has no byte `0xff`.
 pub fn end_of(prefix: &[u8]) -> Vec<u8> {
     [prefix, b"\xff"].concat()
 }

@@ -1,7 +1,7 @@
-//! What a replica has applied, for its readers.
+//! The applied state of a replica, as readers see it.
 //!
-//! Reads here are of this replica alone: they show what it has applied, which
-//! may be old. [`Replica`](crate::Replica) says when that is new enough.
+//! These reads are local, so they may be stale. [`Replica`](crate::Replica) decides when the state
+//! is recent enough for a linearizable read.
 
 mod holdings;
 pub mod replacing;
@@ -27,12 +27,12 @@ use kv::{Answer, Command, Key, Listed, Record, Refusal, Scope, Weighed, apply};
 use tree::{Countdown, Kind, Lease, Timers};
 use util::lock;
 
-/// All that is applied besides the records.
+/// The applied state apart from the records.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
-    /// How far.
+    /// How far the log has been applied.
     pub applied: Applied,
-    /// Who belongs to the cluster.
+    /// The cluster's members.
     pub members: Arc<Members>,
     /// The number of the state on the disk: each installed snapshot begins a new one.
     pub state_number: u32,
@@ -44,7 +44,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// What a snapshot of it covers.
+    /// The metadata for a snapshot of this state.
     pub fn snapshot_meta(&self) -> SnapshotMeta {
         let last_membership = self.members.membership.clone();
         SnapshotMeta { last_log_id: self.applied.last, last_membership }
@@ -54,15 +54,15 @@ impl Summary {
 /// This replica's view of the TTLs.
 #[derive(Default)]
 pub struct Expiry {
-    /// When each one ends.
+    /// The deadline of each TTL.
     pub timers: Timers,
-    /// How many expiries it has applied since it started.
+    /// The number of expiries applied since the process started.
     pub expired: u64,
-    /// How often all countdowns have begun again.
+    /// How many times all countdowns have been restarted.
     pub restarts: u64,
 }
 
-/// What changes together when a commit becomes visible.
+/// The data that changes atomically when a commit becomes visible.
 struct Visible {
     summary: Summary,
     expiry: Expiry,
@@ -81,7 +81,7 @@ pub struct State {
     /// The level of the summary, readable without the lock.
     level: Arc<AtomicU8>,
     clock: Clock,
-    /// The index that was applied last, for those who wait for it.
+    /// Publishes the last applied index to waiting tasks.
     progress: watch::Sender<Option<u64>>,
     /// The term of that entry, which seldom changes.
     applied_term: watch::Sender<u64>,
@@ -92,7 +92,7 @@ pub struct State {
 }
 
 impl State {
-    /// The state that a disk holds.
+    /// Wraps the state that is stored on `disk`.
     pub fn new(disk: Disk, summary: Summary) -> Self {
         let progress = watch::Sender::new(summary.applied.index());
         let level = Arc::new(AtomicU8::new(summary.level.number()));
@@ -136,12 +136,12 @@ impl State {
         self.visible.write().expect("nothing panics while it holds the lock")
     }
 
-    /// Why the disk is of no more use, if it is not.
+    /// The error that has made the disk unusable, if any.
     pub fn disk_error(&self) -> Option<StoreError> {
         self.disk.view().last(Space::Meta).err()
     }
 
-    /// What the disk holds, in bytes: the state, and the log.
+    /// The size of the state and the Raft log on disk, in bytes.
     pub fn disk_bytes(&self) -> u64 {
         self.disk.size_bytes()
     }
@@ -151,32 +151,32 @@ impl State {
         self.disk.is_full()
     }
 
-    /// Whether the disk takes so many bytes, though it may be full for what can be refused.
+    /// Whether this many bytes can be written, even if the disk is too full for clients' writes.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         self.disk.has_space_for(bytes)
     }
 
-    /// Whether files in another directory take the same space.
+    /// Whether another directory shares its free space with the store.
     pub fn shares_disk_with(&self, other: &Path) -> bool {
         self.disk.shares_disk_with(other)
     }
 
-    /// What the log keeps free beside its reserve.
+    /// The bytes that the store keeps free for compaction, in addition to its reserve.
     pub fn cleaning_bytes(&self) -> u64 {
         self.disk.cleaning_bytes()
     }
 
-    /// All but the records.
+    /// The applied state apart from the records.
     pub fn summary(&self) -> Summary {
         self.read().summary.clone()
     }
 
-    /// Who belongs to the cluster.
+    /// The cluster's members as of the last applied entry.
     pub fn members(&self) -> Arc<Members> {
         self.read().summary.members.clone()
     }
 
-    /// Changes the summary, after what it tells is on the disk.
+    /// Changes the summary. The corresponding rows must already be written.
     pub fn update(&self, change: impl FnOnce(&mut Summary)) {
         let mut visible = self.write();
         change(&mut visible.summary);
@@ -192,7 +192,8 @@ impl State {
         self.write().isolated = Some(view);
     }
 
-    /// Shows what is on the disk, together with its summary and timers. `change` gets the time.
+    /// Makes the written rows visible, together with their summary and timers. `change` gets the
+    /// time.
     pub(crate) fn advance(&self, summary: Summary, change: impl FnOnce(&mut Expiry, Duration)) {
         let mut visible = self.write();
         self.level.store(summary.level.number(), Ordering::Relaxed);
@@ -232,12 +233,12 @@ impl State {
         while !holds() && progress.changed().await {}
     }
 
-    /// The feature level that it has applied.
+    /// The applied feature level.
     pub fn feature_level(&self) -> FeatureLevel {
         FeatureLevel::new(self.level.load(Ordering::Relaxed))
     }
 
-    /// The restore mark that it has applied.
+    /// The applied restore mark.
     pub fn restore_mark(&self) -> RestoreMark {
         self.read().summary.restore
     }
@@ -247,12 +248,12 @@ impl State {
         self.read().expiry.timers.count() as u64
     }
 
-    /// How many expiries it has applied since it started.
+    /// The number of expiries applied since the process started.
     pub fn expired_count(&self) -> u64 {
         self.read().expiry.expired
     }
 
-    /// The time that a lease has left; its stored time if it is not the one being counted.
+    /// The time that a lease has left, or its stored time if no timer is counting this lease down.
     pub(crate) fn time_left(&self, kind: Kind, key: &Key, lease: Lease) -> Ttl {
         let counted = self.read().expiry.timers.get(kind, key, || self.clock.now());
         let counted = counted.filter(|(index, _)| *index == lease.index);
@@ -269,7 +270,7 @@ impl State {
         self.read().expiry.timers.next_due().map(|due| due.saturating_sub(self.clock.now()))
     }
 
-    /// Gives each TTL its stored time again. The v3 leases follow [`State::countdown_restarts`].
+    /// Resets each TTL to its stored time. The v3 leases follow [`State::countdown_restarts`].
     pub(crate) fn restart_countdowns(&self) {
         let expiry = &mut self.write().expiry;
         expiry.timers.restart(self.clock.now());
@@ -298,7 +299,7 @@ impl State {
         let (view, space) = (self.rows_of(&visible), Space::State(visible.summary.state_number));
         let ttl = visible.expiry.timers.get(Kind::Key, key, || self.clock.now());
         let applied = visible.summary.applied.clone();
-        // The storage thread would wait for the disk, and all other readers behind it.
+        // Holding the lock during a disk read would block the storage thread, and so all readers.
         drop(visible);
         let row = key.as_str().as_bytes();
         let value = view.get(space, row).map_err(unreadable)?;
@@ -309,13 +310,13 @@ impl State {
     /// Reads a key.
     pub fn get(&self, key: &Key) -> Result<Answer, Refusal> {
         let (record, _, applied) = self.record(key)?;
-        // An entry that is being applied may show before the summary tells.
+        // A record may become visible before the summary includes its entry.
         let index = applied.changes.max(record.modified_index);
         let position = applied.position();
         Ok(Answer { outcome: apply(&record, &Command::Get, 0), index, position })
     }
 
-    /// Lists the records under a prefix, all of one moment.
+    /// Lists the records under a prefix, from a point-in-time view.
     pub fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal> {
         let (view, summary) = self.isolated_view()?;
         let mut records = Vec::new();
@@ -337,8 +338,8 @@ impl State {
         Ok(Listed { records, index, position: summary.applied.position() })
     }
 
-    /// Gives all live records of one moment to `take`, part by part, until that says false.
-    /// Tells the entry up to which they are applied.
+    /// Passes all live records of a point-in-time view to `take` in chunks, until it returns false.
+    /// Returns the applied index of that view.
     pub fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
         const PART_BYTES: usize = 128 << 10;
         let (view, summary) = self.isolated_view()?;
@@ -359,8 +360,8 @@ impl State {
         Ok(applied)
     }
 
-    /// The records and the summary. The records may be newer than the summary
-    /// tells, unless this is called where entries are applied.
+    /// Returns a view of the records, and the summary. The records may be newer than the summary,
+    /// unless this is called on the storage thread.
     pub fn view(&self) -> (DiskView, Summary) {
         let visible = self.read();
         (self.disk.view(), visible.summary.clone())
@@ -372,7 +373,7 @@ impl State {
         Ok((self.rows_of(&visible), visible.summary.clone()))
     }
 
-    /// While the lock is held, no commit begins to be isolated and no state is dropped.
+    /// The rows for a reader. While the lock is held, no isolation begins and no state is dropped.
     fn rows_of(&self, visible: &Visible) -> Arc<DiskView> {
         visible.isolated.clone().unwrap_or_else(|| Arc::new(self.disk.view()))
     }
@@ -399,8 +400,7 @@ impl State {
         self.read().summary.v3.status()
     }
 
-    /// A number that is the same on all replicas that hold the same records and
-    /// remember the same requests. Reads all of them.
+    /// Hashes all rows. Replicas with the same records and request tables get the same hash.
     pub fn hash(&self) -> Result<StateHash, StoreError> {
         let failed =
             |why: Refusal| StoreError::Broken { path: "the state".into(), why: why.to_string() };
@@ -412,7 +412,7 @@ impl State {
         Ok(Capture { view, state_number: summary.state_number, applied: summary.applied, v3 })
     }
 
-    /// Keeps the state as it is for [`State::next_capture`], in place of an earlier one.
+    /// Captures the current state for [`State::next_capture`], replacing any earlier capture.
     pub(crate) fn capture_for_comparison(&self) {
         let capture = self.capture();
         *lock(&self.captured) = capture.ok();
@@ -432,7 +432,7 @@ impl State {
     }
 }
 
-/// All rows in the order of their keys: the records, and what keys remember.
+/// All rows in key order, including the request tables.
 pub fn rows(view: &DiskView, state_number: u32) -> Pairs<'_> {
     Pairs::new(view, Space::State(state_number), Vec::new(), None)
 }
@@ -464,8 +464,8 @@ pub fn to_record(key: &[u8], value: &[u8]) -> Result<(Key, Record), StoreError> 
     Ok((key, record))
 }
 
-/// A disk that cannot be read is the end of the process, but not here: the
-/// thread that writes finds out too.
+/// Converts a read error into a client's error. An unreadable disk is fatal, but it is the storage
+/// thread that notices that and exits.
 pub fn unreadable(error: StoreError) -> Refusal {
     Refusal::Failed(format!("this replica cannot read its state: {error}"))
 }

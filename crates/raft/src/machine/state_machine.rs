@@ -1,4 +1,4 @@
-//! The state machine as openraft sees it.
+//! The adapter through which openraft applies entries and handles snapshots.
 
 use std::io;
 
@@ -24,10 +24,10 @@ pub struct StateMachine {
 }
 
 impl StateMachine {
-    /// Entries that are applied in one go, at most.
+    /// The maximum number of entries in one job for the storage thread.
     const MAX_ENTRIES: usize = 1024;
 
-    /// The state machine over a store.
+    /// Creates the state machine for a store.
     pub fn new(state: State, jobs: Jobs, snapshots: Snapshots) -> Self {
         StateMachine { state, jobs, snapshots }
     }
@@ -93,9 +93,9 @@ impl RaftStateMachine<Types> for StateMachine {
 
 /// Where the rows of a snapshot are.
 pub enum SnapshotRows {
-    /// In the state of a replica. Another one gets them with all that was applied since.
+    /// In a replica's live state. The receiver also gets all that was applied since the snapshot.
     State(SnapshotBuilder),
-    /// In a file, or in the new state that another replica has filled.
+    /// In a file, or in a new state that was received from another replica.
     File(SnapshotFile),
 }
 
@@ -108,7 +108,7 @@ pub struct SnapshotBuilder {
 }
 
 impl SnapshotBuilder {
-    /// A file of the state that has all up to an entry, and what it covers.
+    /// Returns a snapshot file that covers at least the entry `upto`, and its metadata.
     pub async fn file(&self, upto: Option<LogId>) -> io::Result<(SnapshotMeta, SnapshotFile)> {
         let moment = async {
             self.snapshots.check_space(self.state.disk_bytes() + self.state.cleaning_bytes())?;
@@ -117,7 +117,7 @@ impl SnapshotBuilder {
         self.snapshots.file(upto, moment).await
     }
 
-    /// All that is applied, as it is now.
+    /// Returns a view of the applied state, and the summary that matches it exactly.
     pub(crate) async fn moment(&self) -> io::Result<(DiskView, Summary)> {
         let (moment, is_there) = oneshot::channel();
         let state = self.state.clone();
@@ -130,8 +130,8 @@ impl SnapshotBuilder {
 impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
     type SnapshotData = SnapshotRows;
 
-    /// What is applied is on the disk, or will be before the entries go from there: writes
-    /// last in their order.
+    /// Writes nothing. Writes become durable in order, so the applied state is durable before the
+    /// entries that it covers are purged.
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, SnapshotRows>, io::Error> {
         let meta = self.state.summary().snapshot_meta();
         self.snapshots.note(meta.clone());

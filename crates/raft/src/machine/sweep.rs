@@ -22,7 +22,7 @@ const MAX_BYTES: usize = 1 << 20;
 /// Rows that are logically removed but may still be on the disk.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Sweep {
-    /// None is a prefix of another.
+    /// The cleared prefixes. No element is a prefix of another.
     prefixes: BTreeSet<Vec<u8>>,
     /// Rows that were written after their prefix was cleared.
     kept: BTreeSet<Vec<u8>>,
@@ -86,7 +86,7 @@ impl Sweep {
     }
 }
 
-/// Removes as many rows as fit into one commit. Removed keys go on remembering their requests.
+/// Removes as many rows as fit into one commit. Removed keys keep their request tables.
 fn remove_some<'a>(
     disk: &Disk,
     state: u32,

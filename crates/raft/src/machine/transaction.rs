@@ -19,7 +19,7 @@ use tree::{Directory, Kind, Lease, Nodes, NodesMut};
 /// their events then have the previous node; in a large one they do not churn the cache.
 const MAX_BLINDLY_CACHED: usize = 4096;
 
-/// Changes that are not written yet. A storage error ends the replica, so there is no rollback.
+/// Changes that are not written yet. A storage error stops the replica, so there is no rollback.
 pub struct Transaction<'a> {
     state: &'a State,
     disk: &'a Disk,
@@ -40,11 +40,11 @@ pub struct Transaction<'a> {
 
 struct Changed {
     record: Record,
-    /// Whether its predecessor was read. If not, this record is unlikely to be.
+    /// Whether the previous record was read. If not, this one is unlikely to be read either.
     was_read: bool,
 }
 
-/// What a transaction leaves to do.
+/// The work that remains after a transaction.
 #[derive(Default)]
 pub struct Effects {
     /// The rows to commit.
@@ -55,12 +55,12 @@ pub struct Effects {
     pub leases: Vec<(Kind, Key, Option<Lease>)>,
     /// The changes, in order.
     pub events: Vec<Event>,
-    /// Whether a reader could not derive its index from the rows: anything but putting records.
+    /// Whether the commit does more than put records, so that rows do not reveal a read's index.
     pub needs_isolation: bool,
 }
 
 impl<'a> Transaction<'a> {
-    /// Begins at the applied state, which `summary` describes.
+    /// Starts from the applied state, which `summary` describes.
     pub fn new(
         state: &'a State,
         summary: &Summary,
@@ -84,7 +84,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Roughly what its rows and events take.
+    /// The approximate size of the changed rows and the events.
     pub fn size_bytes(&self) -> usize {
         self.size_bytes + self.effects.writes.size_bytes()
     }
@@ -94,7 +94,7 @@ impl<'a> Transaction<'a> {
         !self.effects.sweep.is_empty()
     }
 
-    /// Has the disk begin to read a record that will be needed.
+    /// Starts reading a record that will be needed from the disk.
     pub fn prefetch(&self, key: &Key) {
         if !self.resident.records.contains(key) {
             self.disk.prefetch(self.space(), std::iter::once(key));

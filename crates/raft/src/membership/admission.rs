@@ -12,16 +12,16 @@ pub const MAX_LEARNERS: usize = 32;
 const VOTER: Nonce = Nonce(u64::from_be_bytes(*b"\0\0\0voter"));
 const LEARNER: Nonce = Nonce(u64::from_be_bytes(*b"\0learner"));
 
-/// When a member that does not vote yet gets its vote. Every new member first has to catch up.
+/// When a new member becomes a voter. Every new member first has to catch up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Admission {
-    /// Once it has caught up. Until then it is listed as a learner.
+    /// It votes once it has caught up. Until then it is listed as a learner.
     Automatic,
-    /// Once it has caught up. It is listed as a voter from the start, as etcd's tools expect, unless
-    /// a voter is removed meanwhile.
+    /// It votes once it has caught up. It is listed as a voter from the start, as etcd's tools
+    /// expect, unless a voter is removed meanwhile.
     Voter,
-    /// Once an operator promotes it.
+    /// It votes once an operator promotes it.
     Learner,
 }
 
@@ -49,16 +49,16 @@ impl Admission {
 pub enum MemberRequest {
     /// Adds a member, without waiting for it to start.
     Add {
-        /// Its id, never used before.
+        /// The member's ID, which must never have been used.
         id: ReplicaId,
         /// The base URL of its peer listener.
         peer_url: String,
-        /// When it gets its vote.
+        /// When it becomes a voter.
         admission: Admission,
     },
     /// Makes a learner a voter, if it is running and has caught up.
     Promote {
-        /// Its id.
+        /// The learner's ID.
         id: ReplicaId,
     },
 }

@@ -1,32 +1,30 @@
-//! A replica tells the others that it is back, and takes part once they know that
-//! its data is all that it had.
+//! Detects stale copies of a store: a replica participates only after the other members have
+//! confirmed that its data is current.
 //!
-//! An older copy of a member's data directory, or one whose log lost its end,
-//! has forgotten for whom the member voted and what it acknowledged (figure 2 of
-//! the paper: persistent state); with it a quorum can elect a leader that lacks
-//! committed entries. So a replica announces the [`Generation`] of its store when
-//! it starts, and each other member makes it durable before it answers what it now
-//! knows. Who knows a later one, or another one with the same count, has seen data
-//! that is gone: the replica ends, or is [repaired](crate::repair).
+//! An older copy of a data directory, or a store that lost the end of its log, has forgotten votes
+//! and acknowledged entries (figure 2 of the paper: persistent state). A quorum that includes it
+//! can elect a leader that lacks committed entries. So a starting replica announces the
+//! [`Generation`] of its store. Each other member records that durably, and responds with the
+//! generations it knows. If a member knows a later generation, or a different one with the same
+//! count, data has been lost: the replica stops, or is [repaired](crate::repair).
 //!
-//! It takes part when a quorum with it has noted the generation, and all others
-//! have or were silent for a moment. It is told by a quorum of the newest members
-//! that it knows or that the others answer with: its own log may be old. Those that
-//! were silent are told later, and so are all others when the store is marked:
-//! about once a second while it grows, so that a copy that was taken in a running
-//! directory is noticed too.
+//! The replica participates once a quorum that includes it has recorded the generation, and every
+//! other member has either done so or been unresponsive for a moment. Its own log may be old, so
+//! the quorum is one of the newest membership that it or any responding member knows. Unresponsive
+//! members get the announcement later. While the log grows, the store is *marked* with a new
+//! generation about once a second. That is announced too, so a copy of a running member is
+//! detected.
 //!
-//! Answers tell what is known of all members, so that one that was away, or is new,
-//! knows before it takes part what those that answer it know.
+//! Responses carry the known generations of all members. So a member that is new, or was down,
+//! learns what its peers know before it participates.
 //!
-//! What this cannot notice: a copy, when no member that answers before the replica
-//! takes part had noted a later generation; nor what was written within about a
-//! second after the last mark that the copy has; nor a copy from the time when the
-//! member was the only voter.
+//! A copy goes undetected if no member that responds before the replica participates has recorded a
+//! later generation, or if it dates from when the member was the only voter. So does the loss of
+//! writes from about one second after the copy's last mark.
 //!
-//! The newest data may be refused too. A peer that is new, or was away, can record a copy's
+//! The newest data may be rejected too. A peer that is new, or was down, can record a copy's
 //! generation. The newest data has the same count if it has only been opened since the copy was
-//! taken, and the peer cannot tell the two apart. Even a learner that is starting must record
+//! taken, and the peer cannot distinguish the two. Even a learner that is starting must record
 //! every generation in full, because it may be the only peer that hears of the newest one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,25 +49,24 @@ use identity::ReplicaId;
 use identity::generation::Generation;
 use util::lock;
 
-/// How long others may be silent before a replica takes part without them.
+/// How long a replica waits for unresponsive members before it participates without them.
 const SILENCE: Duration = Duration::from_millis(300);
-/// How often it asks until then.
+/// The pause between announcements until then.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-/// How often the store is marked while it grows, and those are told again that were
-/// silent.
+/// The interval between marks of a growing store, and between retries to unresponsive members.
 const MARK_EVERY: Duration = Duration::from_secs(1);
-/// How often it is looked whether the store has been marked.
+/// How often to check whether the store has a new generation.
 const TICK: Duration = Duration::from_millis(100);
 
-/// How often a leader announces itself to members that have noted it already. One may have been
-/// reverted to a copy that knows none of today's members.
+/// How often a leader repeats its announcement to members that have already recorded it. A member
+/// may have been reverted to a copy that knows none of the current members.
 const REMIND_EVERY: Duration = Duration::from_secs(10);
 
-/// What each other member has noted of this replica.
+/// The generation of this replica that each other member has recorded.
 type Noted = BTreeMap<ReplicaId, Generation>;
 
 impl Replica {
-    /// Waits until this replica may take part; `None` when it has ended.
+    /// Waits until this replica may participate. Returns `None` if it has stopped.
     pub(crate) async fn enter(&self) -> Option<Noted> {
         while self.pass_fence().await {
             if let Some(noted) = self.announce_until_confirmed().await {
@@ -82,14 +79,14 @@ impl Replica {
         None
     }
 
-    /// Announces this replica until it may take part; `None` when it has ended or is stale.
+    /// Announces this replica until it may participate. Returns `None` if it stops or is stale.
     async fn announce_until_confirmed(&self) -> Option<Noted> {
         let (began, mut noted) = (Instant::now(), Noted::new());
         self.participation
             .set_reason("announcing this replica's restart to the other members".into());
         let mut has_checked_again = false;
         while !self.peers.has_ended() {
-            // Short at first, so that one silent member hardly delays the start.
+            // Short at first, so that one unresponsive member hardly delays the start.
             let timeout = began.elapsed().clamp(SILENCE, self.longest_silence());
             let checked = match self.check_start(timeout).await {
                 Ok(checked) => checked,
@@ -114,7 +111,7 @@ impl Replica {
             aware.insert(self.settings.id);
             let has_waited = began.elapsed() >= SILENCE;
             if is_quorum(&aware, members.membership()) && (silent.is_empty() || has_waited) {
-                // The first that is written from now on shows that it took part.
+                // The next vote or entry marks the store as having participated.
                 lock(&self.log).generations.is_mark_due = true;
                 self.discovery.forget_reported();
                 return self.repair.confirm().then_some(noted);
@@ -136,8 +133,8 @@ impl Replica {
         None
     }
 
-    /// Has the store marked while it grows, and tells the others: those that were
-    /// silent too, again and again.
+    /// Marks the store regularly while it grows, and announces each generation. Keeps retrying
+    /// unresponsive members.
     pub(crate) async fn go_on_announcing(self, mut noted: Noted) {
         let mut due = Instant::now() + MARK_EVERY;
         let (mut announced, mut reminded) = (self.generation(), Instant::now());
@@ -168,13 +165,13 @@ impl Replica {
         }
     }
 
-    /// A long election timeout means that members may be distant.
+    /// The timeout of an announcement. A long election timeout means that members may be distant.
     fn longest_silence(&self) -> Duration {
         SILENCE.max(self.settings.election.1)
     }
 
-    /// Tells the newest generation to all who have not noted it; `None` when that
-    /// has ended the replica, or shown that it is stale.
+    /// Announces the newest generation to all members that have not recorded it. Returns `None` if
+    /// the replica has stopped, or turns out to be stale.
     async fn announce(&self, noted: &mut Noted, timeout: Duration) -> Option<()> {
         let members = self.newest_members().await?;
         let own = self.generation();
@@ -226,7 +223,7 @@ impl Replica {
         bugs.iter().any(|bug| is_planted(self.settings.bug, *bug))
     }
 
-    /// Notes what another replica announces.
+    /// Records another replica's announcement, and responds with what this replica knows.
     pub(crate) async fn note_announced(
         &self,
         from: ReplicaId,
@@ -248,7 +245,7 @@ impl Replica {
         Ok(Reply::Announced { known, members })
     }
 
-    /// Notes generations of other members durably, and gives all that are known.
+    /// Durably records generations of other members, and returns all known generations.
     async fn note_known(
         &self,
         told: Vec<(ReplicaId, Generation)>,
@@ -257,16 +254,15 @@ impl Replica {
         known.map_err(|error| error.to_string())
     }
 
-    /// Keeps in mind which members another one knows, as long as this replica waits.
+    /// Remembers the membership that a peer reports, unless this replica already participates.
     fn hear(&self, members: StoredMembership) {
         if !self.peers.is_confirmed() {
             self.discovery.note_reported(members);
         }
     }
 
-    /// The newest members that the log names or others have told; those that the
-    /// replica was started with, where there are none yet. `None` when the replica
-    /// has stopped.
+    /// The newest membership in the log or reported by peers, or else the configured members.
+    /// Returns `None` if the replica has stopped.
     pub(crate) async fn newest_members(&self) -> Option<StoredMembership> {
         let in_log = match self.consensus.effective_membership().await {
             Ok(members) => members,

@@ -1,27 +1,24 @@
-//! Which cluster a replica is of: how founders found one, and how a member that
-//! was added comes in.
+//! Determines a replica's cluster: how initial members bootstrap one, and how added members join.
 //!
-//! **Founders** that know no cluster ask each other. When all have answered, and
-//! all are new and were started with the same members, each computes the id of
-//! the cluster from all nonces ([`identity`]), makes it durable,
-//! and writes the first entry of the log, which names the members with their
-//! nonces and is the same at all of them. All must answer: one that is silent may
-//! hold the data of a cluster that was founded before. The id also covers the feature level
-//! of their release, which the first leader commits before it notes any member.
+//! **Initial members** ("founders") that know no cluster query each other. Once all have responded,
+//! are new, and have the same member list, each computes the cluster ID from all nonces
+//! ([`identity`]) and makes it durable. Each then writes the same first log entry, which lists the
+//! members with their nonces. All must respond, because an unresponsive member may hold the data of
+//! an earlier cluster. The ID also covers the feature level of their release, which the first
+//! leader commits before it records any member's profile.
 //!
-//! The flags may be out of date, so a founder also heeds the [signs](identity::signs) of a cluster
-//! that calls it, and asks the members which that cluster announces.
+//! The flags may be out of date, so an initial member also considers the [signs](identity::signs)
+//! of a cluster that calls it, and queries the members which that cluster announces.
 //!
 //! `gryadka-etcd` agrees on its cluster before the replica starts, and needs only a majority.
 //!
-//! **A member that was added** has a running one note its nonce in the log, and
-//! begins when that is committed.
+//! **A member that was added** asks a running member to record its nonce in the log, and starts
+//! once that is committed.
 //!
-//! A member that has lost its data has another nonce. When most of the others know
-//! the old one it ends: it would vote again where it has voted, and miss
-//! entries that it has acknowledged (figure 2 of the paper: persistent state).
-//! Until it is sure it changes nothing and serves nobody. With self-repair it asks to be
-//! [admitted again](crate::repair) instead.
+//! A member that has lost its data has a new nonce. It stops if most other members know the old
+//! one, because it could vote twice in a term, and lacks entries that it has acknowledged (figure 2
+//! of the paper: persistent state). Until that is decided, it changes nothing and serves no
+//! requests. With self-repair it asks to be [readmitted](crate::repair) instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,43 +44,43 @@ use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, FeatureLevel, Founding, Nonce, ReplicaId, RestoreMark};
 use util::lock;
 
-/// How long another replica may take to tell its cluster, unless the election timeout is longer.
+/// The timeout for asking a replica about its cluster, unless the election timeout is longer.
 const TIMEOUT: Duration = Duration::from_millis(300);
-/// How long the leader may take to note a member.
+/// How long the leader may take to record a joining member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
-/// After so long the others are asked again.
+/// The pause before the other members are asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long the peers in its flags get to start, before a replica follows a cluster that lists
 /// them at other URLs.
 const FLAGS_PATIENCE: Duration = Duration::from_secs(5);
 
-/// What other members tell of themselves; `None`: nothing.
+/// The identity that each other member has reported, or `None` if it did not respond.
 type Answers = [(ReplicaId, Option<Identity>)];
 
 /// Why a replica does not know its cluster.
 enum NoCluster {
-    /// It may know soon.
+    /// The cluster may be known after a retry.
     NotYet(String),
-    /// It never will.
+    /// The replica can never join the cluster.
     Never(Cause),
-    /// It was a member, and its data is gone.
+    /// The replica was a member, and its data is gone.
     Lost,
 }
 
-/// What other members say about a replica with a new store.
+/// The other members' responses about a replica with a new store.
 #[derive(Default)]
 struct Testimony {
     responses: Responses,
-    /// The cluster that knows its store.
+    /// The cluster that knows this store's nonce.
     belonging: Option<Belonging>,
     objection: Option<Cause>,
-    /// Why a response settles nothing.
+    /// Why a response is inconclusive.
     unsure: Option<String>,
 }
 
 impl Replica {
-    /// Finds out which cluster this replica is of; false when it can be of none.
+    /// Determines this replica's cluster. Returns false if the replica has stopped instead.
     pub(crate) async fn belong(&self) -> bool {
         while self.peers.cluster().get().is_none() && self.doubt().is_none() {
             match self.find_cluster().await {
@@ -91,7 +88,7 @@ impl Replica {
                     let cluster = belonging.cluster;
                     let kept = self.jobs.run(|done| Job::Belong(belonging, done)).await;
                     if kept.is_err() {
-                        // The storage has ended, and says why.
+                        // The storage thread has stopped, and reports the reason itself.
                         return false;
                     }
                     log::info!("replica {}: belongs to cluster {cluster}", self.settings.id);
@@ -122,8 +119,8 @@ impl Replica {
         true
     }
 
-    /// Writes the first entry, if this replica founds the cluster and its log is
-    /// empty; false when it has ended.
+    /// Writes the first entry, if this replica is an initial member with an empty log. Returns
+    /// false if the replica has stopped.
     pub(crate) async fn initialize(&self) -> bool {
         let founders = {
             let log = lock(&self.log);
@@ -149,7 +146,7 @@ impl Replica {
         bootstrapped.map_err(|error| self.peers.end(End::Broken(error.to_string()))).is_ok()
     }
 
-    /// What this replica tells of its cluster.
+    /// This replica's response to `Call::Identify`.
     pub(crate) fn identity(&self) -> Identity {
         let (cluster, started_with) =
             (self.peers.cluster().get(), self.founding(FeatureLevel::NEWEST));
@@ -161,8 +158,7 @@ impl Replica {
         Identity { cluster, nonce: log.nonce, started_with, founders, nonces }
     }
 
-    /// The digest of the members that it founds a cluster with; `None` when it
-    /// joins one.
+    /// The hash of the initial member list, or `None` if this replica joins a running cluster.
     pub(super) fn founding(&self, level: FeatureLevel) -> Option<u64> {
         (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)))
     }
@@ -175,7 +171,7 @@ impl Replica {
         lock(&self.log).nonce
     }
 
-    /// Takes note of a call in the name of a cluster, which is rejected.
+    /// Records the evidence in a rejected call that names a cluster.
     pub(crate) fn note_caller(&self, from: ReplicaId, cluster: ClusterId, call: &Call) {
         if self.options.awaits_restore
             || self.discovery.foreign(Instant::now()) == Some(cluster)
@@ -197,7 +193,7 @@ impl Replica {
         }
     }
 
-    /// The members that it was started with, and those that callers have announced.
+    /// The configured members, and those that callers have announced.
     pub(crate) fn seed_members(&self) -> BTreeMap<ReplicaId, String> {
         self.discovery.seed_members(self.settings.members.clone(), self.peers.cluster().get())
     }
@@ -230,7 +226,7 @@ impl Replica {
             && self.state.restore_mark() == RestoreMark::default()
     }
 
-    /// Asks these members, except itself, which cluster they belong to.
+    /// Asks these members, except this replica, which cluster they belong to.
     pub(crate) async fn identify(
         &self,
         members: &BTreeMap<ReplicaId, String>,
@@ -245,11 +241,11 @@ impl Replica {
         join_all(asked).await
     }
 
-    /// Asks the other members, and carries out what [`choose`] makes of their responses.
+    /// Asks the other members, and acts on the decision of [`choose`].
     async fn find_cluster(&self) -> Result<Belonging, NoCluster> {
         let me = self.settings.id;
         let mut answers = match self.settings.joins {
-            // The leader compares its nonce, when it asks to join.
+            // The leader checks the nonce when this replica asks to join.
             true => Vec::new(),
             false => self.identify_seeds().await,
         };
@@ -312,7 +308,7 @@ impl Replica {
                 continue;
             };
             match nonces.get(&me) {
-                // Of a member that came later nobody can tell who founded it.
+                // A member that was added later does not know the initial members.
                 Some(known)
                     if *known == own
                         && !founders.is_empty()
@@ -349,7 +345,7 @@ impl Replica {
         said
     }
 
-    /// Founds a cluster with the others, when all have answered.
+    /// Computes the new cluster's ID, provided that all initial members have responded.
     fn found_with(&self, answers: &Answers) -> Result<Belonging, NoCluster> {
         let silent: Vec<String> = answers
             .iter()
@@ -377,7 +373,7 @@ impl Replica {
         Ok(Belonging { cluster: self.id_of(&founders, FeatureLevel::NEWEST), founders })
     }
 
-    /// The level at which these founders bootstrapped a cluster, if they did.
+    /// The feature level at which these initial members bootstrapped `cluster`, if they did.
     pub(super) fn founding_level(
         &self,
         cluster: ClusterId,
@@ -396,7 +392,7 @@ impl Replica {
         self.options.self_repair == SelfRepair::On
     }
 
-    /// The cluster of the other members, and those who have told it.
+    /// Returns the cluster of the other members, and the members that reported it.
     pub(crate) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
         let answers = self.identify_seeds().await;
         let told = answers.iter().filter_map(|(id, identity)| {
@@ -416,12 +412,12 @@ impl Replica {
         Ok((cluster, told.into_iter().map(|(id, _)| id).collect()))
     }
 
-    /// Has a running member note that this one begins.
+    /// Asks a running member to record that this replica has joined.
     async fn join(&self) -> Result<Belonging, NoCluster> {
         let id = self.settings.id;
         let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
         for witness in witnesses {
-            // It may be of another cluster by now.
+            // The announced members may have changed to those of another cluster meanwhile.
             let Some(url) = self.seed_members().remove(&witness) else { continue };
             let (meant, to) = (Some(cluster), (witness, url.as_str()));
             let call = Call::Join(self.publication());

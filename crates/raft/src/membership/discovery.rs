@@ -11,13 +11,13 @@ use identity::signs::{Observation, Signs};
 use identity::{ClusterId, ReplicaId};
 use util::lock;
 
-/// Bounds the calls that a member list from elsewhere causes.
+/// The maximum number of members to query from a list that a peer has sent.
 pub const MAX_ASKED: usize = 300;
 
 /// The peer URLs of members.
 type Urls = BTreeMap<ReplicaId, String>;
 
-/// What peers have told a replica that does not take part yet.
+/// What a replica has learned from its peers before it participates.
 #[derive(Default)]
 pub struct Discovery(Mutex<Learned>);
 
@@ -32,7 +32,7 @@ struct Learned {
     are_flags_outdated: bool,
     /// The newest membership that members of its own cluster have reported.
     reported: StoredMembership,
-    /// A cluster that shares only this replica's URL, and until when its calls are ignored.
+    /// A foreign cluster that shares only this replica's URL, and until when its calls are ignored.
     foreign: Option<(ClusterId, Instant)>,
 }
 
@@ -46,7 +46,7 @@ impl Discovery {
         lock(&self.0).signs.clone()
     }
 
-    /// A cluster that lists this replica's URL has announced its members.
+    /// Records the members announced by a cluster that lists this replica's URL.
     pub fn note_announcement(&self, cluster: ClusterId, members: &StoredMembership) {
         let since = members.log_id().map(position_of);
         let learned = &mut *lock(&self.0);
@@ -57,7 +57,7 @@ impl Discovery {
         }
     }
 
-    /// Forgets what callers have told, and ignores those of this cluster for a while.
+    /// Forgets all that was learned from callers, and ignores this cluster's calls until `until`.
     pub fn disregard(&self, cluster: ClusterId, until: Instant) {
         *lock(&self.0) = Learned { foreign: Some((cluster, until)), ..Learned::default() };
     }
@@ -76,8 +76,9 @@ impl Discovery {
         std::mem::replace(&mut lock(&self.0).are_flags_outdated, are_outdated)
     }
 
-    /// The `given` members, and those that callers have announced. Where the two differ, the caller
-    /// counts if it is of the replica's `own` cluster, or the flags lead to nobody.
+    /// The `given` members, and those that callers have announced. Where the two differ, the
+    /// announced URL wins if it comes from the replica's `own` cluster, or if no given URL
+    /// responds.
     pub fn seed_members(&self, given: Urls, own: Option<ClusterId>) -> Urls {
         let learned = lock(&self.0);
         let announced = learned.announced.clone();
@@ -90,7 +91,7 @@ impl Discovery {
         }
     }
 
-    /// Keeps a membership that a member of its own cluster knows, if that is the newest so far.
+    /// Records a membership reported from this replica's cluster, if it is the newest so far.
     pub fn note_reported(&self, members: StoredMembership) {
         let reported = &mut lock(&self.0).reported;
         if members.log_id() > reported.log_id() {
@@ -102,7 +103,7 @@ impl Discovery {
         lock(&self.0).reported.clone()
     }
 
-    /// The replica takes part, and now learns of members from its leader.
+    /// Called once the replica participates, and so learns the membership from its leader.
     pub fn forget_reported(&self) {
         lock(&self.0).reported = StoredMembership::default();
     }

@@ -1,13 +1,12 @@
-//! The generation of a replica's store, and those that it knows of the others.
+//! Tracks the generation of a replica's store, and the known generations of other members.
 //!
-//! A store comes to its next [`Generation`] with the first vote or entry that is
-//! written after it was opened, then about once a second while there are more, and
-//! when it is opened again after that. The replica announces each to all others, who
-//! keep the highest that they were told. So an older copy of a store is told from the
-//! newest as long as somebody answers who knows a later generation.
+//! A store advances to its next [`Generation`] with the first vote or entry after it was opened,
+//! then about once a second while more are written, and again when it is reopened after that. The
+//! replica announces each generation, and the other members keep the highest. So an older copy of a
+//! store is detected as long as some responding member knows a later generation.
 //!
-//! A store that is opened again and again without taking part stays what it is: else
-//! an older copy would come past what the others know.
+//! Reopening a store that has not participated does not advance it. Otherwise restarts would let an
+//! older copy overtake the generation that the others know.
 
 use std::collections::BTreeMap;
 
@@ -16,14 +15,13 @@ use serde::{Deserialize, Serialize};
 use identity::ReplicaId;
 use identity::generation::Generation;
 
-/// The furthest that a count may be above the one that is known: at one a second
-/// it takes 34,000 years to come so far.
+/// How far a count may exceed the known count. At one a second, that takes 34,000 years.
 const MAX_COUNTS: u64 = 1 << 40;
 
-/// The highest generation of each member that is known.
+/// The highest known generation of each member.
 pub type KnownGenerations = BTreeMap<ReplicaId, Generation>;
 
-/// The generation of a store as its disk holds it.
+/// The generation of a store as it is saved on disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct StoredGeneration {
     /// The generation.
@@ -33,7 +31,7 @@ pub struct StoredGeneration {
 }
 
 impl StoredGeneration {
-    /// What a store comes to that is opened; `tag` was drawn for this time.
+    /// Returns the generation after opening the store. `tag` is a random number for this run.
     pub fn open(self, tag: u64) -> StoredGeneration {
         match self.took_part || self.own == Generation::default() {
             true => StoredGeneration { own: self.own.next(tag), took_part: false },
@@ -42,25 +40,25 @@ impl StoredGeneration {
     }
 }
 
-/// What a store knows of generations.
+/// The generations that a store knows.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ReplicaGenerations {
-    /// Its own, which is durable.
+    /// The store's own generation, which is durable.
     pub own: Generation,
-    /// The highest one of each other member.
+    /// The highest known generation of each other member.
     pub known: KnownGenerations,
-    /// Whether the next write that counts raises its own.
+    /// Whether the next vote or entry advances the store's own generation.
     pub is_mark_due: bool,
 }
 
 impl ReplicaGenerations {
-    /// Notes generations of other members. Tells whether anything is new.
+    /// Records generations of other members. Returns whether any was new.
     pub fn note_all(&mut self, announced: &[(ReplicaId, Generation)]) -> bool {
         announced.iter().fold(false, |is_new, (id, one)| self.note(*id, *one) | is_new)
     }
 
-    /// Notes what a member announces, unless it is an older copy of what is known.
-    /// Tells whether that is new.
+    /// Records a member's generation, unless it comes from an older copy. Returns whether it was
+    /// new.
     fn note(&mut self, member: ReplicaId, announced: Generation) -> bool {
         let is_new = self.is_new(member, announced);
         if is_new {
@@ -69,24 +67,24 @@ impl ReplicaGenerations {
         is_new
     }
 
-    /// Whether it is a later one of a member than what is known.
+    /// Whether `announced` is a later generation than the known one, and continues it.
     pub fn is_new(&self, member: ReplicaId, announced: Generation) -> bool {
         let known = self.of(member);
         announced != known && announced.continues(known)
     }
 
-    /// What is known of a member.
+    /// The known generation of a member, or the default if there is none.
     pub fn of(&self, member: ReplicaId) -> Generation {
         self.known.get(&member).copied().unwrap_or_default()
     }
 
-    /// Whether a member may have come to what it announces.
+    /// Whether a member could have reached the generation that it announces.
     pub fn is_plausible(&self, member: ReplicaId, announced: Generation) -> bool {
         announced.count <= self.of(member).count.saturating_add(MAX_COUNTS)
     }
 
-    /// The next one of its own, if one is due. Between one start and the next the
-    /// tag stays: only one history of the store can have it.
+    /// Returns the store's next generation, if one is due. The tag stays the same until the next
+    /// start, because only one history of the store can have it.
     pub fn next_mark(&mut self) -> Option<StoredGeneration> {
         let is_due = std::mem::take(&mut self.is_mark_due);
         is_due.then(|| StoredGeneration { own: self.own.next(self.own.tag), took_part: true })

@@ -1,7 +1,8 @@
-//! Whether a cluster that calls an empty replica is its own. Another cluster may have had its URL.
+//! Decides whether a cluster that calls an empty replica is the replica's own, or a foreign cluster
+//! that once had a member at the same URL.
 //!
-//! A name tells clusters apart before their calls arrive here. Without one, the replica needs a
-//! second sign in its flags. No I/O and no clock.
+//! Named clusters are distinguished before their calls arrive here. Without a name, the replica
+//! needs further evidence from its flags. No I/O and no clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,37 +15,37 @@ pub struct Evidence<'a> {
     pub given: &'a BTreeMap<ReplicaId, String>,
     /// The members that the callers have named.
     pub announced: &'a BTreeMap<ReplicaId, String>,
-    /// Whether a cluster's founders had the IDs in the flags. With their URLs too, it shares the flags.
+    /// Whether a cluster's initial members had the IDs in the flags.
     pub has_same_founder_ids: bool,
     pub testimonies: Vec<Testimony>,
 }
 
 /// The response of a member that only a caller has named.
 pub enum Testimony {
-    /// It was started with the same list, or its cluster was bootstrapped with it.
+    /// It was started with the same member list, or its cluster was bootstrapped with that list.
     SharesFlags,
     /// Its cluster has removed these members.
     Retired { cluster: ClusterId, ids: BTreeSet<ReplicaId> },
-    /// Its release cannot tell which members were removed.
+    /// Its release cannot report which members were removed.
     OlderRelease,
 }
 
-/// Whose cluster is calling.
+/// Whether the calling cluster is the replica's own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Kinship {
-    /// No further testimony changes this.
+    /// It is the replica's own cluster. No further response changes this.
     Own,
-    /// An earlier release cannot tell, and a repair must not wait for its upgrade.
+    /// It is presumed to be: an earlier release cannot say, and a repair must not await an upgrade.
     Presumed,
     Unknown,
     Foreign(ClusterId),
 }
 
 impl Evidence<'_> {
-    /// Judges the callers by what is known so far.
+    /// Classifies the calling cluster by the evidence so far.
     pub fn kinship(&self) -> Kinship {
         let is_listed = |id| self.announced.get(id) == self.given.get(id);
-        // Flags that list only itself can say nothing more.
+        // Flags that list only this replica provide no further evidence.
         if self.given.len() == 1 || self.peers().any(is_listed) {
             return Kinship::Own;
         }
@@ -61,7 +62,7 @@ impl Evidence<'_> {
         kinship
     }
 
-    /// Peers that the cluster still lists may have moved. IDs alone are too common to be a sign.
+    /// Whether removals and moves explain all configured peers. Matching IDs alone are too common.
     fn explains_peers(&self, retired: &BTreeSet<ReplicaId>) -> bool {
         let has_moved = |id| self.announced.contains_key(id) && !self.has_same_founder_ids;
         self.peers().any(|id| retired.contains(id))

@@ -1,10 +1,10 @@
-//! Members come and go, one at a time.
+//! Adds, removes and moves members, one at a time.
 //!
-//! A new member starts as a learner, which gets the log but does not vote
-//! (§4.2.1 of the dissertation); the leader makes it a voter once it has caught
-//! up, however often the leader changes meanwhile, unless its [`Admission`] leaves that to an
-//! operator. Voters change through joint consensus (§6). A member that is removed hears no more
-//! of the leader; it asks, and a member that has applied its removal tells it.
+//! A new member starts as a learner, which gets the log but does not vote (§4.2.1 of the
+//! dissertation); the leader makes it a voter once it has caught up, however often the leader
+//! changes meanwhile, unless its [`Admission`] leaves that to an operator. Voters change through
+//! joint consensus (§6). A member that is removed no longer hears from the leader. It asks its
+//! peers, and learns of its removal from one that has applied it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,15 +22,14 @@ use crate::types::{Member, Membership, MembershipChange, Metrics, elapsed_since}
 use identity::ReplicaId;
 use kv::Refusal;
 
-/// How a change of members ended, if this replica leads.
+/// The outcome of a membership change, if this replica leads.
 type ChangeResult = Result<Result<Changed, ChangeError>, NotLeader>;
 
-/// How often it is looked whether a member has caught up, or answers.
+/// How often to check whether a member has caught up or responds.
 const TICK: Duration = Duration::from_millis(100);
-/// How long a change waits for another one, and for members to answer.
+/// How long a change waits for members to respond.
 const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(1);
-/// A learner this many entries behind has caught up: they take less time than
-/// an election.
+/// A learner counts as caught up within this many entries, which take less time than an election.
 const CAUGHT_UP_ENTRIES: u64 = 200;
 
 impl Replica {
@@ -82,7 +81,7 @@ impl Replica {
         let Ok(_turn) = timeout_at(deadline, self.changing.lock()).await else {
             return conflict("another membership change is in progress; try again later");
         };
-        // What was decided by earlier leaders must be known here.
+        // The changes that earlier leaders committed must be applied here first.
         let Ok(position) = timeout_at(deadline, self.confirm_leadership()).await else {
             return Err(NotLeader(None));
         };
@@ -98,7 +97,7 @@ impl Replica {
         }
         let members = self.state.members();
         if members.url(self.settings.id).is_none() {
-            // The earlier change removed this leader, which leads no more.
+            // The earlier change removed this replica, so it no longer leads.
             return Err(NotLeader(None));
         }
         change(&members).await
@@ -121,7 +120,7 @@ impl Replica {
             Some((other, _)) if *other != id => {
                 return conflict(&format!("{peer_url} is member {other} already"));
             }
-            // The answer to who asked before may have been lost.
+            // This may be a retry after a lost response.
             Some(_)
                 if admission == Admission::Automatic
                     && membership.voter_ids().any(|voter| voter == id) =>
@@ -170,7 +169,7 @@ impl Replica {
         self.commit_change(MembershipChange::AddVoterIds([id].into()), deadline).await
     }
 
-    /// Waits a little for a learner to catch up, if it answers at all.
+    /// Waits for a new learner to catch up and promotes it, unless it does not respond.
     async fn promote_newcomer(&self, id: ReplicaId, peer_url: &str, deadline: Instant) -> Changed {
         let timeout = NEWCOMER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
         let hello = self.peers.call(id, peer_url, Lane::Control, Call::Hello, timeout).await;
@@ -202,7 +201,7 @@ impl Replica {
     async fn remove(&self, id: ReplicaId, members: &Members, deadline: Instant) -> ChangeResult {
         let membership = members.membership.membership();
         if members.retired.contains(&id) {
-            // Also an attempt that another leader finished is made again.
+            // This may be a retry of a removal that another leader has completed.
             return Ok(Ok(Changed::Done));
         }
         if membership.get_node(&id).is_none() {
@@ -225,8 +224,7 @@ impl Replica {
             ));
         }
         if id == self.settings.id {
-            // Another one removes it, so that the cluster is not without a
-            // leader afterwards.
+            // A successor removes this replica, so that the cluster is not left without a leader.
             self.hand_over(deadline.min(Instant::now() + self.transfer_time())).await;
             if let Some(leader) = self.leader().filter(|leader| *leader != id) {
                 return Err(NotLeader(Some(leader)));
@@ -344,8 +342,8 @@ impl Replica {
         matched() >= applied
     }
 
-    /// How many of these voters live. They must be able to commit their own first
-    /// entry, so a leader that is new or busy gives them time to be a majority.
+    /// Counts the live voters among these. They must be able to commit their own first entry, so a
+    /// new or busy leader waits briefly for a majority of them.
     async fn count_alive(&self, voters: &BTreeSet<ReplicaId>, deadline: Instant) -> usize {
         let soon = deadline.min(Instant::now() + NEWCOMER_TIMEOUT);
         loop {
@@ -357,8 +355,8 @@ impl Replica {
         }
     }
 
-    /// The members that have answered this leader within an election time, and could take
-    /// its next entry: one without space for entries that it lacks could not.
+    /// The members that have responded to this leader within an election timeout, and could accept
+    /// its next entry. A full member that lacks entries could not.
     fn alive(&self) -> BTreeSet<ReplicaId> {
         let metrics = self.metrics();
         let full = self.quorum.reachability.full(Instant::now());
@@ -386,8 +384,8 @@ impl Replica {
         })
     }
 
-    /// What a leader does for the members besides replicating: it finishes a change
-    /// that is half done, and has a learner vote that has caught up.
+    /// The leader's periodic membership work: it completes a half-done change, or promotes a
+    /// learner that has caught up.
     pub(crate) async fn tend_members(&self, metrics: &Metrics) {
         let Ok(_turn) = self.changing.try_lock() else { return };
         let soon = Instant::now() + Duration::from_secs(1);
@@ -419,7 +417,7 @@ fn caught_up(metrics: &Metrics) -> Vec<ReplicaId> {
     learners.filter(|id| has_log(metrics, *id, CAUGHT_UP_ENTRIES)).collect()
 }
 
-/// Whether another member has the log of this leader, but for so many entries.
+/// Whether another member has this leader's log, except for at most `may_lack` entries.
 fn has_log(metrics: &Metrics, id: ReplicaId, may_lack: u64) -> bool {
     let replication = metrics.replication.as_ref();
     let matched = replication.and_then(|all| all.get(&id).copied().flatten());

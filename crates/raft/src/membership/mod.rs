@@ -1,4 +1,7 @@
-//! Founding a cluster, changing its members, and detecting stale copies of their data.
+//! Bootstrapping a cluster, changing its members, and detecting stale copies of their data.
+//!
+//! Read `belonging.rs` first: it finds a starting replica's cluster. `announcing.rs` then checks
+//! that the store is current, and `members.rs` carries out a `MemberChange` on the leader.
 
 pub mod admission;
 pub mod announcing;

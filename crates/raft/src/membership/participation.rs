@@ -1,4 +1,4 @@
-//! Whether a replica serves, and why not.
+//! Whether a replica serves requests, and if not, why.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use identity::ReplicaId;
 use util::{Throttle, lock};
 
-/// What a replica tells clients and operators while it cannot serve.
+/// The status that a replica reports to clients and operators while it cannot serve.
 pub struct Participation {
     id: ReplicaId,
     reason: Mutex<String>,
@@ -24,7 +24,7 @@ impl Participation {
         }
     }
 
-    /// Why the replica does not take part.
+    /// Why the replica does not participate.
     pub fn reason(&self) -> String {
         lock(&self.reason).clone()
     }

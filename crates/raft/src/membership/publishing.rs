@@ -14,7 +14,7 @@ use kv::Refusal;
 use util::lock;
 
 impl Replica {
-    /// What this replica has noted in the log about itself.
+    /// The data that this replica records about itself in the log.
     pub(crate) fn publication(&self) -> Publication {
         let (id, profile) = (self.settings.id, self.settings.profile.clone());
         Publication { id, nonce: self.nonce(), profile }
@@ -26,7 +26,7 @@ impl Replica {
         self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
     }
 
-    /// Appends the note of a member.
+    /// Appends a member's publication to the log.
     pub(crate) async fn publish(
         &self,
         publication: Publication,
@@ -50,8 +50,7 @@ impl Replica {
         }))
     }
 
-    /// Whether the members that are applied here tell of this replica what it tells of
-    /// itself.
+    /// Whether the applied membership has this replica's current nonce and profile.
     pub fn is_published(&self) -> bool {
         let (id, members) = (self.settings.id, self.state.members());
         members.url(id).is_some()
@@ -59,7 +58,7 @@ impl Replica {
             && members.profiles.get(&id) == Some(&self.settings.profile)
     }
 
-    /// Another replica with the id of this one was noted before: this one ends.
+    /// Stops this replica, because the log has a different nonce for its ID.
     pub(crate) fn end_as_forgotten(&self) {
         if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
             let witness = self.leader().unwrap_or(self.settings.id);

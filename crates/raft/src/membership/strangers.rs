@@ -1,4 +1,4 @@
-//! Collects the evidence for [kinship](super::kinship), and ignores the callers of another cluster.
+//! Collects the evidence for [kinship](super::kinship), and ignores calls from a foreign cluster.
 
 use std::time::Duration;
 
@@ -17,13 +17,13 @@ const DISREGARD_TIME: Duration = Duration::from_secs(10);
 const UNREADABLE: &str = "not a valid peer message";
 
 impl Replica {
-    /// Drops the responses of members that only a caller has named, unless their cluster shows a
-    /// second sign.
+    /// Drops the responses of members that only a caller has named, unless there is further
+    /// evidence that their cluster is this replica's.
     pub(super) async fn drop_strangers(&self, answers: &mut Vec<(ReplicaId, Option<Identity>)>) {
         let (me, given, asked) = (self.settings.id, &self.settings.members, self.seed_members());
         let announced = self.discovery.announced();
         let is_given = |id: &ReplicaId| given.get(id) == asked.get(id);
-        // Flags that ask to join can say nothing more.
+        // Flags that ask to join provide no further evidence.
         if self.options.trusts_callers
             || self.settings.joins
             || self.peers.cluster().get().is_some()

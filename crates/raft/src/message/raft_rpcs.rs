@@ -13,7 +13,7 @@ pub struct VoteRequest {
     /// The candidate and its term.
     #[serde(with = "format")]
     pub vote: Vote,
-    /// Where its log ends.
+    /// The last entry of the candidate's log.
     #[serde(with = "format")]
     pub last_log_id: Option<LogId>,
     /// Whether the leader of the previous term has asked it to take over.

@@ -31,7 +31,8 @@ pub struct Handover {
     election_timeout: Duration,
     consensus: Consensus,
     peers: OwnPeers,
-    /// Shared by the entries in flight. A transfer takes it to wait for them, and to delay others.
+    /// Entries in flight hold read locks. A transfer takes the write lock to drain and delay
+    /// entries.
     entries_in_flight: RwLock<()>,
     /// Held from the second step on, because two successors would split the vote.
     turn: Mutex<()>,
@@ -48,7 +49,7 @@ impl Handover {
         }
     }
 
-    /// Whoever proposes an entry of any kind holds the result while that is in flight. An entry that
+    /// Every proposer must hold the returned guard while its entry is in flight. An entry that
     /// overtook the request to campaign would cost the successor its election.
     pub async fn admit_entry(&self) -> RwLockReadGuard<'_, ()> {
         self.entries_in_flight.read().await

@@ -1,7 +1,7 @@
 //! Which member leads: priorities, slow disks, and transfers of leadership.
 //!
-//! [`policy`] decides, [`preferences`] remembers what members and operators want, and
-//! [`transfers`] collects the facts. [`handover`] carries out each transfer.
+//! Read [`policy`] first: it decides. [`preferences`] remembers what members and operators want,
+//! `Placement` in [`transfers`] collects the facts, and [`handover`] carries out each transfer.
 
 pub mod handover;
 pub mod policy;

@@ -24,14 +24,14 @@ use identity::ReplicaId;
 /// The priority of a member that was given none.
 pub const DEFAULT_PRIORITY: u32 = 1;
 
-/// How long a reason must hold at first.
+/// How long a reason must hold before a transfer, without any backoff.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// Members notice the loss of a voter within this many election timeouts of one another.
 pub const NOTICE_ELECTIONS: u32 = 3;
 const MAX_DOUBLINGS: u32 = 6;
 /// Earlier incidents are forgotten once there has been none for this long.
 const MEMORY: Duration = Duration::from_secs(600);
-/// A leader hands over at this factor and difference. A voter is unfit at half of each.
+/// A leader hands over if its disk is slower by this factor and margin. A voter is unfit at half.
 const SLOW_FACTOR: u32 = 4;
 const SLOW_MARGIN: Duration = Duration::from_millis(10);
 
@@ -42,11 +42,11 @@ pub struct Voter {
     pub priority: u32,
     /// How long it takes to make an entry durable, the network included.
     pub append_time: Option<Duration>,
-    /// The network's part of that.
+    /// The network's share of `append_time`: the round-trip time.
     pub distance: Duration,
     /// Whether it can call and be called by a quorum, and has disk space.
     pub is_eligible: bool,
-    /// With how many voters it has no contact in both directions.
+    /// The number of voters with which it lacks two-way contact.
     pub unreached: u32,
     /// Whether the nearby voters that it reaches are not a majority without the leader.
     pub needs_leader: bool,
@@ -85,7 +85,7 @@ pub enum Advice {
 }
 
 impl Voter {
-    /// Whether its disk is slower than that of `other` by a `fraction` of the limits.
+    /// Whether its disk is slower than `other`'s, by the factor and margin divided by `fraction`.
     fn is_slower_than(&self, other: &Voter, fraction: u32) -> bool {
         let Some((own, others)) = self.append_time.zip(other.append_time) else { return false };
         let own = own.saturating_sub(self.distance);
@@ -148,7 +148,7 @@ pub struct Policy {
     failed_transfers: BTreeMap<ReplicaId, Incidents>,
     /// A fit voter with a higher priority, and since when it is the best one.
     preferred: Option<(ReplicaId, Instant)>,
-    /// Its own handovers because of its disk.
+    /// This member's handovers because of a slow disk.
     slow_handovers: Incidents,
     leader: Option<ReplicaId>,
     /// How often each member has lost the leadership, whatever the reason.
@@ -198,7 +198,7 @@ impl Policy {
         (self.slow_since, self.outreached_since, self.preferred) = (None, None, None);
     }
 
-    /// Looks at the voters. The caller does so several times a second.
+    /// Decides what the leader should do. It is called several times a second.
     pub fn advise(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
         match self.better_connected(now, voters) {
             Some(id) => Advice::HandOver(id, Reason::Reach),

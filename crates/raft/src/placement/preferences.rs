@@ -1,4 +1,4 @@
-//! What a replica remembers about who should lead, and for how long. No I/O.
+//! What a replica remembers about which member should lead, and for how long. No I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,30 +8,31 @@ use tokio::time::Instant;
 use super::policy::DEFAULT_PRIORITY;
 use identity::ReplicaId;
 
-/// How often a follower repeats an unusual standing, and how long that counts.
+/// How often a follower repeats a non-default `Standing`, and how long a report stays valid.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_LIFETIME: Duration = Duration::from_secs(4);
-/// A follower is caught up if it has what the leader had between one and two of these ago.
+/// A follower is caught up if it has the log that the leader had one to two intervals ago.
 const LAG_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an operator's choice of a leader holds.
 const PIN_TIME: Duration = Duration::from_secs(300);
 /// How long a member that has given up leadership reports priority 0. It may be stopping.
 const YIELD_TIME: Duration = Duration::from_secs(10);
 
-/// What a follower reports to its leader.
+/// The priority and connectivity that a follower reports to its leader.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Standing {
     pub priority: u32,
-    /// With how many voters it has no contact in both directions: all, if it is far from any majority.
+    /// The number of voters it lacks two-way contact with; all of them if it is far from a
+    /// majority.
     pub unreached: u32,
 }
 
 impl Standing {
-    /// It needs no report.
+    /// The default, which needs no report.
     const USUAL: Standing = Standing { priority: DEFAULT_PRIORITY, unreached: 0 };
 }
 
-/// The facts behind a choice of the leader.
+/// The inputs for choosing a leader.
 #[derive(Default)]
 pub struct Preferences {
     /// What followers have reported, and when.
@@ -39,7 +40,7 @@ pub struct Preferences {
     /// The term that an operator has chosen this replica to lead, and when.
     pin: Option<(u64, Instant)>,
     yielded_at: Option<Instant>,
-    /// Its own last report: to whom, what, and when.
+    /// This replica's last report: its receiver, its content and its time.
     reported: Option<(ReplicaId, Standing, Instant)>,
     /// The leader's last index at two recent moments, older first, and the later moment.
     ends: Option<([Option<u64>; 2], Instant)>,
@@ -56,7 +57,7 @@ impl Preferences {
         reported.map_or(Standing::USUAL, |(standing, _)| *standing)
     }
 
-    /// Whether this follower should report its standing now. If so, it counts as reported.
+    /// Whether this follower should send a report now. If so, the report counts as sent.
     pub fn take_report(&mut self, now: Instant, leader: ReplicaId, standing: Standing) -> bool {
         let is_known = match self.reported {
             Some((to, told, at)) if to == leader && told == standing => {
@@ -71,7 +72,7 @@ impl Preferences {
         !is_known
     }
 
-    /// An operator has chosen this replica to lead a term.
+    /// Records that an operator has chosen this replica to lead a term.
     pub fn pin(&mut self, now: Instant, term: u64) {
         self.pin = Some((term, now));
     }
@@ -80,7 +81,7 @@ impl Preferences {
         self.pin.is_some_and(|(pinned, at)| pinned == term && now - at < PIN_TIME)
     }
 
-    /// This replica has given up leadership, and does not want it back soon.
+    /// Records that this replica has given up leadership, and should not regain it soon.
     pub fn note_yield(&mut self, now: Instant) {
         self.yielded_at = Some(now);
     }

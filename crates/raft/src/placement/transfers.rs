@@ -118,7 +118,8 @@ impl Placement {
         has_moved
     }
 
-    /// The distance of the nearest majority, up to an election timeout; zero if none responds.
+    /// The round-trip time to the nearest majority, up to an election timeout; zero if none
+    /// responds.
     pub fn quorum_round_trip(&self) -> Duration {
         let members = self.state.members();
         let voters = members.membership.voter_ids();
@@ -154,12 +155,12 @@ impl Placement {
         matched.is_some() && matched == metrics.last_log_index
     }
 
-    /// A follower has reported its standing.
+    /// Records a follower's reported priority and connectivity.
     pub fn note_standing(&self, from: ReplicaId, standing: Standing) {
         lock(&self.preferences).note_standing(Instant::now(), from, standing);
     }
 
-    /// An operator has chosen this replica to lead a term.
+    /// Records that an operator has chosen this replica to lead a term.
     pub fn pin(&self, term: u64) {
         lock(&self.preferences).pin(Instant::now(), term);
     }
@@ -169,13 +170,13 @@ impl Placement {
         lock(&self.preferences).note_last_index(now, self.consensus.metrics().last_log_index);
     }
 
-    /// `None` unless this replica leads.
+    /// Returns the policy's advice, or `None` unless this replica leads.
     pub fn advice(&self, now: Instant, policy: &mut Policy) -> Option<Advice> {
         let metrics = self.consensus.metrics();
         self.with_voters(&metrics, |voters| policy.advise(now, voters))
     }
 
-    /// The successor must respond now, because a transfer to one that has just failed delays writes.
+    /// Probes the successor, because a transfer to a member that has just failed delays writes.
     pub async fn can_take_over(&self, to: ReplicaId) -> bool {
         let Some(url) = self.consensus.url_of(to) else { return false };
         let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
@@ -207,7 +208,7 @@ impl Placement {
         self.transfer_to(to, now + 2 * (STEP_TIMEOUT + self.election_timeout)).await
     }
 
-    /// Tells the leader this follower's standing, if that is due. A damaged member has priority 0.
+    /// Sends this follower's `Standing` to the leader, if due. A corrupt member reports priority 0.
     pub fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
         // At this distance, a leader's heartbeats are acknowledged too rarely to count as contact.
         let is_remote = self.quorum_round_trip() >= self.election_timeout / 2;
@@ -224,8 +225,8 @@ impl Placement {
         }
     }
 
-    /// A failure is ignored: a standing is repeated, and a transfer works without its pin. Below
-    /// level 6, `call` takes the place of `request`.
+    /// Sends `request`, or `call` below level 6. A failure is ignored: reports are repeated, and a
+    /// transfer works without its pin.
     fn tell(
         &self,
         to: ReplicaId,
@@ -249,14 +250,15 @@ impl Placement {
         self.with_voters(metrics, |voters| voters.successor().copied())?
     }
 
-    /// How long its own disk takes or has been taking, and when that was observed.
+    /// The latency of this replica's disk, or of a slower pending write, and when that was
+    /// observed.
     fn own_append_time(&self, now: Instant) -> (Option<Duration>, Option<Instant>) {
         let log = lock(&self.log);
         let (typical, writing) = (log.sync_times.median(), log.waiting_since().map(|it| now - it));
         if writing > typical { (writing, Some(now)) } else { (typical, log.synced_at) }
     }
 
-    /// `None` unless this replica leads.
+    /// Calls `look` with the state of all voters. Returns `None` unless this replica leads.
     fn with_voters<T>(&self, metrics: &Metrics, look: impl FnOnce(&Voters<'_>) -> T) -> Option<T> {
         let (me, now, reachability) = (self.id, Instant::now(), &self.quorum.reachability);
         let (replication, membership) =
@@ -292,7 +294,7 @@ impl Placement {
         let is_pinned = preferences.is_pinned(now, metrics.current_term);
         drop(preferences);
         let (append_time, observed_at) = self.own_append_time(now);
-        // Below that level, it would take every follower for one with the default priority.
+        // Below that level, all followers would appear to have the default priority.
         let knows_priorities = self.state.feature_level() >= LEVEL_5;
         let leader = Voter {
             id: me,

@@ -1,9 +1,9 @@
-//! Why a replica stops. Each server adds its own way of replacing a member.
+//! The reasons for which a replica stops. Each server adds its own advice on replacing a member.
 
 use super::reports::Doubt;
 use identity::{ClusterId, ReplicaId};
 
-/// Why a replica cannot take part with its store.
+/// Why a replica cannot participate with its store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 #[allow(missing_docs, reason = "the messages describe the variants")]

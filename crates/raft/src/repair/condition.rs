@@ -10,9 +10,9 @@
 //!       diverged or rejected
 //! ```
 //!
-//! Only an intact replica campaigns. A fenced or stopped one sends and answers nothing that counts,
-//! and serves no client. `Stopped` is final: the process exits, or applies the [`Remedy`] and starts
-//! again in `Fenced`. The [module](super) has the safety argument.
+//! Only an intact replica campaigns. A fenced or stopped one neither votes nor acknowledges
+//! entries, and serves no client. `Stopped` is final: the process exits, or applies the [`Remedy`]
+//! and starts again in `Fenced`. The [module](super) has the safety argument.
 
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ use identity::start::Response;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remedy {
-    /// Start again on a stand-in, as with a damaged store.
+    /// Restart on an in-memory stand-in for the store, as with a corrupt store.
     Distrust,
     /// A quorum of the others is intact: set the store aside, and start on a new one.
     SetAside,
@@ -64,7 +64,7 @@ pub enum Condition {
 
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// Its store is new, and a member knows it with another one.
+    /// The store is new, but a member knows this replica by an earlier store.
     Lost,
     /// No cluster has confirmed that loss. The witness may have the wrong data itself.
     LossUnconfirmed,
@@ -72,11 +72,11 @@ pub enum Event {
     Stale(Cause),
     /// Its store contradicts the cluster.
     Diverged(Cause),
-    /// It cannot be a member, and only an operator may decide about its data.
+    /// The replica cannot be a member, and only an operator may decide about its data.
     Rejected(Cause),
-    /// The leader has given it the turn, with a quorum of the others and a verified store.
+    /// The leader permits the repair: the others form a quorum, and its own store is verified.
     QuorumConfirmed,
-    /// It is admitted or has resumed, and has durably entered that term.
+    /// The replica was admitted or has resumed, and has durably entered the required term.
     Admitted {
         doubt: Doubt,
         floor: Option<Position>,
@@ -89,18 +89,18 @@ pub enum Event {
 /// What a replica's store says about its repair when the process starts.
 pub struct InitialCondition {
     pub condition: Condition,
-    /// Where its log ends.
+    /// The last entry of the log.
     pub last: Option<Position>,
     /// The entry that admitted its store in place of another.
     pub admission: Option<Position>,
 }
 
-/// A doubt that outlasts restarts. Variants are stored by position.
+/// A reason to distrust the store that persists across restarts. Variants are stored by position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StoredDoubt {
     Torn,
     Emptied,
-    /// It has gone on from copies without self-repair, and counts as torn.
+    /// The replica has resumed from copies without self-repair. The store counts as torn.
     Resumed,
 }
 
@@ -127,7 +127,7 @@ impl StoredDoubt {
 }
 
 impl Condition {
-    /// The condition after an event. An event that another has overtaken changes nothing.
+    /// The condition after an event. An outdated event changes nothing.
     pub fn after(&self, event: Event, policy: SelfRepair) -> Condition {
         use Condition::{CatchingUp, Fenced, Intact, Stopped};
         let stop = |cause, remedy: Option<Remedy>| Stopped {
@@ -179,7 +179,7 @@ impl Condition {
         matches!(self, Condition::Intact | Condition::CatchingUp { .. })
     }
 
-    /// Whether it may vote for a candidate whose log ends there.
+    /// Whether the replica may vote for a candidate whose log ends at `last`.
     pub fn may_vote(&self, last: Option<Position>) -> bool {
         match *self {
             Condition::Intact => true,
@@ -188,7 +188,7 @@ impl Condition {
         }
     }
 
-    /// Whether its records of the other members count.
+    /// Whether the replica's records about other members can be trusted.
     pub fn is_witness(&self) -> bool {
         self.may_take_part() || matches!(self, Condition::Fenced(Doubt::Torn | Doubt::Stale))
     }

@@ -1,9 +1,9 @@
-//! When a member whose scrub has found damage may leave for its [repair](super).
+//! Decides when a member whose scrub has found corruption may leave for its [repair](super).
 //!
-//! It still serves, and the repair reads all the leader's data. Damage there would take a second
-//! member out. So it leaves only as a follower, after a clean scrub of the leader, and once
-//! the leader has given it the [turn](super::turns). A leader of release 0.4.0 gives that without
-//! the other checks, so the member makes them too.
+//! The member still serves, and the repair reads all the leader's data. Corruption there would take
+//! a second member out. So it leaves only as a follower, after a clean scrub of the leader, and
+//! once the leader has given it the [turn](super::turns). A leader of release 0.4.0 gives that
+//! without the other checks, so the member makes them too.
 
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
@@ -14,7 +14,7 @@ use crate::replica::Replica;
 use identity::ReplicaId;
 
 impl Replica {
-    /// Takes note of its store's scrub, for the others.
+    /// Records the status of the store's scrub, which is reported to the other members.
     #[doc(hidden)]
     pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
         self.repair.note_scrub(is_running, has_found_damage);
@@ -26,7 +26,7 @@ impl Replica {
         self.repair.scrub_wanted().await;
     }
 
-    /// Whether this damaged member may leave now. If not, it takes the next step towards that.
+    /// Whether this corrupt member may leave now. If not, this takes the next step towards that.
     #[doc(hidden)]
     pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
         Box::pin(async move { self.try_to_be_spared().await.unwrap_or(false) })

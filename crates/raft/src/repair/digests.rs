@@ -18,15 +18,15 @@ use crate::storage::snapshot::Blocking;
 use crate::support::levels::REPAIR_LEVEL;
 use kv::Refusal;
 
-/// The first and the longest pause before it asks for the others' digests again.
+/// The shortest and the longest pause between requests for the other members' digests.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
-/// How long it asks. A member that got a snapshot instead of the entry never has a digest.
+/// How long to keep asking. A member that got a snapshot instead of the entry never has a digest.
 const PATIENCE: Duration = Duration::from_secs(1800);
-/// A digest pauses for a millisecond after so many bytes, which leaves the disk to clients.
+/// Hashing pauses for a millisecond after this many bytes, which leaves the disk to clients.
 const BYTES_PER_MS: usize = 128 << 10;
 
 impl Replica {
-    /// Has all members compare their states. Returns the index at which they do.
+    /// Makes all members compare their states. Returns the log index at which they compare.
     #[doc(hidden)]
     pub fn start_comparison(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<u64, Refusal>> {
         Box::pin(async move {
@@ -49,11 +49,11 @@ impl Replica {
         self.repair.comparison()
     }
 
-    /// Takes each digest that is due, and compares it with those of the others.
+    /// Computes each digest that is due, and compares it with the other members' digests.
     pub(crate) async fn compare_digests(self) {
         let mut next = self.state.next_capture().await;
         loop {
-            // A read of the damage would stop a member that the others may need.
+            // Reading the corrupt data would stop a member that the others may need.
             if self.repair.has_found_damage() {
                 drop(next);
                 next = self.state.next_capture().await;
@@ -72,7 +72,7 @@ impl Replica {
             let task = Arc::new(());
             let weak_task = Arc::downgrade(&task);
             let is_wanted = move || weak_task.strong_count() > 0;
-            // A store that cannot be read ends the process.
+            // An unreadable store makes the process exit.
             let hash =
                 self.blocking.run(move || next.hash(&is_wanted, pace).map_err(io::Error::other));
             let Ok(hash) = hash.await else { return };

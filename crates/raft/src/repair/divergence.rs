@@ -2,9 +2,9 @@
 //! their [history](super::history).
 //!
 //! A copy of a member's directory has that member's ID and a newer generation. If it announced
-//! itself, the others would take the real member for a stale copy. So before it announces anything,
-//! a replica calls its own registered URL. It stops if another process responds there under its ID,
-//! or if nobody does and its flags give it another member's URL.
+//! itself, the others would mistake the real member for a stale copy. So before it announces
+//! anything, a replica calls its own registered URL. It stops if another process responds there
+//! under its ID, or if nobody does and its flags give it another member's URL.
 //!
 //! A running replica compares histories again for as long as it has applied no entry of the current
 //! term. It also follows up the announcements of another cluster that lists it.
@@ -31,14 +31,14 @@ use util::lock;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a replica whose flags give another URL tries to reach itself at the registered one.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
-/// For how many election timeouts the most complete copy is awaited.
+/// How many election timeouts to wait for the most complete copy.
 const FLOOR_ELECTIONS: u32 = 10;
 
 /// The peers that have responded to a starting replica.
 #[derive(Default)]
 pub struct CheckedPeers {
     pub all: BTreeSet<ReplicaId>,
-    /// Those with another history.
+    /// The peers whose history contradicts this replica's.
     pub others: BTreeSet<ReplicaId>,
 }
 
@@ -77,7 +77,8 @@ impl Replica {
         Ok(CheckedPeers { all: reports.into_keys().collect(), others })
     }
 
-    /// `at_url` is the report of whoever responds at this member's registered URL.
+    /// Checks that this process is the member that its directory names. `at_url` is the report from
+    /// this member's registered URL.
     pub(super) fn check_identity(
         &self,
         at_url: Option<Report>,

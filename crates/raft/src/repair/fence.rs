@@ -1,5 +1,4 @@
-//! What a fenced member does in order to be admitted, or to resume. The [module](super) has the
-//! safety argument.
+//! How a fenced member gets readmitted, or resumes. The [module](super) has the safety argument.
 
 use std::time::Duration;
 
@@ -31,9 +30,9 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the leader may take, besides asking for reports.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a member that has not reached its floor asks whether the others still have.
+/// How often a member below its floor checks whether the other logs still reach that floor.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
-/// A vote for this ID spends the vote of a term.
+/// Voting for this ID uses up the replica's vote in a term.
 const NOBODY: ReplicaId = ReplicaId::MAX;
 const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks; see \
                            docs/run/disasters.md for how to choose between them";
@@ -53,14 +52,14 @@ impl Replica {
         self.repair.take_admission()
     }
 
-    /// Why the replica has [ended](Replica::ended) as refused, and what the process must do.
+    /// Why the replica has [ended](Replica::ended) with a rejection, and what the process must do.
     #[doc(hidden)]
     pub fn refusal(&self) -> Option<(Cause, Option<Remedy>)> {
         let Condition::Stopped { cause, remedy } = self.repair.condition() else { return None };
         Some((cause, remedy))
     }
 
-    /// Waits until the fence is open; false if the replica has ended.
+    /// Waits until the replica is no longer fenced. Returns false if it has stopped.
     pub(crate) async fn pass_fence(&self) -> bool {
         while !self.peers.has_ended() && self.doubt().is_some_and(|(_, why)| why.is_some()) {
             if let Err(why) = self.try_fence().await {
@@ -71,7 +70,7 @@ impl Replica {
         !self.peers.has_ended()
     }
 
-    /// One attempt. The error says what the replica waits for.
+    /// Makes one attempt to lift the fence. The error says what the replica is waiting for.
     pub(crate) async fn try_fence(&self) -> Result<(), String> {
         let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
         let what = doubt.describe();
@@ -109,7 +108,7 @@ impl Replica {
                     self.repair.note_resumption(&reports);
                 }
                 let count = (doubt == Doubt::Stale).then_some(count);
-                // The stores that the copies stand in for may have used the next terms.
+                // The original stores, which the copies replace, may have used the next terms.
                 let skips = is_from_copies && reports.values().all(|it| !it.has_served);
                 let term = if skips { unused_term(term, self.settings.seed) } else { term };
                 return self.open_fence(cluster, Doubt::Torn, (term, floor), count).await;
@@ -159,7 +158,7 @@ impl Replica {
         self.open_fence(cluster, doubt, (term, Some((term, index))), count).await
     }
 
-    /// Makes the doubt and the term durable. With a `count`, the store skips that generation.
+    /// Makes the doubt and the term durable. With a `count`, the generation jumps far beyond it.
     async fn open_fence(
         &self,
         cluster: ClusterId,
@@ -229,7 +228,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Ends the doubt once the log has reached the floor.
+    /// Marks the store as trusted again once the log has reached the floor.
     pub(crate) async fn reach_floor(self) {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
         while let Condition::CatchingUp { doubt, floor } = self.repair.condition() {
@@ -261,7 +260,8 @@ impl Replica {
         REPORT_TIMEOUT.max(self.settings.election.1)
     }
 
-    /// The newest members that anybody knows, and the reports of those who respond, and its own.
+    /// Returns the newest known membership, and the reports of this replica and all responding
+    /// peers.
     pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (Roster, Reports) {
         self.gather_reports_within(cluster, self.report_timeout()).await
     }
@@ -275,7 +275,7 @@ impl Replica {
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
         let mut urls = self.seed_members();
         if own.roster.since.is_some() {
-            // Those that it was started with may be long gone, but may also be all that is left.
+            // The configured members may be long gone, but may also be the only ones left.
             urls.retain(|_, _| own.doubt.is_some());
             urls.extend(own.roster.urls.clone());
         }

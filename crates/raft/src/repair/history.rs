@@ -2,7 +2,7 @@
 //! them.
 //!
 //! Raft assumes that no member forgets. A restore of all members from copies breaks that, and
-//! generations do not tell copies apart that were taken within a second. A majority may then start
+//! generations do not distinguish copies that were taken within a second. A majority may then start
 //! without entries that another copy has applied. Four rules cover this:
 //!
 //! 1. **The most complete copy leads if it is there.** For a while after its start, a member
@@ -16,11 +16,12 @@
 //!    the quorum that acknowledges its start.
 //! 4. **Only a majority stops a member.** It stops once a quorum has applied entries that
 //!    contradict its own. Applied entries are committed, so plain Raft never has such a pair. But a
-//!    member that has served since its start is no copy, and [refutes](may_refute) older ones alone.
+//!    member that has served since its start is not a copy, and [refutes](may_refute) older ones
+//!    alone.
 //!
 //! A member that has bootstrapped on an empty directory may learn only later that it belonged to a
-//! cluster, because all others were down. It then stops permanently, and deletes nothing. A few strays
-//! must not stop a healthy cluster, so see [`is_second_cluster`] for what that takes.
+//! cluster, because all others were down. It then stops permanently, and deletes nothing. A few
+//! stray members must not stop a healthy cluster, so see [`is_second_cluster`] for what that takes.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +45,7 @@ fn excludes(one: Position, other: Position) -> bool {
 }
 
 /// Whether a leader's entry cannot be in a log that has this applied entry. It may also be a
-/// deposed leader's, so this is a reason to refuse, and none to stop.
+/// deposed leader's, so this is a reason to reject it, but not to stop.
 pub fn overwrites(entry: Position, applied: Position) -> bool {
     excludes(entry, applied) && entry.1 <= applied.1
 }
@@ -64,7 +65,7 @@ pub fn may_refute(witness: &Report, other: &Report) -> bool {
     witness.has_served || !contradicts(witness, other)
 }
 
-/// Rule 4. `reports` include the member's own.
+/// Whether a quorum contradicts this member (rule 4). `reports` include the member's own.
 pub fn is_forked(me: ReplicaId, roster: &Roster, reports: &Reports) -> bool {
     let objects = |other: &Report| other.doubt.is_none() && contradicts(&reports[&me], other);
     roster.is_quorum(|id| *id != me && reports.get(id).is_some_and(objects))

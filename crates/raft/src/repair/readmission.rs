@@ -1,4 +1,4 @@
-//! What the other members do for one that is being [repaired](super).
+//! How the other members serve a member that is being [repaired](super).
 
 use std::collections::BTreeSet;
 
@@ -36,7 +36,7 @@ impl Replica {
         unfit
     }
 
-    /// What this replica tells a member.
+    /// Builds this replica's report for member `to`.
     pub(crate) async fn report(&self, to: ReplicaId) -> Report {
         let members = self.newest_members().await.unwrap_or_default();
         let roster = Roster {
@@ -44,7 +44,7 @@ impl Replica {
             voters: members.membership().get_joint_config().clone(),
             urls: members.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect(),
         };
-        // In this order, so that the log has what is applied.
+        // Read in this order, so that the reported log includes the applied entry.
         let applied = self.state.summary().applied;
         let term_ends = self.consensus.term_ends().await.unwrap_or_default();
         let term = self.metrics().current_term;
@@ -68,7 +68,7 @@ impl Replica {
         }
     }
 
-    /// Serves a call. The member that it concerns may ask anybody, who passes it to the leader.
+    /// Serves a repair call. The repaired member may ask any member, which forwards to the leader.
     pub(crate) async fn serve_repair(
         &self,
         from: ReplicaId,
@@ -153,7 +153,7 @@ impl Replica {
         }))
     }
 
-    /// `claimed` is the nonce of the store that is about to be admitted.
+    /// Lets a member begin its repair. `claimed` is the nonce of the store about to be admitted.
     async fn give_turn(&self, id: ReplicaId, claimed: Option<Nonce>) -> Result<(), Denial> {
         let cluster = self.peers.cluster().get().expect("a leader has a cluster");
         let (roster, reports) = self.gather_reports(cluster).await;
@@ -170,7 +170,7 @@ impl Replica {
         given
     }
 
-    /// What a replica in doubt does not serve, and why.
+    /// Rejects the calls that this replica must not serve while a store is untrusted.
     pub(crate) fn check_fence(&self, call: &Call) -> Result<(), String> {
         let is_served = match call {
             Call::Vote(rpc) | Call::PreVote(rpc) => {

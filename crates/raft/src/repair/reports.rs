@@ -1,5 +1,5 @@
-//! What members say to each other about a store that may have lost data, and when such members go
-//! on without a leader's admission. No I/O. The [module](super) has the safety argument.
+//! The messages about a store that may have lost data, and the rules by which such a member resumes
+//! without a leader's admission. No I/O. The [module](super) has the safety argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::planted::ShortcutBug;
 use identity::start::Mode;
 use identity::{Nonce, ReplicaId};
 
-/// A new life skips so many generations, for members that know later ones than those who respond.
+/// A repaired store skips this many generations, since unresponsive members may know later ones.
 pub const SKIPPED_GENERATIONS: u64 = 1 << 20;
 
 /// The term and index of an entry. A log that ends at a higher one is more complete.
@@ -19,12 +19,12 @@ pub type Position = (u64, u64);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SelfRepair {
-    /// It ends.
+    /// The replica stops.
     #[default]
     Off,
-    /// The same, unless the whole cluster has come back from copies.
+    /// The replica stops, unless the whole cluster has been restored from copies.
     Copies,
-    /// It returns to the cluster by itself.
+    /// The replica returns to the cluster automatically.
     On,
 }
 
@@ -38,7 +38,7 @@ pub enum Doubt {
     Emptied,
     /// It is an older copy.
     Stale,
-    /// It cannot be used. The replica runs on a stand-in that is never written to a disk.
+    /// It is unusable. The replica runs on an in-memory stand-in for the store.
     Damaged,
 }
 
@@ -52,7 +52,7 @@ impl Doubt {
         }
     }
 
-    /// What follows "its store" in a message.
+    /// The text that follows "its store" in a message.
     pub(crate) fn describe(self) -> &'static str {
         match self {
             Doubt::Torn => "may lack its last writes",
@@ -67,24 +67,24 @@ impl Doubt {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RepairCall {
-    /// For any member: what does it hold?
+    /// For any member: requests its `Report`.
     Report,
-    /// For the leader: is there a quorum without this member, and is it its turn?
+    /// For the leader: asks whether there is a quorum without this member, and it may be repaired.
     Confirm(ReplicaId),
-    /// For the leader, and an entry: this member has a new life, unless its nonce has changed.
+    /// For the leader, and a log entry: readmits a member, unless its nonce has changed meanwhile.
     Admit {
         /// The member.
         id: ReplicaId,
-        /// The nonce that [`RepairCall::Confirm`] gave.
+        /// The nonce that [`RepairCall::Confirm`] returned.
         replaces: Option<Nonce>,
-        /// That of its store.
+        /// The nonce of the member's current store.
         nonce: Nonce,
     },
-    /// An entry: each member takes a digest of its state here.
+    /// A log entry at which each member computes a digest of its state.
     Compare,
-    /// For any member: verify your store, because a repair is about to read it.
+    /// For any member: requests a scrub of its store, because a repair is about to read that.
     Scrub,
-    /// For any member: which members have been removed?
+    /// For any member: requests the IDs of the removed members.
     Retired,
 }
 
@@ -102,11 +102,11 @@ pub enum RepairReply {
     Retired(BTreeSet<ReplicaId>),
 }
 
-/// The newest members that a replica knows.
+/// The newest membership that a replica knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
     pub(crate) since: Option<Position>,
-    /// Two sets during a change.
+    /// The voters. There are two sets during a membership change.
     pub(crate) voters: Vec<BTreeSet<ReplicaId>>,
     pub(crate) urls: BTreeMap<ReplicaId, String>,
 }
@@ -123,27 +123,27 @@ impl Roster {
     }
 }
 
-/// What a member holds.
+/// A member's description of its store and its log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     pub(crate) doubt: Option<Doubt>,
     pub(crate) takes_part: bool,
-    /// Whether a scrub has found damage, or may be about to.
+    /// Whether a scrub has found corruption, or may be about to.
     pub(crate) is_suspect: bool,
-    /// Drawn when its process started.
+    /// A random number that identifies this run of its process (its incarnation).
     pub(crate) life: u64,
     /// Whether its log has changed since then.
     pub(crate) has_served: bool,
     pub(crate) term: u64,
     pub(crate) last: Option<Position>,
     pub(crate) applied: Option<Position>,
-    /// The last entry of each recent term in its log, oldest first. The first is the oldest entry
-    /// that it can tell of.
+    /// The last entry of each recent term in its log, oldest first. The first element is the oldest
+    /// entry whose term it knows.
     pub(crate) term_ends: Vec<Position>,
     pub(crate) roster: Roster,
     /// The count of the caller's generation, as far as it knows.
     pub(crate) known_count: u64,
-    /// The lives with which it went on from copies.
+    /// The incarnations with which it has resumed from copies.
     pub(crate) resumed_with: BTreeSet<u64>,
     /// The index of its latest comparison, and its digest there.
     pub(crate) digest: Option<(u64, u64)>,
@@ -154,8 +154,8 @@ impl Report {
         self.doubt.is_none() && !self.is_suspect
     }
 
-    /// Whether its log has this entry. What is older than its log is believed unless it is stale:
-    /// a store that was rolled back and is ahead nevertheless has a history of its own.
+    /// Whether its log has this entry. A purged entry is assumed to match, unless the store is
+    /// stale: a store that was rolled back and is still ahead has a history of its own.
     fn may_hold(&self, (term, index): Position) -> bool {
         let Some(end) = self.term_ends.iter().find(|end| index <= end.1) else { return false };
         let is_purged = index < self.term_ends[0].1;
@@ -163,10 +163,10 @@ impl Report {
     }
 }
 
-/// By member.
+/// The report of each member.
 pub type Reports = BTreeMap<ReplicaId, Report>;
 
-/// How a member goes on without an admission.
+/// The term and floor with which a member resumes without an admission.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Resumption {
     pub term: u64,
@@ -176,9 +176,9 @@ pub struct Resumption {
     pub is_from_copies: bool,
 }
 
-/// Whether a member whose store is torn or stale may go on. `reports` include its own.
+/// Decides whether a member with a torn or stale store may resume. `reports` include its own.
 pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<Resumption, String> {
-    // One that is starting may yet turn out to be stale.
+    // A member that is still starting may turn out to be stale.
     let report = |id: &ReplicaId| reports.get(id).filter(|it| it.takes_part || it.doubt.is_some());
     let voters = roster.all_voters();
     let silent = Vec::from_iter(voters.iter().filter(|id| report(id).is_none()));
@@ -191,7 +191,7 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
     let fullest = all.iter().max_by_key(|it| it.last).unwrap_or(&own);
     let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
     let any = |doubt| all.iter().any(|it| it.doubt == Some(doubt));
-    // What a torn tail held may be left only in a store that is stale or damaged.
+    // The entries lost from a torn tail may survive only in a stale or corrupt store.
     let has_quorum = roster.is_quorum(|id| reports[id].doubt.is_none())
         || (roster.is_quorum(|id| is_kept(&reports[id]))
             && kept_floor == fullest.last
@@ -217,8 +217,8 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
 
 /// Whether a stale member, whose generation has this `count`, may lose entries by resuming.
 ///
-/// If a copy has resumed in its place, the cluster may have gone on without its last entries. So it
-/// does not believe that these were merely purged.
+/// If a copy has resumed in its place, the cluster may have continued without its last entries. So
+/// it does not assume that these were merely purged.
 pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
     let own = &reports[&me];
     let fullest = reports.values().max_by_key(|it| it.last).unwrap_or(own);
@@ -233,19 +233,19 @@ pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
         && !ShortcutBug::ResumesOverOwnEntries.is_planted()
 }
 
-/// What the digests of the voters say about that of one member.
+/// How a member's digest compares with the voters' digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Comparison {
-    /// A majority has the same.
+    /// A majority has the same digest.
     Agrees,
-    /// A majority has another.
+    /// A majority agrees on a different digest.
     Differs,
     /// All have responded, and no majority agrees.
     NoMajority,
 }
 
-/// `None` while too few have a digest at that index.
+/// Compares a member's digest with the voters'. `None` while too few have a digest at that index.
 pub fn comparison(
     (index, own): (u64, u64),
     roster: &Roster,

@@ -34,7 +34,7 @@ pub struct Repair {
     peers: OwnPeers,
     participation: Arc<Participation>,
     started: Instant,
-    /// Where its log ended when the process started.
+    /// The last entry of the log when the process started.
     first_last: Option<Position>,
     scrub_due: Notify,
     memory: Mutex<Memory>,
@@ -45,11 +45,11 @@ struct Memory {
     condition: Condition,
     /// The entry that admitted its store in place of another.
     admission: Option<Position>,
-    /// Whether that has happened since the process last asked.
+    /// Whether the store was admitted since the last call of `take_admission`.
     is_newly_admitted: bool,
     /// The newest members that others have reported.
     roster: Roster,
-    /// Whose members those are. A replica without a cluster may ask one after another.
+    /// The cluster of `roster`. A replica without a cluster may query several in turn.
     roster_cluster: Option<ClusterId>,
     /// The incarnations with which it has resumed from copies.
     resumed_with: BTreeSet<u64>,
@@ -58,7 +58,7 @@ struct Memory {
     /// The incarnation of the leader that it has asked for a scrub.
     asked_to_scrub: Option<u64>,
     handed_over_at: Option<Instant>,
-    /// With the time until which its floor counts.
+    /// The constraints on the first election, and the time until which its floor applies.
     first_election: Option<(FirstElection, Instant)>,
     suspicions: Suspicions,
     /// The index of the latest digest of its state, and that digest.
@@ -70,7 +70,7 @@ struct Memory {
 /// Reasons to check whether a replica shares its peers' history.
 #[derive(Default)]
 pub struct Suspicions {
-    /// Whether a leader has contradicted it.
+    /// Whether a leader's entry has contradicted the applied state.
     pub is_contradicted: bool,
     /// The latest announcement of another cluster.
     pub other_cluster: Option<(ClusterId, StoredMembership)>,
@@ -78,7 +78,7 @@ pub struct Suspicions {
 
 /// The condition of its own store.
 impl Repair {
-    /// Ends the replica at once if its store says so.
+    /// Stops the replica immediately if its initial condition is `Stopped`.
     pub fn new(
         id: ReplicaId,
         policy: SelfRepair,
@@ -117,7 +117,7 @@ impl Repair {
         lock(&self.memory).condition.doubt()
     }
 
-    /// The only way in which the condition changes.
+    /// Applies an event. This is the only way in which the condition changes.
     pub fn handle(&self, event: Event) {
         // A copy may be older than the level. A leader below it confirms no repair.
         let policy = match self.policy {
@@ -152,7 +152,7 @@ impl Repair {
         }
     }
 
-    /// Lets the replica take part, unless it has been fenced or stopped meanwhile (rule 6).
+    /// Lets the replica participate, unless it has been fenced or stopped meanwhile (rule 6).
     pub fn confirm(&self) -> bool {
         let may_take_part = self.condition().may_take_part();
         self.peers.set_confirmed(may_take_part);
@@ -164,7 +164,7 @@ impl Repair {
         last != self.first_last
     }
 
-    /// Its new store has been admitted by this entry.
+    /// Records the entry that has admitted the new store.
     pub fn note_admission(&self, entry: Position) {
         let memory = &mut *lock(&self.memory);
         memory.admission = Some(entry);
@@ -186,7 +186,7 @@ impl Repair {
         is_replaced
     }
 
-    /// It goes on from copies, together with the members that have sent these reports.
+    /// Records that the replica resumes from copies, with the members that sent these reports.
     pub fn note_resumption(&self, reports: &Reports) {
         lock(&self.memory).resumed_with.extend(reports.values().map(|it| it.life));
     }
@@ -220,7 +220,7 @@ impl Repair {
         self.scrub_due.notify_one();
     }
 
-    /// Another member asks for a scrub of this one's store.
+    /// Records another member's request for a scrub of this store.
     pub fn request_scrub(&self, member: ReplicaId) {
         lock(&self.memory).scrubs.request(member);
         self.scrub_due.notify_one();
@@ -236,7 +236,7 @@ impl Repair {
         lock(&self.memory).scrubs.has_found_damage()
     }
 
-    /// Whether a scrub has found damage, or may be about to.
+    /// Whether a scrub has found corruption, or may be about to.
     pub fn is_suspect(&self) -> bool {
         lock(&self.memory).scrubs.is_suspect()
     }
@@ -260,7 +260,7 @@ impl Repair {
         given
     }
 
-    /// The incarnation of the leader that this damaged member has asked for a scrub.
+    /// The incarnation of the leader that this corrupt member has asked for a scrub.
     pub fn asked_to_scrub(&self) -> Option<u64> {
         lock(&self.memory).asked_to_scrub
     }
@@ -269,7 +269,7 @@ impl Repair {
         lock(&self.memory).asked_to_scrub = leader;
     }
 
-    /// Whether this damaged leader may try a handover now. If so, the attempt counts.
+    /// Whether this corrupt leader may try a handover now. If so, the attempt counts.
     pub fn take_handover_attempt(&self, now: Instant) -> bool {
         let handed_over_at = &mut lock(&self.memory).handed_over_at;
         let is_due = handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
@@ -286,7 +286,8 @@ impl Repair {
         lock(&self.memory).first_election = Some((election, floor_until));
     }
 
-    /// Whether a log that ends there has all that the peers had applied at this replica's start.
+    /// Whether a log that ends at `last` has all that the peers had applied at this replica's
+    /// start.
     pub fn is_electable(&self, last: Option<Position>) -> bool {
         let first = lock(&self.memory).first_election;
         first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)
@@ -297,8 +298,8 @@ impl Repair {
         lock(&self.memory).first_election.and_then(|(election, _)| election.term)
     }
 
-    /// A leader contradicts what is applied here. Until the next read index that fits, the replica
-    /// serves no stale reads either.
+    /// Records that a leader contradicts the applied state. The replica then serves no stale reads
+    /// either, until it gets a consistent read index.
     pub fn note_contradiction(&self) {
         self.participation.set_caught_up(false);
         lock(&self.memory).suspicions.is_contradicted = true;

@@ -1,15 +1,16 @@
-//! Which member the leader lets begin a [repair](super). No I/O and no clock.
+//! Decides which member has the *turn*: the leader's permission to begin a [repair](super). No I/O
+//! and no clock.
 //!
-//! 1. **The claim is true.** The leader asks the member at its registered URL. Whoever responds
-//!    there must doubt its own store, and have the nonce that is admitted. So a process elsewhere
-//!    cannot displace a member.
-//! 2. **One member at a time.** A member whose scrub has found damage still serves. It needs the
-//!    turn to leave, and gets it only while the others are a quorum and none is being repaired.
-//! 3. **The source is verified.** A repair reads all the leader's data, and damage there would take
-//!    a second member out. So the leader first completes a scrub that began after the request. If
-//!    that finds damage, it hands over.
+//! 1. **The claim is true.** The leader asks the member at its registered URL. The process that
+//!    responds there must distrust its own store, and have the nonce that is admitted. So a process
+//!    elsewhere cannot displace a member.
+//! 2. **One member at a time.** A member whose scrub has found corruption still serves. It needs
+//!    the turn to leave, and gets it only while the others are a quorum and none is being repaired.
+//! 3. **The source is verified.** A repair reads all the leader's data, and corruption there would
+//!    take a second member out. So the leader first completes a scrub that began after the request.
+//!    If that finds corruption, it hands over.
 //!
-//! A member with a torn tail keeps its store, and needs only the first.
+//! A member with a torn tail keeps its store, so only the first rule applies to it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,9 +21,9 @@ use identity::ReplicaId;
 
 /// How long a fenced member keeps the turn without asking again or fetching data.
 const FENCED_TURN: Duration = Duration::from_secs(2);
-/// The same for a member that is leaving, and starts again before it asks.
+/// The same for a member that is leaving, and has to restart before it asks again.
 const LEAVING_TURN: Duration = Duration::from_secs(30);
-/// How long the result of a scrub counts.
+/// How long the result of a scrub stays valid.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);
 
 /// Why a member does not get the turn.
@@ -47,9 +48,9 @@ pub enum Denial {
 pub struct Scrubs {
     has_found_damage: bool,
     is_running: bool,
-    /// How many have begun.
+    /// The number of scrubs that have begun.
     begun: u64,
-    /// The number of the latest one that has ended, and when it did.
+    /// The number of the latest finished scrub, and when it finished.
     ended: (u64, Duration),
     /// The number of the scrub that each member waits for.
     wanted: BTreeMap<ReplicaId, u64>,
@@ -64,12 +65,12 @@ impl Scrubs {
         }
     }
 
-    /// A member asks for a new scrub.
+    /// Records that a member needs a new scrub.
     pub fn request(&mut self, member: ReplicaId) {
         self.wanted.insert(member, self.begun + 1);
     }
 
-    /// The member's next repair needs another scrub.
+    /// Forgets a member's request, so that its next repair needs another scrub.
     pub fn forget(&mut self, member: ReplicaId) {
         self.wanted.remove(&member);
     }
@@ -78,12 +79,12 @@ impl Scrubs {
         !self.is_running && self.wanted.values().any(|number| *number > self.begun)
     }
 
-    /// Whether a scrub has found damage, or may be about to.
+    /// Whether a scrub has found corruption, or may be about to.
     pub fn is_suspect(&self) -> bool {
         self.has_found_damage || self.is_running || self.is_due()
     }
 
-    /// Whether a scrub has found damage.
+    /// Whether a scrub has found corruption.
     pub fn has_found_damage(&self) -> bool {
         self.has_found_damage
     }
@@ -101,7 +102,7 @@ impl Scrubs {
     }
 }
 
-/// Who has the turn, and until when.
+/// The member that has the turn, and until when.
 #[derive(Default)]
 pub struct Turn(Option<(ReplicaId, Duration)>);
 

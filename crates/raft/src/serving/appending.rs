@@ -1,4 +1,4 @@
-//! How a follower takes its leader's entries and heartbeats.
+//! How a follower accepts its leader's entries and heartbeats.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ fn split_off_step(request: &mut AppendRequest, max_bytes: u64) -> Option<AppendR
 
 impl Replica {
     /// One message to a follower that catches up can add more keys than its memory has room for.
-    /// Such a follower applies the message in steps, and asks its account again after each.
+    /// Such a follower applies the message in steps, and rechecks its memory usage after each.
     pub(super) async fn append_in_steps(
         &self,
         mut request: AppendRequest,
@@ -86,7 +86,8 @@ impl Replica {
     }
 
     /// Pipelined messages use separate connections. Rejecting an early one would cost a round trip.
-    /// A leader whose entries are not here yet is still probing, and needs the rejection at once.
+    /// A leader whose entries are not here yet is still probing, and needs the rejection
+    /// immediately.
     async fn await_predecessor(&self, request: &AppendRequest) {
         let Some((prev, last)) = request.prev_log_id.zip(lock(&self.log).last) else { return };
         if last.index < prev.index && **last.committed_leader_id() == request.vote.leader_id.term {

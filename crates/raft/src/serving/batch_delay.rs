@@ -1,4 +1,5 @@
-//! Whether the next entry waits for the clients that the last one has answered. No I/O.
+//! Decides whether the next entry waits for the clients of the previous entry to write again. No
+//! I/O.
 //!
 //! A client that writes again as soon as it has its response just misses the next sync, and waits
 //! for two. On a slow disk it pays to delay that sync until such clients are back. Clients that
@@ -13,7 +14,7 @@ use tokio::time::Instant;
 const WINDOW_FRACTION: f64 = 2.0 / 3.0;
 /// The window never exceeds this, even after an entry that was stuck.
 const MAX_WINDOW: Duration = Duration::from_millis(5);
-/// The share of commands that must arrive within the window. At random, at most two thirds do.
+/// The share of commands that must arrive within the window. Random arrivals reach two thirds.
 const MIN_SHARE: f64 = 0.8;
 /// How much of its weight an observation keeps with each entry.
 const DECAY: f64 = 0.9;
@@ -30,7 +31,7 @@ pub struct BatchDelay {
 }
 
 impl BatchDelay {
-    /// Commands have been queued.
+    /// Records that `count` commands have been queued.
     pub fn note_arrivals(&mut self, now: Instant, count: usize) {
         self.arrived += count as f64;
         if Some(now) <= self.window_end {
@@ -39,7 +40,7 @@ impl BatchDelay {
         }
     }
 
-    /// An entry that `took` so long has answered `count` commands.
+    /// Records that an entry with `count` commands has completed, with a latency of `took`.
     pub fn note_answers(&mut self, now: Instant, count: usize, took: Duration) {
         let share = self.returned / self.arrived.max(1.0);
         self.expected =

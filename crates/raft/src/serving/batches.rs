@@ -1,4 +1,4 @@
-//! The way of every command to an entry, from the member that received it.
+//! Takes commands from the member that received them into a log entry.
 //!
 //! Commands that arrive together share one future, one timer and one channel; a lone command is a
 //! batch of one. Each keeps its own outcome, and is sent again only if it cannot take effect any
@@ -32,12 +32,12 @@ const WITHDRAWN: &str = "the client had gone, or this member was paused, before 
 pub struct CommandBatch<T> {
     /// The commands.
     pub commands: Vec<Command>,
-    /// One for each command.
+    /// The caller's data, one for each command.
     pub tags: Vec<T>,
     /// The shortest of their timeouts.
     pub timeout: Duration,
     longest_timeout: Duration,
-    /// `None` if its command must stay alone.
+    /// The total size, or `None` if the batch has a command that must stay alone.
     bytes: Option<usize>,
 }
 
@@ -68,7 +68,8 @@ fn is_countdown(command: &Command) -> bool {
     matches!(command, Command::CountDown(_))
 }
 
-/// Renewals have their own queue, rewrites their own limit, and the others their own entries.
+/// Whether a command may share a batch. Renewals have their own queue, rewrites their own limit,
+/// and oversized commands and membership changes their own entries.
 fn may_share(command: &Command) -> bool {
     !command.is_renewal()
         && !command.rewrites_value()
@@ -174,7 +175,7 @@ impl Replica {
         written.into_iter().map(|it| it.map_err(|it| NotAppended::no_leader(it.0))).collect()
     }
 
-    /// Waits until this replica has the revisions of v3 commands, which are done either way.
+    /// Waits until this replica has applied the revisions of v3 commands, which succeed either way.
     async fn await_revisions(&self, commands: &[Command], results: &[Executed], deadline: Instant) {
         let revisions = results.iter().flatten().filter_map(|executed| match &executed.value {
             Output::V3(Ok(output)) => Some((output.revision, executed.position?.index)),

@@ -1,6 +1,5 @@
-//! What another replica cannot honestly say. It is refused before anything is
-//! changed: one message that is taken for the word of a leader of the last term
-//! there is would end all elections.
+//! Validates messages from other replicas before they change anything. For example, accepting one
+//! message with the highest possible term would prevent all further elections.
 
 use super::raising::MAX_INDEX_FLOOR;
 use crate::machine::command::Command;
@@ -13,18 +12,16 @@ use crate::types::{Entry, LogId, Payload, Publication, Request, Vote, elapsed_si
 use identity::{ClusterId, ReplicaId};
 use util::lock;
 
-/// The furthest that a term may be above the one that is known: with an election
-/// every 100 ms it takes 13 years to come so far, and a caller that goes on by such
-/// leaps needs 4 billion to the end.
+/// How far a term may exceed the known term. With an election every 100 ms, that takes 13 years,
+/// and a caller needs 4 billion such jumps to exhaust the terms.
 const MAX_TERMS: u64 = 1 << 32;
 
-/// The furthest that an index may be above the last one that is known: at a
-/// million entries a second it takes 12 days to come so far, and nobody has so
-/// much on a disk.
+/// How far an index may exceed the last known index. At a million entries a second, that takes 12
+/// days, and no disk holds that many.
 const MAX_ENTRIES: u64 = 1 << 40;
 
 impl Replica {
-    /// Checks a call before it is served; gives the answer to one that is not.
+    /// Checks a call before it is served. Returns the reply if the call is rejected.
     pub(crate) fn refusal_of(
         &self,
         from: ReplicaId,
@@ -41,7 +38,7 @@ impl Replica {
         }
         let is_served = is_planted(self.settings.bug, Bug::OtherClusterIsServed);
         if held.is_none() || (cluster != held && !is_served) {
-            // One of the two has no quorum and serves nobody, and nothing else tells why.
+            // One of the two has no quorum and serves no clients, and only this shows why.
             if held.is_some() && cluster.is_some() && self.warnings.other_cluster.is_due("") {
                 log::warn!("replica {id}: {}", other_cluster(from, cluster, held));
             }
@@ -62,7 +59,7 @@ impl Replica {
             .map(Reply::Refused)
     }
 
-    /// Whether a member can honestly say it; the error says what is wrong.
+    /// Checks that a correct member could have sent the call.
     fn check_content(&self, from: ReplicaId, call: &Call) -> Result<(), String> {
         match call {
             Call::Append(rpc) => {
@@ -112,7 +109,7 @@ impl Replica {
                 command: Command::Repair(RepairCall::Report | RepairCall::Retired),
                 ..
             } => Ok(()),
-            // A member passes on to the leader whom it lets in.
+            // A member forwards a join to the leader, so a publication may name another replica.
             Call::ReadIndex
             | Call::Submit { .. }
             | Call::Execute { .. }
@@ -130,8 +127,7 @@ impl Replica {
         known.saturating_add(MAX_TERMS)
     }
 
-    /// A vote is for its sender, in a term that elections may have come to, which is
-    /// given back.
+    /// Checks that a vote is for its sender and has a plausible term. Returns the term.
     fn check_vote(&self, from: ReplicaId, vote: &Vote) -> Result<u64, String> {
         let (term, for_whom) = (vote.leader_id.term, vote.leader_id.voted_for);
         ensure(for_whom == from, || {
@@ -143,8 +139,8 @@ impl Replica {
         Ok(term)
     }
 
-    /// Who is not a member by the log of this replica is heard all the same, unless it
-    /// has a leader: the log may lack the entry that made it one.
+    /// Rejects a non-member only while there is a leader, because this replica's log may lack the
+    /// entry that added the sender.
     fn check_membership(&self, from: ReplicaId) -> Result<(), String> {
         // The common case first: it costs the least.
         ensure(self.is_member(from) || !self.is_led_by_another(from), || {
@@ -152,8 +148,8 @@ impl Replica {
         })
     }
 
-    /// Whether another than `from` leads, and has shown so within an election
-    /// time: this replica by the answers of a quorum, or to this replica.
+    /// Whether a member other than `from` has shown within an election timeout that it leads: by a
+    /// quorum's responses if it is this replica, and otherwise by a message to this replica.
     fn is_led_by_another(&self, from: ReplicaId) -> bool {
         let metrics = self.metrics();
         let Some(leader) = metrics.current_leader.filter(|leader| *leader != from) else {
@@ -166,8 +162,8 @@ impl Replica {
         silence.is_some_and(|silence| silence < self.settings.election.0)
     }
 
-    /// A position in the log of a sender lies in no later term than its own, and no
-    /// further ahead than logs grow.
+    /// Checks that a log position is in no later term than its sender, and not implausibly far
+    /// ahead.
     fn check_position(&self, position: Option<LogId>, last_term: u64) -> Result<(), String> {
         let Some(position) = position else { return Ok(()) };
         let (term, index) = (**position.committed_leader_id(), position.index);
@@ -180,8 +176,7 @@ impl Replica {
         })
     }
 
-    /// Whether it is one, applied or in the log. Where there is no log yet,
-    /// anybody may be.
+    /// Whether `id` is in the applied or the newest membership. Always true while the log is empty.
     fn is_member(&self, id: ReplicaId) -> bool {
         if self.state.members().url(id).is_some() {
             return true;
@@ -196,7 +191,7 @@ fn ensure(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
     if holds { Ok(()) } else { Err(why()) }
 }
 
-/// An entry stands where it belongs, and is of no later term than its leader.
+/// Checks that an entry has the expected index, and no later term than its leader.
 fn check_entry(entry: &Entry, index: u64, leader_term: u64) -> Result<(), String> {
     let (found, term) = (entry.log_id.index, **entry.log_id.committed_leader_id());
     ensure(found == index, || format!("received entry {found} where entry {index} was expected"))?;

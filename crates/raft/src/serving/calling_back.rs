@@ -1,9 +1,9 @@
 //! Keeps leases and TTLs alive while no quorum can call the leader.
 //!
 //! Such a leader still commits, because its own calls arrive, but it misses forwarded renewals. It
-//! takes several election timeouts to notice that and hand over. So it asks before each expiry,
-//! and has the countdowns begin again before it hands over. Any two quorums share a member, so a
-//! client that renews through the members of a quorum keeps its lease.
+//! takes several election timeouts to notice that and hand over. So it asks before each expiry, and
+//! restarts all countdowns before it hands over. Any two quorums share a member, so a client that
+//! renews through the members of a quorum keeps its lease.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ use crate::transport::reachability::is_quorum;
 use identity::ReplicaId;
 
 impl Replica {
-    /// False on a leader that no quorum calls back. If a voter has tried in vain, all members then
-    /// give each lease and TTL its stored time again.
+    /// Returns false on a leader that no quorum calls back. If a voter has tried and failed, all
+    /// members then reset each lease and TTL to its stored time.
     pub(super) async fn may_expire(&self) -> bool {
         let me = self.settings.id;
         if self.leader() != Some(me)
@@ -70,7 +70,8 @@ impl Replica {
             || Box::pin(self.may_expire()).await
     }
 
-    /// Has all members give each lease and TTL its stored time again. It waits only briefly for them.
+    /// Asks all members to reset each lease and TTL to its stored time. Waits only briefly for
+    /// them.
     pub(super) async fn restart_all_countdowns(&self) {
         if self.state.feature_level() < LEVEL_6 || ShortcutBug::ExpiresUncalled.is_planted() {
             return;

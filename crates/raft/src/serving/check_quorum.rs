@@ -1,25 +1,23 @@
-//! A leader that no quorum hears, that no quorum can call, or whose disk takes nothing,
-//! leads no longer.
+//! Makes a leader step down if it loses its quorum, no quorum can call it, or its disk hangs.
 //!
-//! Raft elects nobody as long as a leader's heartbeats arrive, whether it can do
-//! anything or not. So two checks end that:
+//! Raft elects no new leader while heartbeats arrive, even if their sender cannot commit. Two
+//! checks prevent that:
 //!
-//! 1. A leader that has heard no quorum for the longest election time sends no
-//!    heartbeats and no entries any more, which renews no follower's lease, and
-//!    counts as no leader (§6.2 of the dissertation: it steps down). It goes on as
-//!    soon as a quorum answers its probes, unless another one was elected. So does a
-//!    leader whose disk has owed an answer to a write for four times as long: some disks
-//!    take long at times, and those of the others may be no better.
+//! 1. A leader that has not heard from a quorum for the longest election timeout stops sending
+//!    heartbeats and entries, so that its lease expires on the followers. It no longer counts as
+//!    the leader (§6.2 of the dissertation: it steps down). It resumes once a quorum responds to
+//!    its probes, unless another leader was elected. The same applies if a disk write has been
+//!    pending for four times as long: some disks stall at times, and the followers' disks may be no
+//!    better.
 //! 2. A leader whose heartbeats arrive, but that no quorum can call, or whose disk or memory is
-//!    full, hands over to a voter that is better off; and who would be such a leader lets the
-//!    others stand for election first. A leader that [keeps losing its quorum](super::outages), as
-//!    behind a congested link, hands over too.
+//!    full, hands over to a healthier voter. A follower in that condition lets the others campaign
+//!    first. A leader that [keeps losing its quorum](super::outages), as behind a congested link,
+//!    hands over too.
 //!
 //! So a leader is silent only while it cannot commit, and never stops a quorum that could serve.
 //!
-//! openraft keeps such a leader and only refuses what it would append; its own
-//! setting for the first check (`quorum_loss_probe_interval`) lets heartbeats
-//! through again and again.
+//! openraft keeps such a leader, and only rejects its appends. Its own setting for the first check
+//! (`quorum_loss_probe_interval`) periodically lets heartbeats through.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -35,7 +33,7 @@ use crate::types::{Metrics, elapsed_since};
 use identity::ReplicaId;
 use util::lock;
 
-/// What the check remembers from one look to the next.
+/// The state that the check keeps between rounds.
 struct Looks {
     /// The term in which this replica leads, and since when at the earliest.
     leads: Option<(u64, Instant)>,
@@ -43,7 +41,7 @@ struct Looks {
     /// When it last probed, and its last log index then.
     probed: Option<(Instant, Option<u64>)>,
     hands_over_at: Instant,
-    /// Only a planted bug sets it.
+    /// The end of a forced silence, which only a planted bug sets.
     silent_until: Option<Instant>,
     /// The last leader that was seen.
     leader: Option<ReplicaId>,
@@ -78,7 +76,7 @@ impl Replica {
             looks.is_stalled = self.check_stall(now, &metrics, looks.is_stalled);
             let voters = metrics.membership_config.membership().voter_ids();
             let voters: Vec<ReplicaId> = voters.collect();
-            // One that is being removed may lead until that is committed.
+            // A replica that is being removed may lead until its removal is committed.
             let me = self.settings.id;
             if !voters.contains(&me) && metrics.current_leader != Some(me) {
                 continue;
@@ -120,7 +118,7 @@ impl Replica {
         }
     }
 
-    /// Tells another voter what it can do with this one.
+    /// Responds to another voter's probe.
     pub(crate) fn answer_probe(&self, from: ReplicaId) -> Reply {
         let (now, reachability) = (Instant::now(), &self.quorum.reachability);
         let account = self.state.disk().account();
@@ -135,7 +133,7 @@ impl Replica {
         })
     }
 
-    /// Check quorum: does a quorum hear this leader, and does its disk take what it appends?
+    /// Checks that a quorum responds to this leader, and that its disk completes writes.
     fn check_heard(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
             return;
@@ -212,7 +210,7 @@ impl Replica {
         }
     }
 
-    /// Callability: can a quorum call this replica, and does its disk have space?
+    /// Checks that a quorum can call this replica, and that it has space.
     async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
             return;
@@ -224,7 +222,7 @@ impl Replica {
         let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
         let yields = (is_uncalled || self.state.disk().rejects_growth()) && !eligible.is_empty();
         self.quorum.allow_campaigns(!yields);
-        // One that lacks entries would refuse, and wait for them in vain.
+        // A successor that lacks entries would wait for them in vain, and reject the transfer.
         let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
         if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {
             looks.hands_over_at = now + UNREACHED_ELECTIONS * longest;
@@ -243,7 +241,7 @@ impl Replica {
             if is_uncalled {
                 self.restart_all_countdowns().await;
             }
-            // The checks go on while the successor catches up.
+            // The checks continue while the successor catches up.
             let replica = self.clone();
             let deadline = looks.hands_over_at;
             tokio::task::spawn_local(async move { replica.hand_over(deadline).await });

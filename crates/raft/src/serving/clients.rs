@@ -1,9 +1,8 @@
-//! What clients ask.
+//! The entry points for clients' requests.
 //!
-//! Writes go to the leader, who appends them; the answer comes when the entry
-//! is committed and applied there, and a follower applies it too before it responds.
-//! Reads get a [read index](super::reads), and are served from this replica's own state as soon as
-//! it has applied that index.
+//! Writes go to the leader, which appends them and responds once it has applied the entry. A
+//! follower also applies the entry before it responds. Reads get a [read index](super::reads), and
+//! are served from this replica's own state once it has applied that index.
 //!
 //! A write that openraft rejected before it appended it is tried again until the client's deadline.
 //! [`forwarding`](super::forwarding) finds the outcome of one whose reply was lost.
@@ -135,14 +134,14 @@ impl Replica {
             && self.state.members().url(self.settings.id).is_some()
     }
 
-    /// Why a member that has caught up cannot make up for the loss of another yet.
+    /// Why this member, although it has caught up, cannot yet compensate for the loss of another.
     #[doc(hidden)]
     pub fn why_not_ready(&self) -> Option<&'static str> {
         let (id, members) = (self.settings.id, self.state.members());
         let membership = members.membership.membership();
         let stays_learner =
             membership.get_node(&id).is_some_and(|it| it.admission() == Admission::Learner);
-        // During its promotion, the former voters still need a majority of their own.
+        // During its promotion, the previous voters still need a majority of their own.
         let votes = membership.get_joint_config().iter().all(|voters| voters.contains(&id));
         let is_promoted = membership.voter_ids().any(|voter| voter == id);
         if self.doubt().is_some() {
@@ -157,7 +156,7 @@ impl Replica {
         }
     }
 
-    /// Waits until all that was done before now is applied here.
+    /// Waits until this replica has applied every write that completed before the call.
     pub fn catch_up(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<(), Refusal>> {
         Box::pin(async move {
             self.wait_until_confirmed(deadline).await?;

@@ -1,5 +1,5 @@
-//! Shortens the Raft log as [`compaction`](crate::storage::compaction) decides, and gives space
-//! back on request.
+//! Shortens the Raft log as [`compaction`](crate::storage::compaction) decides, and frees disk
+//! space on request.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use crate::replica::Replica;
 use crate::storage::compaction::Standing;
 use crate::types::Metrics;
 
-/// How long a request has the log trimmed: some turns of [`Replica::compact`].
+/// How long a defragmentation keeps trimming the log: a few rounds of [`Replica::compact`].
 const TRIM_TIME: Duration = Duration::from_millis(400);
 const POLL: Duration = Duration::from_millis(20);
 
 impl Replica {
-    /// Makes a snapshot when one is due, and purges what is behind it.
+    /// Makes a snapshot when one is due, and purges the entries that need not be kept.
     pub(crate) async fn compact(&self, metrics: &Metrics) {
         let contacts = self.contacts();
         let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.settings.id);
@@ -41,7 +41,8 @@ impl Replica {
         }
     }
 
-    /// Trims the log and cleans the disk. That goes on in the background after the deadline.
+    /// Trims the Raft log and compacts the store. That continues in the background after the
+    /// deadline.
     #[doc(hidden)]
     pub fn defragment(&self, deadline: Instant) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
@@ -56,8 +57,8 @@ impl Replica {
         })
     }
 
-    /// What the state takes on the disk with its garbage, and without. As in etcd, neither counts
-    /// the Raft log.
+    /// The size of the state on disk, with and without garbage. As in etcd, neither includes the
+    /// Raft log.
     #[doc(hidden)]
     pub fn state_sizes(&self) -> (u64, u64) {
         let (log, log_bytes) = (self.state.disk().log(), lock(&self.log).sizes.bytes());

@@ -18,12 +18,12 @@ use kv::Refusal;
 const UNCALLED: &str = "no majority of the members can call the leader";
 
 impl Replica {
-    /// Answers another replica. A caller that is refused changes nothing.
+    /// Serves a message from another replica. A rejected message changes nothing.
     pub fn serve(&self, from: ReplicaId, message: Message) -> LocalBoxFuture<'_, Reply> {
         Box::pin(async move { self.serve_all(from, vec![message]).await.remove(0) })
     }
 
-    /// As [`Replica::serve`] for each message, side by side.
+    /// As [`Replica::serve`] for each message, concurrently.
     #[doc(hidden)]
     pub fn serve_all(
         &self,

@@ -17,7 +17,7 @@ const FOLLOWER_DELAY: Duration = Duration::from_millis(400);
 const MAX_PAUSE: Duration = Duration::from_millis(200);
 /// The shortest sleep, so that TTLs that end close together share an entry.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
-/// How many countdowns are in flight at once. Clients' writes queue behind them.
+/// The maximum number of countdowns in flight. Clients' writes queue behind them.
 const MAX_COUNTDOWNS: usize = 1024;
 /// How long one round may take.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,7 +30,7 @@ impl Replica {
                 Some(wait) => sleep(wait.max(MIN_PAUSE)).await,
                 None => self.tick(MAX_PAUSE).await,
             }
-            // Replicas would reject the countdowns while clients are held off.
+            // Replicas would reject the countdowns while a restore blocks clients.
             if !self.state.restore_mark().admits(None) {
                 sleep(MAX_PAUSE).await;
             } else if self.leader() == Some(self.settings.id) || self.is_expiry_stalled().await {

@@ -55,8 +55,8 @@ impl Replica {
         })
     }
 
-    /// Waits until an entry is applied that a leader's reply has shown to be committed. openraft
-    /// gets the heartbeat with which that leader would tell the same.
+    /// Waits until an entry is applied that a leader's reply has shown to be committed. To that
+    /// end, openraft gets a synthetic heartbeat with that commit index.
     ///
     /// openraft then commits by position, without comparing the entry, so this log must come from
     /// the leader of the entry's term (§5.3). A later term is no better than an earlier one: the

@@ -1,7 +1,7 @@
-//! One attempt to have the leader append commands, and what became of each.
+//! One attempt to forward commands to the leader, and the outcome of each.
 //!
-//! The leader's reply usually tells. If none comes, this replica's own log does, by the rules of
-//! [`forwarded_writes`](crate::machine::forwarded_writes).
+//! The leader's reply usually has the outcome. Without a reply, it is derived from this replica's
+//! own log, by the rules of [`forwarded_writes`](crate::machine::forwarded_writes).
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use kv::{Answer, LogPosition, Refusal};
 
 /// How long a follower waits to apply a write that it forwarded. The write is done either way.
 pub const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long it waits at least for a write that a working leader may have received.
+/// The minimum time to wait for a write that a working leader may have received.
 const MIN_PATIENCE: Duration = Duration::from_secs(1);
 const LOST: &str = "the write was lost before the leader had committed it";
 
@@ -38,7 +38,7 @@ pub type Attempt = Result<Executed, NotAppended>;
 pub struct NotAppended {
     /// The leader, according to the replica that was asked.
     pub hint: Option<ReplicaId>,
-    /// What its client is told if there is no time for another attempt.
+    /// The error for the client if there is no time for another attempt.
     pub why: String,
     /// Whether it may have taken effect after all. Only a keep-alive is sent again then.
     pub is_in_doubt: bool,
@@ -180,7 +180,7 @@ impl Replica {
             let outcome = self.state.forwarded_writes().take(first, offset);
             match outcome {
                 WriteOutcome::Applied(output) => attempts[offset] = Ok(admitted(*output)),
-                // The hint spares the next attempt its pause.
+                // With a hint, the next attempt skips its pause.
                 WriteOutcome::Lost => {
                     attempts[offset] = Err(NotAppended::because(self.leader(), LOST.into()));
                 }

@@ -1,14 +1,15 @@
-//! Gathering: a batch waits for what the event loop has at hand.
+//! Delays a batch for a few turns of the event loop, so that it collects the requests that are
+//! ready.
 //!
-//! The answers of one batch release many clients at once, and their next requests arrive
-//! over some turns of the event loop. If the first of them left alone, it would cost a
-//! message and a sync on each node, and all others would wait for that. No timer is set: an
-//! idle event loop makes its turns in microseconds, so a lone request is not held up.
+//! The responses to one batch release many clients together, and their next requests arrive over
+//! several turns of the event loop. Sending the first request alone would cost a message and a sync
+//! on each node, and all others would wait for that. No timer is used: an idle event loop turns in
+//! microseconds, so a lone request is not delayed.
 
-/// In each, the event loop runs the tasks that are ready and looks at its sockets.
+/// The number of turns to wait. In each, the event loop runs its ready tasks and polls its sockets.
 const TURNS: usize = 4;
 
-/// Lets the event loop make some turns, unless the batch `is_full`.
+/// Yields to the event loop a few times, unless the batch `is_full`.
 pub async fn gather(is_full: impl Fn() -> bool) {
     for _ in 0..TURNS {
         if is_full() {
@@ -25,7 +26,7 @@ pub struct Gatherer {
 }
 
 impl Gatherer {
-    /// After this many batches of one request in a row, the next one leaves at once.
+    /// After this many consecutive batches of one request, the next batch is sent immediately.
     const PATIENCE: u8 = 8;
 
     /// As [`gather`].
@@ -40,7 +41,7 @@ impl Gatherer {
         self.lone_batches < Self::PATIENCE
     }
 
-    /// A batch of this many requests leaves.
+    /// Records that a batch of this many requests was sent.
     pub fn note(&mut self, requests: usize) {
         self.lone_batches = if requests > 1 { 0 } else { self.lone_batches.saturating_add(1) };
     }

@@ -1,4 +1,4 @@
-//! What only a leader does.
+//! The leader's write path: it queues commands, appends them in entries and returns the results.
 
 use std::collections::BTreeSet;
 use std::iter::repeat;
@@ -23,13 +23,13 @@ use kv::Refusal;
 use kv::v2::Indexed;
 use util::lock;
 
-/// How long to wait before somebody else is asked who leads.
+/// The pause before a request is retried on the leader.
 pub const PAUSE: Duration = Duration::from_millis(20);
 
 /// How many entries go to a distant quorum per round trip, if commands keep coming.
 const ENTRIES_PER_ROUND_TRIP: u32 = 10;
 
-/// Who waits for results, and for how many.
+/// The channel of a waiting writer, and its number of commands.
 type Writer = (oneshot::Sender<Vec<Written>>, usize);
 
 impl Replica {
@@ -110,9 +110,9 @@ impl Replica {
         vec![Ok(Err(Refusal::Unknown(why.into()))); count]
     }
 
-    /// The replicas without space for entries, if the others are no quorum. No leader takes
-    /// commands then, except deletes. Only a leader leaves out the voters that it cannot reach,
-    /// because those may still serve the leader of a follower that cannot.
+    /// The replicas without space for entries, if the others are not a quorum. The leader then
+    /// accepts only deletes. Only a leader excludes the voters that it cannot reach, because a
+    /// voter that a follower cannot reach may still serve the leader.
     pub(crate) fn full_quorum(&self) -> Option<BTreeSet<ReplicaId>> {
         self.full_quorum_among(|id| {
             self.leader() != Some(self.settings.id)
@@ -138,7 +138,7 @@ impl Replica {
         (!has_quorum).then_some(full)
     }
 
-    /// Appends the commands that wait, entry after entry.
+    /// Appends the queued commands, one entry after another.
     pub(crate) async fn append_writes(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
         let append = |group| {
             let (replica, began) = (self.clone(), Instant::now());
@@ -172,7 +172,7 @@ impl Replica {
         }
     }
 
-    /// The round trip within which a majority answers, if one does.
+    /// The round-trip time within which a majority responds, if one does.
     pub(super) fn quorum_distance(&self) -> Option<Duration> {
         let members = self.state.members();
         let (reachability, now) = (&self.quorum.reachability, Instant::now());
@@ -234,8 +234,8 @@ impl Replica {
         self.pause_for(PAUSE, deadline).await;
     }
 
-    /// Whom to ask after `asked` has rejected a request: a new hint at once, and otherwise the
-    /// known leader after a pause.
+    /// The replica to ask after `asked` has rejected a request: a new hint immediately, and
+    /// otherwise the known leader after a pause.
     pub(super) async fn next_leader(
         &self,
         asked: Option<ReplicaId>,
@@ -253,7 +253,7 @@ impl Replica {
     async fn pause_for(&self, pause: Duration, deadline: Instant) {
         let before = self.consensus.elected();
         let changed = self.consensus.until_elected(|leader| leader != before);
-        // Either way it was long enough.
+        // Both a new leader and the timeout end the pause.
         let _ = timeout_at(deadline.min(Instant::now() + pause), changed).await;
     }
 }

@@ -25,7 +25,7 @@ pub struct Acknowledged {
 }
 
 impl LeaderContact {
-    /// The silence counts from now.
+    /// Creates a record that counts the leader as last heard now.
     pub fn starting_now() -> LeaderContact {
         LeaderContact(Mutex::new(Contact { heard_at: Instant::now(), acknowledged: None }))
     }
@@ -36,7 +36,7 @@ impl LeaderContact {
         if !matches!(response, AppendResponse::HigherVote(_)) {
             contact.heard_at = Instant::now();
         }
-        // A heartbeat is answered before the entries that precede it.
+        // A heartbeat may be acknowledged before the entries that precede it.
         let order = |it: Acknowledged| (it.leader.leader_id.term, it.index);
         let new = Acknowledged { leader, index };
         if response.is_success() && contact.acknowledged.map(order) < Some(order(new)) {
@@ -48,12 +48,12 @@ impl LeaderContact {
         lock(&self.0).heard_at
     }
 
-    /// How long ago it has last heard from a leader.
+    /// The time since this follower last heard from a leader.
     pub fn silence(&self) -> Duration {
         self.heard_at().elapsed()
     }
 
-    /// The most that it has acknowledged to the latest leader.
+    /// The highest index that this follower has acknowledged to the latest leader.
     pub fn acknowledged(&self) -> Option<Acknowledged> {
         lock(&self.0).acknowledged
     }

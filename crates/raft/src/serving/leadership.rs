@@ -1,4 +1,4 @@
-//! What clients and operators may ask about the leader and the other members.
+//! Status queries about the leader and the other members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::message::Identity;
 use crate::replica::Replica;
 
-/// A leader is not given up for a shorter silence, however short the election timeout is.
+/// A leader counts as heard for at least this long, however short the election timeout is.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
 
 impl Replica {
@@ -18,8 +18,8 @@ impl Replica {
         self.settings.election.1
     }
 
-    /// The peer URL of each other voter, and its distance if probes have measured that. Before there
-    /// are voters, the configured members stand for them.
+    /// The peer URL of each other voter, and its round-trip time if probes have measured that.
+    /// Until there are voters, the configured members are listed.
     #[doc(hidden)]
     pub fn other_voters(&self) -> Vec<(String, Duration)> {
         let others = self.other_voter_urls().into_iter();

@@ -14,7 +14,7 @@ use crate::support::clock::Clock;
 /// The longest pause after a round with nothing to do. New leases do not wake the task.
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
-/// A round takes no further expiry once its leases have this many keys.
+/// A round includes no further expiry once its leases have this many keys.
 const ROUND_KEYS: usize = 4096;
 
 /// A handle on the countdown of all leases, for any thread.
@@ -51,7 +51,7 @@ impl LeaseTimers {
         self.with(|lessor, now| lessor.remaining(lease, now))
     }
 
-    /// What the countdowns have allocated.
+    /// The memory that the countdowns have allocated.
     #[doc(hidden)]
     pub fn memory_bytes(&self) -> u64 {
         self.with(|lessor, _| lessor.memory_bytes())
@@ -65,7 +65,7 @@ impl LeaseTimers {
         leases.sort_by_cached_key(|it| self.with(|lessor, _| lessor.remaining(it, now)));
     }
 
-    /// Counts leases down and expires them. It never ends.
+    /// Counts leases down and expires them. Runs forever.
     pub fn expire(self, replica: Replica) -> LocalBoxFuture<'static, ()> {
         // A healthy replica hears from a quorum within every election timeout.
         let max_gap = replica.election_timeout() + 2 * IDLE_INTERVAL;

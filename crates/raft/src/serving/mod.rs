@@ -1,4 +1,8 @@
 //! How a running replica handles requests from clients and other replicas.
+//!
+//! Most files add methods to `Replica`. Read `clients.rs` first. A write then passes through
+//! `batches.rs`, `leader.rs` and `writes.rs`, and a read through `reads.rs`. Messages from other
+//! replicas arrive in `dispatch.rs`.
 
 pub mod appending;
 pub mod batch_delay;

@@ -1,11 +1,12 @@
-//! When a leader that keeps losing and regaining its quorum makes way for another. No I/O.
+//! Decides when a leader that keeps losing and regaining its quorum hands over. No I/O.
 //!
 //! Behind a congested link, its late heartbeats prevent an election, although it hardly commits. But
 //! all links may be as slow, and then no other leader is better. So brief gaps do not count, and a
 //! member that has been replaced tolerates twice as many outages the next time.
 //!
-//! An outage does not show whose fault it is: a follower that stalls beside a dead member causes one
-//! too. So the leader makes way only by a transfer, and serves as usual while nobody can take over.
+//! An outage does not show whose fault it is: a follower that stalls while another member is dead
+//! causes one too. So the leader steps down only by a transfer, and serves as usual while nobody
+//! can take over.
 
 use std::time::Duration;
 
@@ -14,15 +15,15 @@ use tokio::time::Instant;
 use crate::placement::policy::NOTICE_ELECTIONS;
 use crate::planted::ShortcutBug;
 
-/// A leader first makes way after this many outages in a row.
+/// A leader first hands over after this many consecutive outages.
 const TOLERATED: u32 = 3;
 const MAX_DOUBLINGS: u32 = 3;
 /// An outage counts again after this many election timeouts in which a follower could take over.
 /// Another follower may have a hung disk, while the heartbeats keep the first one from voting.
 const REPEAT_ELECTIONS: u32 = 2;
-/// Outages are in a row if fewer election timeouts than this lie between them.
+/// Outages are consecutive if fewer election timeouts than this lie between them.
 const ROW_ELECTIONS: u32 = 20;
-/// After this many election timeouts without an outage, it forgets that it has been replaced.
+/// After this many election timeouts without an outage, a member forgets that it was replaced.
 const MEMORY_ELECTIONS: u32 = 2_000;
 
 /// The outages of a member's terms as the leader.
@@ -32,15 +33,15 @@ pub struct Outages {
     repeats_at: Option<Instant>,
     in_a_row: u32,
     latest: Option<Instant>,
-    /// Since when the row has been long enough.
+    /// Since when there have been enough consecutive outages for a transfer.
     due_since: Option<Instant>,
-    /// Whether it has tried to make way since another member last led.
+    /// Whether this member has tried a transfer since another member last led.
     has_tried: bool,
     times_replaced: u32,
 }
 
 impl Outages {
-    /// This member does not lead. While no other does, it may still be elected again.
+    /// Records that this member does not lead. While no other does, it may still be elected again.
     pub fn note_following(&mut self, has_leader: bool) {
         let was_replaced = has_leader && std::mem::take(&mut self.has_tried);
         self.times_replaced = MAX_DOUBLINGS.min(self.times_replaced + u32::from(was_replaced));

@@ -1,8 +1,8 @@
 //! Whether a replica keeps up with its cluster.
 //!
 //! Heartbeats do not show that: a replica with a full disk hears its leader and applies nothing.
-//! Nor does the timeout of a read show the opposite: a busy replica is late, but gets there. So
-//! the replica takes a read index, and may work towards it for as long as it applies entries.
+//! Nor does the timeout of a read show the opposite: a busy replica is late, but catches up. So the
+//! replica takes a read index, and may work towards it for as long as it applies entries.
 
 use std::time::Duration;
 
@@ -14,11 +14,11 @@ use kv::Refusal;
 
 /// How long a leader may take to confirm a read index.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a replica that is behind may apply nothing.
+/// How long a lagging replica may go without applying an entry.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Added for each row, because one entry may delete them all.
+/// Extra time for each row in the state, because one entry may delete them all.
 const PATIENCE_PER_ROW: Duration = Duration::from_micros(10);
-/// Replaces both while the disk is full, when the replica is more likely stuck than busy.
+/// The timeout while the disk is full, when the replica is more likely stuck than busy.
 const FULL_DISK_PATIENCE: Duration = Duration::from_secs(3);
 /// How far behind a replica may be, however steadily it applies.
 const MAX_LAG: Duration = Duration::from_secs(30);

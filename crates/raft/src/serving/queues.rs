@@ -12,7 +12,7 @@ use super::writes::WaitingWrite;
 use kv::{LogPosition, Refusal};
 use util::lock;
 
-/// Where a read waits for the index that must have been applied.
+/// The channel on which a read waits for its read index.
 pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;
 
 /// The queue that a write waits in.
@@ -23,13 +23,13 @@ pub enum WriteQueue {
     Renewals,
 }
 
-/// The term and moment in which an entry got a time. Until that entry is committed, it may be
-/// lost, so the following entries get times too.
+/// The term and instant at which an entry got a timestamp. Until that entry is committed, it may be
+/// lost, so the following entries get timestamps too.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Timed(pub u64, pub Instant);
 
-/// The sending ends. Once the replica has stopped, what is queued is dropped, and its sender
-/// notices that.
+/// The sending ends of the queues. Once the replica has stopped, queued requests are dropped, which
+/// closes their response channels.
 pub struct Queues {
     reads: mpsc::UnboundedSender<WaitingRead>,
     commands: mpsc::UnboundedSender<WaitingWrite>,
@@ -68,12 +68,12 @@ impl Queues {
         )
     }
 
-    /// The forwarded writes that must not leave the queues for the log.
+    /// The forwarded writes that must not be appended.
     pub fn revocations(&self) -> MutexGuard<'_, Revocations> {
         lock(&self.revocations)
     }
 
-    /// Of the last committed entry with a time.
+    /// When the last committed entry with a timestamp got it.
     pub fn last_time(&self) -> Option<Timed> {
         *lock(&self.last_time)
     }
@@ -98,7 +98,7 @@ impl Queues {
         let _ = sender.send(write);
     }
 
-    /// An entry that `took` so long has answered `count` commands, whose clients may write again.
+    /// Records that an entry with `count` commands has completed, so its clients may write again.
     pub fn note_answers(&self, count: usize, took: Duration) {
         lock(&self.delay).note_answers(Instant::now(), count, took);
     }

@@ -2,8 +2,8 @@
 //! (§6.4 of the dissertation).
 //!
 //! One round asks the leader for all reads that wait. Reads that come later need another round,
-//! because that answer is too old for them. Nearby, they wait until the round has ended. At a
-//! distance that would double their latency, so rounds overlap.
+//! because that response is too old for them. If the leader is near, they wait until the round has
+//! ended. If it is distant, that would double their latency, so rounds overlap.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -30,7 +30,7 @@ use kv::{LogPosition, Refusal};
 
 /// How long one round may look for a leader. A read that waits longer asks again.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// How many slow rounds overlap at most. They begin evenly spaced.
+/// The maximum number of overlapping slow rounds. Their starts are evenly spaced.
 const MAX_ROUNDS: u32 = 10;
 
 /// On the member that serves the read.
@@ -44,8 +44,7 @@ impl Replica {
             self.queues.push_read(read);
             match timeout_at(deadline, position).await {
                 Ok(Ok(Ok(position))) => return Ok(position),
-                // A read may always be tried again, but a way that is broken
-                // breaks again at once.
+                // A read may always be retried, but an immediate retry would fail the same way.
                 Ok(Ok(Err(refusal))) => {
                     why = refusal.to_string();
                     self.pause(deadline).await;
@@ -114,8 +113,8 @@ impl Replica {
 
 /// On the leader.
 impl Replica {
-    /// Makes sure that this replica still leads; gives the index that a read
-    /// which began before must have applied.
+    /// Confirms that this replica still leads. Returns the index that must be applied before a read
+    /// that began earlier is served.
     pub(crate) async fn confirm_leadership(&self) -> Result<LogPosition, NotLeader> {
         if is_planted(self.settings.bug, Bug::ReadWithoutReadIndex)
             && self.metrics().current_leader == Some(self.settings.id)
@@ -132,8 +131,9 @@ impl Replica {
     }
 
     /// openraft has one heartbeat in flight to each follower, so a read would first wait for that
-    /// one. These leave at once. A quorum that accepts this leader's vote after the read began shows
-    /// that no later leader existed then. `None` leaves the decision to openraft.
+    /// one. These heartbeats are sent immediately. A quorum that accepts this leader's vote after
+    /// the read began shows that no later leader existed then. `None` leaves the decision to
+    /// openraft.
     async fn confirm_with_own_heartbeats(&self) -> Option<LogPosition> {
         let position = self.consensus.unconfirmed_read_index().await?;
         if self.quorum.is_silent() {

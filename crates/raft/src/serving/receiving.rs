@@ -1,4 +1,4 @@
-//! Taking the leader's snapshot, on a member that lacks more than the log still has.
+//! Receives the leader's snapshot, on a member that needs entries which the leader has purged.
 
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{AppendResponse, SnapshotChunk, SnapshotReply};
@@ -10,7 +10,7 @@ use disk::Received;
 use util::lock;
 
 impl Replica {
-    /// Takes a piece of a snapshot, and installs it with the last one.
+    /// Accepts a chunk of a snapshot, and installs the snapshot after the last chunk.
     pub(crate) async fn take(&self, chunk: SnapshotChunk) -> Result<SnapshotReply, String> {
         let known = lock(&self.log).vote;
         if let Some(vote) = known.filter(|vote| *vote > chunk.vote) {
@@ -18,7 +18,7 @@ impl Replica {
         }
         let (vote, meta) = (chunk.vote, chunk.meta.clone());
         let has_bug = is_planted(self.settings.bug, Bug::SnapshotOverNewerState);
-        // A leader that asks where to continue may have missed the response to the last piece.
+        // A leader that asks where to continue may have missed the response to the last chunk.
         let is_question = chunk.offset > 0 && chunk.data.is_empty();
         if is_question
             && vote.leader_id.voted_for != self.settings.id
@@ -59,7 +59,7 @@ impl Replica {
         Ok(SnapshotReply::Installed { vote })
     }
 
-    /// If the log already has the snapshot's last entry, the snapshot only tells that the entry is
+    /// If the log already has the snapshot's last entry, the snapshot only shows that the entry is
     /// committed, like a heartbeat. `None` if the snapshot is needed.
     async fn commit_upto(
         &self,

@@ -1,4 +1,4 @@
-//! Batches of restores, and what stands in for the checks at apply below feature level 3.
+//! Applies the batches of a restore, and checks the restore mark below feature level 3.
 //!
 //! From [`LEVEL_3`] on, every replica checks each command against the restore mark when it
 //! applies it. Below that level it must apply whatever is committed, as older replicas do, so the
@@ -15,7 +15,7 @@ use kv::Refusal;
 use kv::v2::Indexed;
 
 impl Replica {
-    /// Applies a batch if `run` is still the restore mark. The output is that of
+    /// Applies a batch if `run` is still the restore mark. The output is the same as for
     /// [`Command::Load`] or [`Command::V3`].
     pub fn restore(
         &self,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::machine::receipts::WriteId;
 use crate::planted::ShortcutBug;
 
-/// Each start of a follower is a new sender.
+/// The maximum number of senders to track. Each start of a follower is a new sender.
 const MAX_SENDERS: usize = 10_000;
 
 /// The IDs that a leader has revoked in its latest term. No I/O.
@@ -17,7 +17,7 @@ pub struct Revocations {
 }
 
 impl Revocations {
-    /// Revokes the sender's IDs up to this one. False if it cannot.
+    /// Revokes the sender's IDs up to this one. Fails for an old term, or with too many senders.
     #[must_use]
     pub fn revoke(&mut self, id: WriteId) -> bool {
         if id.term > self.term {

@@ -1,10 +1,10 @@
-//! Settles a forwarded write whose connection broke, while its leader goes on leading.
+//! Determines the outcome of a forwarded write whose connection broke while its leader still leads.
 //!
-//! The write may be on its way, appended or lost, and the log cannot show which before the term ends.
-//! So the follower has the leader *revoke* its IDs. The leader appends no write with a revoked ID any
-//! more, waits for the entries in flight, and commits an empty one. A write without a receipt before
-//! that entry is lost, and may be sent again. A leader that restarts never leads the same term again,
-//! so it needs to remember the IDs only in memory.
+//! The write may be in transit, appended or lost, and the log cannot show which before the term
+//! ends. So the follower asks the leader to *revoke* its IDs. The leader appends no write with a
+//! revoked ID any more, waits for the entries in flight, and commits an empty one. A write without
+//! a receipt before that entry is lost, and may be sent again. A leader that restarts never leads
+//! the same term again, so it needs to remember the IDs only in memory.
 
 use tokio::time::{Instant, timeout_at};
 
@@ -18,7 +18,7 @@ use crate::types::Request;
 use identity::ReplicaId;
 
 impl Replica {
-    /// On the leader. Returns the index of the empty entry.
+    /// Revokes a follower's write IDs, on the leader. Returns the index of the empty entry.
     pub(super) async fn revoke_writes(
         &self,
         last: WriteId,
@@ -39,7 +39,7 @@ impl Replica {
         }
     }
 
-    /// On the follower. Resolves once the log settles the batch of `count` writes, if it ever does.
+    /// On the follower: resolves once the log shows the outcome of `count` writes, if it ever does.
     pub(super) async fn settle(
         &self,
         leader: ReplicaId,

@@ -1,5 +1,4 @@
-//! What other replicas ask of this one, and what this one asks of the leader, which
-//! may be itself.
+//! Serves the calls of other replicas, and sends calls to the leader, which may be this replica.
 
 use std::time::Duration;
 
@@ -20,11 +19,11 @@ use kv::v2::Indexed;
 use kv::{Answer, Refusal};
 use util::lock;
 
-/// How long a leader that was deposed may take to answer what it has done.
+/// How long a deposed leader may take to respond to calls that it has already served.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
-/// A full replica records only every this many generations of a member: one in ten minutes.
+/// A full replica records only one in this many generations of a member: one in ten minutes.
 const MARKS_MISSED: u64 = 600;
-/// How long the note of a member may take.
+/// How long recording a member's publication may take.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a request fails while no replica accepts it as the leader.
@@ -34,7 +33,7 @@ impl Replica {
     /// Serves an admitted call, unless it is a command for the state machine.
     pub(super) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
-        // It goes on following its leader, and catches up once there is space.
+        // The replica keeps following its leader, and catches up once there is space.
         if !self.has_space_for(from, &call) {
             let why = self.state.disk().why_full();
             if self.warnings.full_disk.is_due("") {
@@ -140,8 +139,8 @@ impl Replica {
         }
     }
 
-    /// Whether a replica has the room for a call. If its disk is full, it takes few notes of the
-    /// marks that others make each second: they would use the reserve up.
+    /// Whether this replica has space for a call. With a full disk it records few of the
+    /// generations that other members announce each second, because they would use up the reserve.
     fn has_space_for(&self, from: ReplicaId, call: &Call) -> bool {
         match call {
             Call::Append(rpc) => self.has_room_for(rpc, &self.account_for(rpc)),
@@ -157,8 +156,8 @@ impl Replica {
         }
     }
 
-    /// Asks the leader, and looks for one until the deadline. The call is told how many
-    /// milliseconds are left.
+    /// Sends a call to the leader, and keeps looking for one until the deadline. `call` gets the
+    /// remaining time in milliseconds.
     pub(crate) async fn at_leader(
         &self,
         deadline: Instant,
@@ -195,9 +194,9 @@ impl Replica {
         }
     }
 
-    /// Waits for what a leader answers; once another one leads, not for long,
-    /// since the first one may be cut off. Who leads is what this replica knows,
-    /// which may be older than what it was told of `leader`.
+    /// Waits for the reply of `leader`, but only briefly once another member leads, because
+    /// `leader` may be partitioned. Only a change of the known leader counts, because `leader` may
+    /// come from a hint that is newer than what this replica knows.
     pub(super) async fn while_it_leads<T>(
         &self,
         leader: ReplicaId,
@@ -208,7 +207,7 @@ impl Replica {
             self.consensus
                 .until_elected(|now| now.is_some() && now != before && now != Some(leader))
                 .await;
-            // One that has stopped answering probes will not answer this either.
+            // A leader that has stopped responding to probes will not respond to this call either.
             let is_silent = |it: &Contact| it.silence > self.settings.heartbeat + it.round_trip;
             if !self.contacts().get(&leader).is_some_and(is_silent) {
                 sleep(LAST_ANSWERS).await;
@@ -221,8 +220,8 @@ impl Replica {
         }
     }
 
-    /// Has the leader record a member's publication. An unknown member, or one whose data has
-    /// changed, is rejected without an entry, so that strangers cannot fill the Raft log. If the
+    /// Asks the leader to record a member's publication. An unknown member, or one whose data has
+    /// changed, is rejected without an entry, so that non-members cannot fill the Raft log. If the
     /// state here is outdated, the member asks again.
     pub(crate) async fn note(
         &self,

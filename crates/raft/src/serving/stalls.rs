@@ -1,4 +1,4 @@
-//! Tells how far each member is behind its leader, and which ones keep it from committing.
+//! Reports how far each member is behind its leader, and which members block commits.
 
 use std::collections::BTreeMap;
 

@@ -18,8 +18,7 @@ const MIN_MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_MEASURE_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Replica {
-    /// Hands leadership to another member, if this replica leads and there is
-    /// one that is up to date; waits until that has happened.
+    /// Hands leadership to an up-to-date member, if this replica leads, and waits for the transfer.
     pub fn hand_over(&self, deadline: Instant) -> LocalBoxFuture<'_, ()> {
         Box::pin(self.placement.hand_over(deadline))
     }
@@ -27,14 +26,14 @@ impl Replica {
     /// How long to wait for a transfer of leadership to a member that keeps up.
     #[doc(hidden)]
     pub fn transfer_time(&self) -> Duration {
-        /// For catching up, the entries in flight, the request, the votes and the first heartbeat.
+        /// Catching up, the entries in flight, the request, the votes and the first heartbeat.
         const ROUND_TRIPS: u32 = 6;
         STEP_TIMEOUT + ROUND_TRIPS * self.placement.quorum_round_trip()
     }
 
     /// Asks the voter `to` to take over from this leader. Returns whether it leads by the deadline.
-    /// This leader serves until `to` has caught up, and goes on if the transfer fails.
-    /// The new leader stays for five minutes, whatever its priority and the speed of its disk.
+    /// This leader serves until `to` has caught up, and keeps leading if the transfer fails. The
+    /// new leader stays for five minutes, whatever its priority and the speed of its disk.
     pub fn transfer_leadership(
         &self,
         to: ReplicaId,
@@ -43,7 +42,8 @@ impl Replica {
         Box::pin(self.placement.transfer_and_pin(to, deadline))
     }
 
-    /// Reports its standing while it follows, and looks for a better leader while it leads.
+    /// Reports this replica's priority while it follows, and looks for a better leader while it
+    /// leads.
     pub(crate) async fn keep_best_leader(self) {
         let mut policy = Policy::default();
         let mut measured_at = Instant::now();

@@ -44,7 +44,7 @@ impl Replica {
     }
 
     /// How long ago this replica last had a quorum: one acknowledged it as the leader, or it heard
-    /// a leader, which falls silent without one. `None` while it knows of no leader.
+    /// a leader, which stops its heartbeats without one. `None` while it knows of no leader.
     pub fn since_quorum(&self) -> Option<Duration> {
         let me = self.settings.id;
         if self.leader()? != me {

@@ -1,9 +1,8 @@
-//! One entry for all commands that wait.
+//! Groups the queued commands into log entries.
 //!
-//! Each entry of the log costs the same, whatever it holds: a row on every
-//! replica's disk, its removal later, and openraft's work on it. So commands that
-//! come while entries are under way go into the next one together; a lone command
-//! does not wait.
+//! Each log entry has a fixed cost, whatever it holds: a row on every replica's disk, its later
+//! removal, and openraft's work on it. So commands that arrive while entries are in flight share
+//! the next entry. A lone command does not wait.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use crate::storage::log::CHUNK_BYTES;
 use kv::v2::Indexed;
 use kv::{Key, MAX_VALUE_BYTES, Refusal};
 
-/// What became of a command, if this replica leads.
+/// The outcome of a command, if this replica leads.
 pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
 
 /// Commands that wait for an entry together.
@@ -29,9 +28,9 @@ pub struct WaitingWrite {
     pub commands: Vec<Command>,
     /// The ID of each command, or nothing if they were not forwarded.
     pub ids: Vec<Option<WriteId>>,
-    /// When their clients leave.
+    /// When their clients stop waiting.
     pub deadline: Instant,
-    /// Who is told what became of each.
+    /// The channel for the outcome of each command.
     pub written: oneshot::Sender<Vec<Written>>,
 }
 
@@ -58,8 +57,8 @@ const KEEP_ALIVES_PER_COMMAND: usize = 16;
 pub const ENTRY_BYTES: usize = 256 << 10;
 /// The largest command compares one value of a key and stores another.
 const MAX_COMMAND_BYTES: usize = Key::MAX_BYTES + 2 * MAX_VALUE_BYTES;
-/// The names and values in the largest entry, which bounds a message with entries too. Only an
-/// oversized v3 command makes it larger.
+/// The maximum size of the names and values in an entry, which also bounds a message with entries.
+/// Only an oversized v3 command exceeds it.
 pub const MAX_ENTRY_BYTES: usize = ENTRY_BYTES + MAX_COMMAND_BYTES;
 const _: () = assert!(mvcc::MAX_IMPORT_BYTES < MAX_COMMAND_BYTES && CHUNK_BYTES < MAX_ENTRY_BYTES);
 /// How many commands of an entry may rewrite a stored value, which may have 1 MiB.
@@ -69,7 +68,7 @@ const MAX_REWRITES: usize = 8;
 #[derive(Clone, Copy)]
 pub struct InFlight {
     entries: usize,
-    /// Of them, entries that had room for more commands.
+    /// How many of those may be partly filled.
     short_entries: usize,
 }
 
@@ -80,9 +79,9 @@ impl InFlight {
     pub const RENEWALS: InFlight = InFlight { entries: 512, short_entries: 2 };
 }
 
-/// Gives the commands that wait to `append`, entry after entry, until no more will come. They
-/// wait behind a partly filled entry for at most `patience`. An entry that has room waits for more
-/// commands as long as `delay_until` returns a time.
+/// Passes the queued commands to `append`, one entry at a time, until the queue closes. Commands
+/// wait behind a partly filled entry for at most the timeout `patience`. An entry that has room
+/// waits for more commands as long as `delay_until` returns a time.
 pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
     in_flight: InFlight,
@@ -114,9 +113,9 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     }
 }
 
-/// Waits for a command, and gives the commands of the next entry, and whether it is full.
-/// Those whose clients have left are dropped: they were never appended. `None` when no more
-/// will come. An oversized command gets an entry of its own, and is `held` until then.
+/// Waits for a command. Returns the commands of the next entry and whether it is full, or `None`
+/// once the queue has closed. Commands whose clients have left are dropped without being appended.
+/// An oversized command gets an entry of its own, and is `held` until then.
 async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
     held: &mut Option<WaitingWrite>,

@@ -1,17 +1,16 @@
-//! When a snapshot is due, and what of the log is kept behind it.
+//! Decides when a snapshot is due, and which of the entries that it covers are kept.
 //!
-//! Members that are a little behind get entries, which takes less than a snapshot.
-//! So some are kept behind the newest snapshot, bounded in number and in bytes; the
-//! rest goes, and a member that lacks it gets the snapshot. The exceptions:
+//! Sending entries to a slightly lagging member is cheaper than sending a snapshot. So some entries
+//! before the newest snapshot are kept, bounded in number and in bytes. The rest are purged, and a
+//! member that needs them gets the snapshot. The exceptions:
 //!
 //! - If the state is larger than what is kept, the entries that a member lacks stay until they
 //!   exceed the state, their index takes too much memory, or the disk runs short.
-//! - At rest, or on request, entries that no member lacks are trimmed further.
-//! - While a member is sent a snapshot, what comes after that snapshot stays: under
-//!   load the member would have to begin anew for ever.
-//! - openraft keeps what it is sending. A member that is slow for good would have
-//!   the log grow without end: it gets no more entries once the newest snapshot is
-//!   smaller than those before it that the member lacks.
+//! - When the store is idle, or on request, entries that no member lacks are trimmed further.
+//! - While a snapshot is being sent, the entries after it are kept. Otherwise, under load, its
+//!   receiver would have to start over forever.
+//! - openraft keeps the entries that it is sending, so a permanently slow member would make the log
+//!   grow without bound. It gets no more entries once the snapshot is smaller than those it lacks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -25,17 +24,17 @@ use crate::settings::Settings;
 use identity::ReplicaId;
 use util::lock;
 
-/// The limits on a full disk, where the log must not hold on to deleted values. What is kept is
-/// what a member that filled up earlier can still take from its reserve.
+/// The limits on a full disk, where the log must not hold on to deleted values. It keeps only as
+/// much as a member that filled up earlier can still fit into its reserve.
 const FULL_SNAPSHOT_BYTES: u64 = 1 << 20;
 const FULL_KEEP_BYTES: u64 = disk::RESERVE_BYTES / 2;
 
-/// What is kept at rest.
+/// The size of the entries that are kept while the store is idle.
 const REST_BYTES: u64 = 8 << 20;
-/// Entries are kept for a member only while this much is free, and a quarter of the state's size.
+/// Entries are kept for a member only while this much is free, plus a quarter of the state's size.
 const AMPLE_BYTES: u64 = 256 << 20;
 
-/// What is known of the log of another member.
+/// What is known about another member's log.
 pub enum Standing {
     /// It has the entries up to this one.
     Has(u64),
@@ -43,26 +42,26 @@ pub enum Standing {
     Unknown,
 }
 
-/// What is kept of a log.
+/// The policy for purging the Raft log.
 pub struct Retention {
     log: SharedLog,
     state: State,
     snapshots: Snapshots,
-    /// A snapshot is due after so many bytes.
+    /// A snapshot is due after this many bytes of entries.
     snapshot_bytes: u64,
-    /// So many entries stay behind one at most.
+    /// The maximum number of entries that are kept before a snapshot.
     keep_entries: u64,
-    /// They have so many bytes at most.
+    /// The maximum size of those entries, in bytes.
     keep_bytes: u64,
-    /// Up to which entry the snapshots go that members are being sent.
+    /// The last index of the snapshot that is being sent to each member.
     sent: Mutex<BTreeMap<ReplicaId, u64>>,
-    /// Members need the entries after these.
+    /// The last index that each member has. It needs the entries after that.
     positions: Mutex<BTreeMap<ReplicaId, Option<u64>>>,
-    /// Until then the log is trimmed as at rest.
+    /// Until this time, the log is trimmed as if the store were idle.
     trims_until: Mutex<Option<Instant>>,
 }
 
-/// A snapshot is being sent, as long as this is held.
+/// A guard that is held while a snapshot is being sent.
 pub struct Sending<'a>(&'a Retention, ReplicaId);
 
 impl Drop for Sending<'_> {
@@ -72,7 +71,7 @@ impl Drop for Sending<'_> {
 }
 
 impl Retention {
-    /// Of the log of a replica with these settings.
+    /// Creates the policy for a replica with these settings.
     pub fn new(
         (state, log): (State, SharedLog),
         snapshots: Snapshots,
@@ -106,7 +105,7 @@ impl Retention {
         *positions = members.map(position).collect();
     }
 
-    /// Has the log trimmed as at rest. Returns whether that may free anything.
+    /// Trims the log until `end` as if the store were idle. Returns whether that may free anything.
     pub fn trim_until(&self, end: Instant) -> bool {
         *lock(&self.trims_until) = Some(end);
         self.is_trimmed()
@@ -130,7 +129,7 @@ impl Retention {
         if self.state.is_disk_full() { configured.min(when_full) } else { configured }
     }
 
-    /// The index of the last entry that is gone.
+    /// The index of the last purged entry.
     pub(crate) fn purged(&self) -> Option<u64> {
         lock(&self.log).purged.map(|id| id.index)
     }
@@ -140,7 +139,7 @@ impl Retention {
         self.state.disk_bytes().saturating_sub(log_bytes)
     }
 
-    /// The last entry that goes, if there is one that is still there.
+    /// The index up to which the log should be purged, or `None` if there is nothing to purge.
     pub fn purge_upto(&self) -> Option<u64> {
         let (newest, purged, state_bytes) = (self.newest()?, self.purged(), self.state_bytes());
         let keep_bytes = self.limit(self.keep_bytes, FULL_KEEP_BYTES);
@@ -161,8 +160,8 @@ impl Retention {
         Some(needed.fold(upto?, u64::min)).filter(|upto| purged < Some(*upto))
     }
 
-    /// Whether who has the log up to an entry should get the newest snapshot instead of
-    /// the entries before that: they are more than is kept, and larger than it or too many.
+    /// Whether a member with the log up to `matched` should get the newest snapshot instead of
+    /// entries: those it lacks exceed what is kept, and are too many or larger than the state.
     pub fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
         let rows = self.state.row_count() as u64;
         let max_entries =
@@ -174,7 +173,7 @@ impl Retention {
         })
     }
 
-    /// Keeps what comes after a snapshot while a member is sent it.
+    /// Keeps the entries after a snapshot while it is being sent to a member.
     pub fn note_sending(&self, to: ReplicaId, upto: u64) -> Sending<'_> {
         lock(&self.sent).insert(to, upto);
         Sending(self, to)

@@ -1,6 +1,6 @@
 //! The snapshot that a replica is receiving. Its rows go straight into a new state.
 //!
-//! Several pieces are in flight, and may overtake one another. Each waits for its turn.
+//! Several chunks are in flight, and may overtake one another. Each waits for its turn.
 
 use std::io;
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use crate::support::watch;
 use crate::types::{SnapshotMeta, Vote};
 use disk::{Received, SnapshotSink};
 
-/// How long a piece waits for those before it.
+/// How long a chunk waits for those before it.
 const TURN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a part of a snapshot is kept after its last piece: longer than a leader retries.
+/// How long a partial snapshot is kept after its latest chunk: longer than a leader retries.
 const KEPT_FOR: Duration = Duration::from_secs(60);
 
-/// Takes the pieces of one snapshot at a time. A first piece replaces the previous snapshot.
+/// Receives the chunks of one snapshot at a time. A first chunk replaces the previous snapshot.
 pub struct Incoming {
     state: State,
     blocking: Blocking,
     transfer: Arc<Mutex<Option<Transfer>>>,
-    /// The bytes that it has taken, and their total.
+    /// The bytes received so far, and the snapshot's length.
     progress: watch::Sender<(u64, u64)>,
 }
 
 struct Transfer {
-    /// The leader, the state and its length.
+    /// Identifies the snapshot by its sender's vote, its metadata and its length.
     of: (Vote, SnapshotMeta, u64),
     sink: SnapshotSink,
     used: Instant,
@@ -47,13 +47,13 @@ impl Incoming {
         self.progress.get()
     }
 
-    /// Takes a piece if it is the next one. After an error the snapshot must be sent again.
+    /// Writes a chunk if it is the next one. After an error the snapshot must be sent again.
     pub async fn take(&self, chunk: SnapshotChunk) -> io::Result<Received> {
         if !chunk.data.is_empty() {
             let mut progress = self.progress.subscribe();
             let has_turn =
                 |(taken, total): &(u64, u64)| chunk.offset <= *taken || *total != chunk.total_bytes;
-            // Otherwise the response says which piece is missing.
+            // After a timeout, the response says which chunk is missing.
             let _ = timeout(TURN_TIMEOUT, progress.wait_until(has_turn)).await;
         }
         let mut transfer = self.transfer.clone().lock_owned().await;
@@ -94,7 +94,7 @@ fn take(
 ) -> io::Result<Received> {
     let of = (vote, meta, total_bytes);
     if offset == 0 {
-        // Its space may be needed.
+        // The previous snapshot is dropped first, because its space may be needed.
         *current = None;
         let sink = state.snapshot_sink(total_bytes).map_err(io::Error::other)?;
         *current = Some(Transfer { of: of.clone(), sink, used: now });

@@ -1,4 +1,4 @@
-//! What a replica wants done by the thread that writes, and the way to that thread.
+//! The jobs for the storage thread, and their queue.
 
 use std::io;
 use std::ops::Range;
@@ -12,45 +12,45 @@ use disk::SnapshotFile;
 use identity::ReplicaId;
 use identity::generation::Generation;
 
-/// A committed entry, and the way back to its client if it is on this replica.
+/// A committed entry, and its responder if it was proposed on this replica.
 pub type Committed = (Entry, Option<Responder>);
 
-/// What is to be done, in order.
+/// A job for the storage thread. Jobs run in order.
 pub enum Job {
-    /// Write entries at the end of the log. They are in the tail already.
+    /// Append entries to the log. They are already in the in-memory tail.
     Append(Vec<Entry>, Flushed),
-    /// Remember the cluster that this replica belongs to.
+    /// Record the cluster that this replica belongs to.
     Belong(Belonging, oneshot::Sender<()>),
-    /// Note generations of other members, except those of older copies; answers what
-    /// is known of all of them then.
+    /// Record generations of other members, except those of older copies, and respond with all
+    /// known generations.
     Note(Vec<(ReplicaId, Generation)>, oneshot::Sender<KnownGenerations>),
-    /// Remember whom this replica voted for.
+    /// Record this replica's vote.
     SaveVote(Vote, oneshot::Sender<()>),
-    /// Remove the entries after one.
+    /// Remove the entries after this one.
     Truncate(Option<LogId>, oneshot::Sender<()>),
-    /// Remove the entries up to one, which a snapshot covers.
+    /// Remove the entries up to this one, which a snapshot covers.
     Purge(LogId, oneshot::Sender<()>),
-    /// Read entries: no more bytes than this, but one entry at least.
+    /// Read a range of entries, up to this many bytes but at least one entry.
     Read(Range<u64>, usize, oneshot::Sender<Vec<Entry>>),
     /// Apply committed entries.
     Apply(Vec<Committed>, oneshot::Sender<()>),
-    /// Look at the state between two applications, when all of it is of one moment.
+    /// Run a function between two batches of applied entries, when the state is consistent.
     Look(Box<dyn FnOnce() + Send>),
-    /// Replace all records by those of a snapshot.
+    /// Replace all records with a snapshot's records.
     Install(SnapshotMeta, SnapshotFile, oneshot::Sender<()>),
     /// Remove some compacted v3 versions; responds whether there was anything to do.
     Reclaim(oneshot::Sender<bool>),
 }
 
-/// The way to the thread that writes.
+/// The sending end of the storage thread's queue.
 #[derive(Clone)]
 pub struct Jobs(mpsc::Sender<Job>);
 
 impl Jobs {
-    /// How many jobs may wait; who has more waits too.
+    /// The number of jobs that may be queued. Further senders wait.
     const CAPACITY: usize = 1024;
 
-    /// A queue of jobs. The thread ends when all of its senders are gone.
+    /// Creates a queue. The storage thread ends when all senders have been dropped.
     pub fn queue() -> (Jobs, mpsc::Receiver<Job>) {
         let (sender, receiver) = mpsc::channel(Self::CAPACITY);
         (Jobs(sender), receiver)

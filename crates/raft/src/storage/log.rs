@@ -1,4 +1,4 @@
-//! The log as far as it is in memory, and what else a replica knows of itself.
+//! The in-memory part of the Raft log, and the replica's other metadata.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,40 +14,37 @@ use crate::support::recent::Recent;
 use crate::types::{LogId, Vote};
 use identity::{ClusterId, Nonce, ReplicaId};
 
-/// The cluster that a replica belongs to, and the nonces of its founders if it
-/// is one of them.
+/// The cluster that a replica belongs to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Belonging {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The nonces of the founders.
+    /// The nonces of the initial members, if this replica is one of them.
     pub founders: BTreeMap<ReplicaId, Nonce>,
 }
 
-/// Where the log begins and ends, and whom the replica voted for: shared with
-/// those who read the log.
+/// The bounds of the Raft log and the replica's vote, shared with the readers of the log.
 #[derive(Default)]
 pub struct LogIndex {
-    /// Drawn when the store was created.
+    /// A random number that was generated when the store was created.
     pub nonce: Nonce,
     /// The cluster, if it is known.
     pub belonging: Option<Belonging>,
-    /// Whether release 0.3.0 converted it from etcd. Its founders write no first entry.
+    /// Whether release 0.3.0 converted the store from etcd. Such a replica writes no first entry.
     pub(crate) was_converted: bool,
-    /// Its own generation, and those of the others; what is known of the others
-    /// may not be durable yet.
+    /// The generations of this store and of other members. The latter may not be durable yet.
     pub generations: ReplicaGenerations,
     /// The vote that is durable.
     pub vote: Option<Vote>,
     /// The last entry that was removed from the front.
     pub purged: Option<LogId>,
-    /// The last entry; that of `purged` when the log is empty.
+    /// The last entry, which equals `purged` when the log is empty.
     pub last: Option<LogId>,
     /// The newest entries.
     pub tail: LogTail,
     /// How large the entries are.
     pub sizes: LogSizes,
-    /// Since when the disk owes an answer to the write that is under way.
+    /// When the sync in progress began.
     pub writing_since: Option<Instant>,
     /// The same for a write that is being staged, which may have to wait for space.
     pub(crate) staging_since: Option<Instant>,
@@ -56,11 +53,11 @@ pub struct LogIndex {
     pub(crate) synced_at: Option<Instant>,
 }
 
-/// From this time on, a sync is the largest part of a write's latency.
+/// At this latency and above, the sync dominates the latency of a write.
 const SLOW_SYNC: Duration = Duration::from_millis(1);
 
 impl LogIndex {
-    /// Since when the oldest write that is under way has been waiting for the disk.
+    /// Since when the oldest pending write has been waiting for the disk.
     pub(crate) fn waiting_since(&self) -> Option<Instant> {
         self.writing_since.into_iter().chain(self.staging_since).min()
     }
@@ -71,7 +68,7 @@ impl LogIndex {
     }
 }
 
-/// The log as far as it is in memory.
+/// A shared handle on the in-memory part of the Raft log.
 pub type SharedLog = Arc<Mutex<LogIndex>>;
 
 /// The largest read of the log, and the largest write of a snapshot, in bytes.

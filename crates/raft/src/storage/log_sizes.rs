@@ -1,5 +1,4 @@
-//! How large the log is, entry by entry, so that what is kept of it can be bounded
-//! in bytes.
+//! Tracks the size of each log entry, so that retention can be bounded in bytes.
 
 use std::collections::VecDeque;
 
@@ -8,15 +7,15 @@ use std::collections::VecDeque;
 pub struct LogSizes {
     /// The index of the first entry.
     first: u64,
-    /// What came before it, in bytes.
+    /// The cumulative size of all entries before it, in bytes.
     before: u64,
-    /// What came up to each entry and with it, in bytes.
+    /// The cumulative size up to and including each entry, in bytes.
     ends: VecDeque<u64>,
 }
 
 impl LogSizes {
-    /// Adds the entry that follows the last one; after a snapshot that was
-    /// installed, any.
+    /// Adds the entry that follows the last one. An empty log, as after a snapshot, accepts any
+    /// index.
     pub fn push(&mut self, index: u64, bytes: u64) {
         if self.ends.is_empty() {
             self.first = index;
@@ -39,7 +38,7 @@ impl LogSizes {
         self.first += count;
     }
 
-    /// What all entries take that are there.
+    /// The total size of the entries in the log.
     pub fn bytes(&self) -> u64 {
         self.total() - self.before
     }
@@ -48,7 +47,7 @@ impl LogSizes {
         self.ends.back().copied().unwrap_or(self.before)
     }
 
-    /// What came up to an entry and with it, in bytes.
+    /// The cumulative size up to and including an entry, in bytes.
     fn end(&self, index: Option<u64>) -> u64 {
         match index.and_then(|index| index.checked_sub(self.first)) {
             None => self.before,
@@ -56,14 +55,14 @@ impl LogSizes {
         }
     }
 
-    /// The entries behind one, up to another and with it, in bytes. `None` is before
-    /// all entries.
+    /// The size of the entries after `after`, up to and including `upto`. `None` is the log's
+    /// start.
     pub fn between(&self, after: Option<u64>, upto: Option<u64>) -> u64 {
         self.end(upto).saturating_sub(self.end(after))
     }
 
-    /// The first entry behind which no more than `max_bytes` come up to `upto` and
-    /// with it; `None` when that is true of the whole log.
+    /// The first entry after which at most `max_bytes` remain, up to and including `upto`. Returns
+    /// `None` if the whole log up to there fits.
     pub fn last_beyond(&self, upto: u64, max_bytes: u64) -> Option<u64> {
         let end = self.end(Some(upto));
         let is_beyond = |before: &u64| end.saturating_sub(*before) > max_bytes;

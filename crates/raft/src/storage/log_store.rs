@@ -1,5 +1,5 @@
-//! The log as openraft sees it: what is in memory is read at once, the rest
-//! is a [`Job`] for the thread that writes.
+//! The adapter through which openraft uses the Raft log. Entries in memory are read directly, and
+//! everything else is a [`Job`] for the storage thread.
 
 use std::fmt::Debug;
 use std::io;
@@ -27,24 +27,24 @@ pub struct LogStore {
     pub(crate) appended: watch::Sender<Option<u64>>,
 }
 
-// Part of the API since 0.2.0. The watch channel lacks them, but holds only an index.
+// These traits are in the API since 0.2.0. The watch channel lacks them, but holds only an index.
 impl std::panic::UnwindSafe for LogStore {}
 impl std::panic::RefUnwindSafe for LogStore {}
 
 impl LogStore {
-    /// The log behind a queue of jobs.
+    /// Creates the adapter for a log and its storage thread.
     pub fn new(log: SharedLog, jobs: Jobs) -> Self {
         let appended = watch::Sender::new(lock(&log).last.map(|id| id.index));
         LogStore { log, jobs, appended }
     }
 
-    /// As many entries of a range as fit in a chunk, one at least unless the
-    /// range is empty.
+    /// Reads as many entries of a range as fit in a chunk, and at least one unless the range is
+    /// empty.
     async fn read(&self, mut range: Range<u64>) -> io::Result<Vec<Entry>> {
         loop {
             let on_disk = {
                 let log = lock(&self.log);
-                // What was purged may still be on the disk.
+                // Purged entries may still be on the disk.
                 range.start = range.start.max(log.purged.map_or(0, |purged| purged.index + 1));
                 range.end = range.end.min(log.last.map_or(0, |last| last.index + 1));
                 if range.is_empty() {
@@ -58,7 +58,7 @@ impl LogStore {
             };
             range.start = on_disk.end;
             let entries = self.jobs.run(|answer| Job::Read(on_disk, CHUNK_BYTES, answer)).await?;
-            // It may have been purged meanwhile.
+            // The range may have been purged meanwhile.
             if !entries.is_empty() {
                 return Ok(entries);
             }
@@ -110,7 +110,7 @@ impl RaftLogReader<Types> for LogStore {
         if entries.first().is_some_and(|first| first.index() != start) {
             entries.clear();
         }
-        // On the disk, small commands take less than they are counted for in a message.
+        // Small commands count for more in a message than they take on the disk.
         entries.truncate(count_fitting(entries.iter(), CHUNK_BYTES));
         Ok(entries)
     }
@@ -165,7 +165,7 @@ impl RaftLogStorage<Types> for LogStore {
         let last = entries.last().map(Entry::index);
         self.jobs.send(Job::Append(entries, callback)).await?;
         if last.is_some() {
-            // After the last wait, since openraft offers the entries only once this has returned.
+            // This follows the last await, since openraft sends the entries only after the return.
             self.appended.send_if_different(last);
         }
         Ok(())

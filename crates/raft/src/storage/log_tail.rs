@@ -1,13 +1,12 @@
-//! The newest entries of the log, in memory: those that are not on the disk
-//! yet and as many before them as fit, so that replication and application
-//! seldom read the disk.
+//! The newest log entries, in memory: those that are not yet durable, and as many earlier ones as
+//! fit. So replicating and applying entries seldom reads the disk.
 
 use std::collections::VecDeque;
 
 use crate::message::entry_bytes;
 use crate::types::Entry;
 
-/// A run of entries without holes, up to the end of the log.
+/// A contiguous run of entries at the end of the log.
 #[derive(Default)]
 pub struct LogTail {
     entries: VecDeque<Entry>,
@@ -15,7 +14,7 @@ pub struct LogTail {
 }
 
 impl LogTail {
-    /// What it holds at most, besides entries that are not durable.
+    /// The maximum size of the tail, not counting entries that are not yet durable.
     pub const MAX_BYTES: usize = 16 << 20;
     /// With more entries than this, it holds less. Small commands take more memory than their
     /// encoding, and a few megabytes of them already cover the usual lag of a follower.
@@ -27,7 +26,7 @@ impl LogTail {
         self.entries.front().map(|entry| entry.log_id.index)
     }
 
-    /// The last entry of the log, unless it is older than all that is here.
+    /// The last entry of the log, unless the tail is empty.
     pub fn last(&self) -> Option<&Entry> {
         self.entries.back()
     }
@@ -69,8 +68,8 @@ impl LogTail {
         self.bytes -= self.entries.pop_front().as_ref().map_or(0, entry_bytes);
     }
 
-    /// The entries from `start` to before `end`, as many as fit but one at
-    /// least; `None` when the first of them is older than all that is here.
+    /// The entries in `start..end`: as many as fit, but at least one. Returns `None` if the tail
+    /// does not reach back to `start`.
     pub fn read(&self, start: u64, end: u64, max_bytes: usize) -> Option<Vec<Entry>> {
         let first = self.first().filter(|first| *first <= start)?;
         let entries = self.entries.iter().skip((start - first) as usize);
@@ -84,7 +83,7 @@ impl LogTail {
     }
 }
 
-/// How many of these entries fit in a message of so many bytes, but one at least.
+/// How many of these entries fit into `max_bytes`. The first entry always fits.
 pub fn count_fitting<'a>(entries: impl Iterator<Item = &'a Entry>, max_bytes: usize) -> usize {
     let mut bytes = 0;
     let fitting = entries.take_while(|entry| {

@@ -1,6 +1,6 @@
 //! Snapshots: all rows of the state and the members as of one entry.
 //!
-//! What a replica has applied is on its disk, and is a snapshot as it is. Replicas stream it
+//! The applied state on a replica's disk already serves as a snapshot. Replicas stream it
 //! ([`incoming`](super::incoming), `transport::sending`); files are for programs that ask for one.
 //!
 //! The version byte of the header is the feature level of the state. A snapshot covers one
@@ -28,7 +28,7 @@ use disk::{
 use identity::{ClusterId, FeatureLevel, OwnCluster};
 use util::lock;
 
-/// What stands in front of the rows.
+/// The header that precedes the rows of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotHeader {
     /// The cluster.
@@ -36,23 +36,23 @@ pub struct SnapshotHeader {
     /// The last entry that it covers, and the membership then.
     #[serde(with = "format")]
     pub meta: SnapshotMeta,
-    /// How many changes of records there were.
+    /// The modified index of the newest change.
     pub changes: u64,
     /// The members, with their profiles and nonces.
     pub members: Members,
 }
 
-/// Where work is done that waits for a disk.
+/// Where blocking disk I/O runs.
 #[derive(Clone, Copy, Debug)]
 pub enum Blocking {
     /// On threads for blocking work, as in a node.
     OnThreads,
-    /// At once, as in a simulation.
+    /// Inline, as in a simulation.
     AtOnce,
 }
 
 impl Blocking {
-    /// Does work and gives its result.
+    /// Runs `work` and returns its result.
     pub(crate) async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
@@ -64,39 +64,39 @@ impl Blocking {
     }
 }
 
-/// The files of snapshots that a replica sends and gets. No other replica can use their
-/// directory before the last clone is dropped.
+/// The snapshot files that a replica sends and receives. No other replica can use their directory
+/// until the last clone is dropped.
 #[derive(Clone)]
 pub struct Snapshots {
     directory: PathBuf,
     cluster: OwnCluster,
     _lock: Arc<SnapshotLock>,
     pub(crate) blocking: Blocking,
-    /// Up to where the log may go: what the newest snapshot covers.
+    /// The newest snapshot, up to which the log may be purged.
     newest: Arc<Mutex<Option<SnapshotMeta>>>,
-    /// The one that was written last, for who gets it.
+    /// The file that was written last, which is reused for further receivers.
     written: Arc<Mutex<Option<Written>>>,
-    /// Held while one is written.
+    /// Held while a file is being written.
     writing: Arc<tokio::sync::Mutex<()>>,
     incoming: Arc<Mutex<SnapshotReceiver>>,
 }
 
-/// A file for members that need it.
+/// A snapshot file for members that need it.
 struct Written {
     meta: SnapshotMeta,
     file: SnapshotFile,
-    /// When a piece of it was read last, or it was written.
+    /// When the file was written or last read.
     used: Instant,
 }
 
-/// How long a file stays that nobody is sent. Who was not reached is tried again sooner.
+/// How long an unused file is kept. An unreachable member is retried sooner than this.
 const UNUSED_FILE_STAYS: Duration = Duration::from_secs(10);
 
-/// How long a file stays of which no more comes: longer than a piece may take.
+/// How long a partial file is kept without a new chunk: longer than a chunk may take.
 const PARTIAL_FILE_STAYS: Duration = Duration::from_secs(60);
 
 impl Snapshots {
-    /// Opens the directory, and removes what is left there: nobody is sent it any more.
+    /// Opens the directory, and removes the snapshot files left over from an earlier run.
     pub fn open(
         directory: &Path,
         cluster: OwnCluster,
@@ -116,7 +116,7 @@ impl Snapshots {
         })
     }
 
-    /// What the newest snapshot covers.
+    /// The metadata of the newest snapshot.
     pub fn newest(&self) -> Option<SnapshotMeta> {
         lock(&self.newest).clone()
     }
@@ -126,13 +126,13 @@ impl Snapshots {
         lock(&self.newest).as_ref()?.last_log_id.map(|id| id.index)
     }
 
-    /// Notes what is on the disk as the newest snapshot.
+    /// Records the state on the disk as the newest snapshot.
     pub fn note(&self, meta: SnapshotMeta) {
         *lock(&self.newest) = Some(meta);
     }
 
-    /// The file that was written last, if it has all up to an entry; else a new one, of the
-    /// moment that is given then.
+    /// Returns the file that was written last, if it covers the entry `upto`. Otherwise writes a
+    /// new file from the view that `moment` resolves to.
     pub async fn file(
         &self,
         upto: Option<LogId>,
@@ -148,26 +148,26 @@ impl Snapshots {
         let (view, summary) = moment.await?;
         let snapshots = self.clone();
         let write = move || {
-            // Also when nobody waits for it any more.
+            // The lock is held until the write ends, even if the caller is cancelled.
             let _writing = writing;
             snapshots.write(&view, &summary)
         };
         self.blocking.run(write).await
     }
 
-    /// Where its files are.
+    /// The directory of the snapshot files.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Refuses when the disk lacks space for a file of a state that takes so many bytes.
+    /// Fails if the disk lacks space for a snapshot file of a state of this size.
     pub fn check_space(&self, state_bytes: u64) -> io::Result<()> {
         check_space(&self.directory, state_bytes).map_err(io::Error::other)
     }
 
-    /// Removes a file that nobody was sent for some time, and one that came in part.
+    /// Removes the written file and any partly received file, if they have been unused for a while.
     pub fn remove_unused(&self) {
-        // Who holds it takes a piece, or reads the whole file.
+        // If the lock is held, a chunk is being written or the whole file is being read.
         if let Ok(mut incoming) = self.incoming.try_lock() {
             incoming.give_up_after(PARTIAL_FILE_STAYS);
         }
@@ -208,13 +208,13 @@ impl Snapshots {
         Ok((meta, file))
     }
 
-    /// Removes a file that was sent or installed. Who reads it still has it open.
+    /// Removes a file that was sent or installed. Current readers still have it open.
     pub fn discard(&self, file: &SnapshotFile) {
         lock(&self.written).take_if(|written| written.file.path == file.path);
         remove(file);
     }
 
-    /// Takes a piece that a leader sent. Gives the file when it is complete.
+    /// Writes a chunk that a leader sent. Returns the file once it is complete.
     pub async fn receive(&self, chunk: SnapshotChunk) -> io::Result<Received> {
         let incoming = self.incoming.clone();
         let SnapshotChunk { meta, offset, data, total_bytes, .. } = chunk;
@@ -225,7 +225,7 @@ impl Snapshots {
         self.blocking.run(work).await
     }
 
-    /// Reads a piece of a file.
+    /// Reads a chunk of a file.
     pub async fn read_at(&self, file: &SnapshotFile, offset: u64) -> io::Result<Bytes> {
         lock(&self.written).iter_mut().for_each(|written| written.used = Instant::now());
         let file = file.clone();
@@ -236,7 +236,7 @@ impl Snapshots {
 const EXTENSION: &str = "snap";
 
 fn remove(file: &SnapshotFile) {
-    // Two may have sent it. What is left goes at the next start.
+    // Another sender may have removed it already. Leftovers are removed at the next start.
     if let Err(error) = remove_snapshot(&file.path) {
         log::debug!("{error}");
     }
@@ -250,7 +250,7 @@ fn is_snapshot(path: &Path) -> bool {
         && numbers.is_some_and(|(term, index)| is_number(term) && is_number(index))
 }
 
-/// The name of a snapshot's file, in the order of the log.
+/// The file name of a snapshot. Names sort in log order.
 fn name(meta: &SnapshotMeta) -> String {
     let (term, index) =
         meta.last_log_id.map_or((0, 0), |id| (**id.committed_leader_id(), id.index));
@@ -258,7 +258,7 @@ fn name(meta: &SnapshotMeta) -> String {
 }
 
 impl SnapshotHeader {
-    /// Decodes a header, and tells its feature level.
+    /// Decodes a header, and returns it with its feature level.
     pub fn decode(bytes: &[u8]) -> Result<(Self, FeatureLevel), String> {
         encoded_level(bytes).and_then(|level| Ok((decode(bytes)?, level)))
     }

@@ -1,18 +1,17 @@
-//! What a replica writes, and in which order it becomes durable.
+//! The storage thread's work, and the order in which writes become durable.
 //!
-//! All writes of a replica pass here, in order, on one thread. They come in groups: what has queued
-//! while the last group was written.
+//! All writes of a replica pass through here, in order, on one thread. They are grouped: each group
+//! has the jobs that were queued while the previous group was written.
 //!
 //! 1. Entries, votes and truncations of the log are staged, and the [`Syncer`] makes them durable.
-//!    Only then does openraft hear of them: "before responding to RPCs" (§5, figure 2).
-//! 2. Entries that are committed are applied: the records they change and the
-//!    applied index go to the disk in one write, without waiting for it, since
-//!    after a crash the log brings them back. Then the clients are answered.
-//!    What the log got before in the same group is written before, so that the
-//!    log is never behind the state.
+//!    Only then is openraft notified: "before responding to RPCs" (§5, figure 2).
+//! 2. Committed entries are applied. The changed records and the applied index go to the disk in
+//!    one write without a sync, because the log replays them after a crash. Then the clients get
+//!    their responses. Earlier log writes of the same group are written first, so that the log is
+//!    never behind the state.
 //!
-//! Writes become durable in the order in which they were made, so that what a
-//! purge removes from the log is durable in the records.
+//! Writes become durable in the order in which they were made. So the effects of an entry are
+//! durable before its purge is.
 
 mod applying;
 mod installing;
@@ -71,9 +70,8 @@ pub struct Store {
 }
 
 impl Store {
-    /// Reads what the disk holds. It comes to its next generation, which is durable
-    /// on return, unless it has that already. `drawn` is a random number of this
-    /// time: the tag of the generation, and the nonce of a new disk.
+    /// Opens the store, and durably advances its generation if that is due. `drawn` is a random
+    /// number for this run: the tag of the generation, and the nonce of a new store.
     pub fn open(disk: Disk, drawn: Nonce, bug: Option<Bug>) -> Result<Self, StoreError> {
         Self::open_with_clock(disk, drawn, bug, Clock::default())
     }
@@ -95,7 +93,7 @@ impl Store {
             put_fact(&mut writes, fact::STORE_GENERATION, &opened);
             disk.commit(writes, Durability::Now)?;
         }
-        // A view would keep the index of each state that is dropped.
+        // A view would keep the index of each dropped state in memory.
         drop(view);
         let state_number = unpacking::recover_state(&disk)?;
         let view = disk.view();
@@ -158,13 +156,13 @@ impl Store {
         lock(&self.log).belonging.as_ref().map(|belonging| belonging.cluster)
     }
 
-    /// The log as far as it is in memory.
+    /// The in-memory part of the Raft log.
     pub fn log(&self) -> &SharedLog {
         &self.log
     }
 
-    /// Does the jobs, in order where it matters. An error ends the replica:
-    /// nobody knows what is on the disk.
+    /// Runs the jobs, in order where that matters. An error must stop the replica, because the
+    /// contents of the disk are then unknown.
     pub fn run(&mut self, jobs: Vec<Job>) -> Result<(), StoreError> {
         self.stage_jobs(jobs)?;
         self.syncer.sync()
@@ -232,7 +230,7 @@ impl Store {
                     tell(answer, self.read_log(range, max_bytes)?);
                 }
                 Job::Apply(entries, done) => {
-                    // What is applied must be in the log after a crash too.
+                    // An applied entry must also be in the log after a crash.
                     self.stage_writes(std::mem::take(&mut group.writes))?;
                     self.apply(entries)?;
                     tell(done, ());
@@ -253,7 +251,8 @@ impl Store {
     fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
         let level = level_of(entry);
         writes.put_shared(Space::Log, key_of(entry.log_id.index), level, &Formatted(entry));
-        // Whatever raised the applied level has stamped the store, and looking takes a read.
+        // Raising the applied level has already stamped the store, and checking the stamp costs a
+        // read.
         if level <= self.state.feature_level() { Ok(()) } else { self.disk.stamp(level, writes) }
     }
 
@@ -280,7 +279,7 @@ impl Store {
         Ok(())
     }
 
-    /// Makes all that was written durable, then answers.
+    /// Makes all writes durable, and then responds to their jobs.
     fn finish(&self, group: &mut Group) -> Result<(), StoreError> {
         self.stage_group(std::mem::take(group))?;
         self.syncer.sync()
@@ -296,7 +295,7 @@ impl Store {
         Ok(true)
     }
 
-    /// Gives writes to the disk without a sync. That may still wait for space, and so may hang.
+    /// Passes writes to the disk without a sync. That may still wait for space, and so may hang.
     fn stage_writes(&self, writes: Writes) -> Result<(), StoreError> {
         if writes.is_empty() {
             return Ok(());
@@ -309,7 +308,7 @@ impl Store {
 
     fn truncate(&mut self, after: Option<LogId>, group: &mut Group) -> Result<(), StoreError> {
         let first = after.map_or(0, |id| id.index + 1);
-        // Entries of this group may have to go too.
+        // Entries appended in this group may have to be removed too.
         let on_disk = self.disk.view().last(Space::Log)?.map(|(key, _)| index_of(&key));
         let last = on_disk.max(group.staged.last_appended);
         for index in first..last.map_or(0, |last| last + 1) {
@@ -326,7 +325,7 @@ impl Store {
     }
 }
 
-/// Writes that become durable together, and what is answered then.
+/// Writes that become durable together, and the responses that are sent then.
 #[derive(Default)]
 struct Group {
     writes: Writes,
@@ -349,11 +348,11 @@ fn finish_sweep(disk: &Disk, state: u32, cache: &mut Cache<Record>) -> Result<()
 }
 
 fn tell<T>(who: oneshot::Sender<T>, what: T) {
-    // Who no longer listens has stopped.
+    // The receiver is gone if its task has stopped.
     let _ = who.send(what);
 }
 
-/// How large the entries are from one on.
+/// Reads the sizes of the entries from index `first` on.
 fn read_sizes(view: &DiskView, first: u64) -> LogSizes {
     let mut sizes = LogSizes::default();
     view.sizes(Space::Log, &key_of(first), |key, bytes| sizes.push(index_of(key), bytes as u64));

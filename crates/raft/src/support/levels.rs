@@ -1,4 +1,4 @@
-//! What a replica may do from which feature level on.
+//! The feature levels, and what each one enables.
 
 use identity::FeatureLevel;
 
@@ -13,10 +13,10 @@ pub const LEVEL_3: FeatureLevel = FeatureLevel::new(3);
 /// From this level on, the v3 keyspace may have users, roles and alarms.
 pub const AUTH_LEVEL: FeatureLevel = LEVEL_3;
 
-/// From this level on, a member may be added as a voter or as a lasting learner, and be promoted.
+/// From this level on, a member may be added as a voter or as a permanent learner, and be promoted.
 pub const LEARNER_LEVEL: FeatureLevel = LEVEL_3;
 
-/// From this level on, the pieces of a snapshot may arrive out of order.
+/// From this level on, the chunks of a snapshot may arrive out of order.
 pub const LEVEL_4: FeatureLevel = FeatureLevel::new(4);
 
 /// From this level on, a v3 command may exceed etcd's default limits.
@@ -29,7 +29,7 @@ pub const REPAIR_LEVEL: FeatureLevel = LEVEL_4;
 /// From this level on:
 ///
 /// - A forwarded write has an ID, and its entry has a receipt.
-/// - Members tell the leader their priorities, and a leader learns that an operator chose it.
+/// - Members report their priorities to the leader, and a leader learns that an operator chose it.
 pub const LEVEL_5: FeatureLevel = FeatureLevel::new(5);
 
 /// From this level on, replicas send envelopes, and the state may have

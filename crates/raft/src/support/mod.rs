@@ -1,4 +1,6 @@
-//! A deterministic runtime and small synchronization utilities.
+//! A deterministic runtime and small utilities. Read `runtime.rs` first: `Runtime` and the channel
+//! in `watch.rs` make simulations reproducible. `Clock` times TTLs, and `levels.rs` has feature
+//! levels.
 
 pub mod clock;
 pub mod levels;

@@ -19,7 +19,7 @@ impl Recent {
         self.count += 1;
     }
 
-    /// The shortest, which load hardly moves.
+    /// The shortest duration, which load hardly affects.
     pub fn shortest(self) -> Option<Duration> {
         self.samples[..self.count.min(SAMPLES)].iter().copied().min()
     }

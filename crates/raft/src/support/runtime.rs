@@ -1,8 +1,7 @@
-//! The runtime of the replicas: tokio, made to repeat itself.
+//! The async runtime of replicas: tokio, made deterministic.
 //!
-//! A simulation runs a seed again and must see the same. So random numbers come
-//! from a seed, tasks run on the `LocalSet` that they are spawned on, in order
-//! and no longer than that exists, and waiters are woken in order.
+//! A simulation must be reproducible from its seed. So random numbers come from the seed, tasks run
+//! in order on the `LocalSet` that spawned them and end with it, and waiters are woken in order.
 
 use std::io;
 use std::time::Duration;
@@ -14,8 +13,8 @@ use openraft_rt_tokio::TokioRuntime;
 
 use super::watch::Watch;
 
-/// The runtime of the replicas, with election times drawn from a seed. A
-/// replica must be started within [`Runtime::scope`] and a `LocalSet`.
+/// The runtime of the replicas, with election timeouts generated from a seed. A replica must be
+/// started within [`Runtime::scope`] and a `LocalSet`.
 pub type Runtime = DeterministicRng<LocalTokio>;
 
 /// tokio on one thread.

@@ -1,7 +1,7 @@
-//! A watched value, with waiters that are woken in the order in which they came.
+//! A watch channel that wakes its waiters in the order of their arrival.
 //!
-//! tokio's channel wakes them in an order that is drawn anew in each run, which a simulation cannot
-//! repeat. It also spreads them over eight lists, and openraft changes a dozen values for each entry.
+//! tokio's channel wakes them in a random order, which a simulation cannot repeat. It also spreads
+//! them over eight lists, and openraft changes a dozen values for each entry.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -29,7 +29,7 @@ impl<T> Shared<T> {
     }
 }
 
-/// What waiters need to know, whatever the type of the value is.
+/// The part of the channel that does not depend on the type of the value.
 struct Changes {
     /// Rises only while the value is locked for writing.
     version: AtomicU64,
@@ -46,7 +46,7 @@ struct Waiters {
 }
 
 impl Waiters {
-    /// Where the waker of a ticket is, unless it has been woken.
+    /// The position of a ticket's waker, unless it has been woken.
     fn position(&self, ticket: u64) -> Option<usize> {
         self.wakers.binary_search_by_key(&ticket, |(ticket, _)| *ticket).ok()
     }
@@ -64,7 +64,7 @@ impl Changes {
     }
 }
 
-/// Changes the value.
+/// The sending half of the channel.
 pub struct Sender<T>(Arc<Shared<T>>);
 
 impl<T> Clone for Sender<T> {
@@ -83,7 +83,7 @@ impl<T> Drop for Sender<T> {
 }
 
 impl<T> Sender<T> {
-    /// A value to watch.
+    /// Creates a channel with an initial value.
     pub fn new(value: T) -> Self {
         let (version, receivers, waiters) = Default::default();
         let changes = Changes { version, senders: 1.into(), receivers, waiters };
@@ -132,7 +132,7 @@ impl<T> Sender<T> {
     }
 }
 
-/// Waits for changes.
+/// The receiving half of the channel.
 pub struct Receiver<T> {
     shared: Arc<Shared<T>>,
     /// The version that it has seen last.

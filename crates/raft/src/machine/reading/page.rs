@@ -8,7 +8,8 @@ use kv::v2::{Indexed, Page, PageBuilder, PageRequest};
 use kv::{Key, Refusal};
 use tree::Nodes;
 
-/// How much is read between seeks. This much of each skipped subdirectory may be read in vain.
+/// The bytes to read between seeks. Up to this much of each skipped subdirectory is read
+/// needlessly.
 const SCAN_BYTES: usize = 8 << 10;
 
 impl State {
@@ -78,7 +79,7 @@ impl Reader<'_> {
     }
 }
 
-/// The least path that a page has not passed.
+/// The lowest path that the page has not passed yet.
 fn start(page: &PageBuilder) -> Vec<u8> {
     let (name, skips_contents) = page.position();
     if skips_contents { end_of(name.as_bytes()) } else { behind(name.as_bytes()) }

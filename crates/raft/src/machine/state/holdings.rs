@@ -1,4 +1,4 @@
-//! What the applied state takes in memory.
+//! The memory usage of the applied state.
 
 use disk::Space;
 use mvcc::IndexSizes;
@@ -6,11 +6,11 @@ use room::Holdings;
 
 use super::State;
 
-/// What a TTL takes among the resident leases and the timers, besides a copy of its name.
+/// The memory of one TTL in the resident leases and the timers, besides a copy of its name.
 const TTL_BYTES: u64 = 350;
 
 impl State {
-    /// What all keyspaces and the store's index hold now.
+    /// The current memory usage of all keyspaces and of the store's index.
     #[doc(hidden)]
     pub fn holdings(&self) -> Holdings {
         let summary = self.summary();

@@ -12,9 +12,9 @@ use disk::{SnapshotError, SnapshotSink};
 use kv::Refusal;
 use util::lock;
 
-/// How often the storage thread and blocked readers look for one another.
+/// The polling interval at which the storage thread and blocked readers wait for each other.
 pub const POLL: Duration = Duration::from_millis(10);
-/// More timers of TTLs are dropped with the state. They then resume from their checkpoints.
+/// If there are more TTL timers, they are dropped with the state and resume from their checkpoints.
 const MAX_KEPT_TIMERS: usize = 10_000;
 
 impl State {
@@ -28,7 +28,8 @@ impl State {
         self.read().catch_up_limits
     }
 
-    /// Begins to receive a snapshot. It stays packed unless its rows fit beside the present ones.
+    /// Begins to receive a snapshot. It stays packed unless its rows fit in memory with the old
+    /// ones.
     pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
         let state_bytes = self.holdings().data_bytes();
         let budget_bytes = self.catch_up_limits().budget_bytes;

@@ -1,4 +1,4 @@
-//! Committing what entries change, and making it visible.
+//! Writes the changes of committed entries, and makes them visible.
 
 use std::vec::IntoIter;
 
@@ -21,7 +21,7 @@ impl Store {
         Ok(())
     }
 
-    /// Applies as many entries as fit into one commit: short ones may change much.
+    /// Applies as many entries as fit into one commit. Even a small entry may change a lot of data.
     fn apply_some(&mut self, entries: &mut IntoIter<Committed>) -> Result<(), StoreError> {
         let needs_previous = self.observer.as_mut().is_some_and(|it| it.needs_previous());
         let needs_prev_kv = self.v3_observer.as_mut().is_some_and(|it| it.needs_previous());

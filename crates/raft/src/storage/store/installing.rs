@@ -1,4 +1,4 @@
-//! Turning to the state of a snapshot.
+//! Replaces the applied state with a snapshot.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use crate::types::{SnapshotMeta, position_of};
 use disk::{SnapshotError, SnapshotFile, StoreError, Writes};
 
 impl Store {
-    /// Replaces all records by those of a snapshot: whole or not at all, since
-    /// they are written beside the old ones, and one write turns to them.
+    /// Replaces all records with a snapshot's records. This is atomic, because they are written
+    /// alongside the old ones, and one write switches over.
     pub(super) fn install(
         &mut self,
         meta: SnapshotMeta,
@@ -86,7 +86,7 @@ impl Store {
         self.v3.load(&Current(&self.disk, state_number)).map_err(broken)
     }
 
-    /// The snapshot with its rows in a state. Those from a leader are there already.
+    /// Copies the snapshot's rows into a new state. A snapshot from a leader is already in one.
     fn stage(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
         if file.staged().is_some() {
             return Ok(file.clone());

@@ -1,4 +1,4 @@
-//! How a replica's entries and facts are named and encoded on its disk.
+//! The keys and encodings of a replica's log entries and metadata ("facts") on disk.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -13,7 +13,7 @@ pub mod fact {
     pub const PURGED: &str = "purged";
     pub const APPLIED: &str = "applied";
     pub const MEMBERS: &str = "members";
-    /// The number of the state in force (`Space::State`).
+    /// The number of the active state (`Space::State`).
     pub const STATE_NUMBER: &str = "generation";
     /// Present while a snapshot is being unpacked. The state number is invalid meanwhile.
     pub const UNPACKING: &str = "unpacking";

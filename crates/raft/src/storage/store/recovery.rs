@@ -1,4 +1,4 @@
-//! A new cluster from the store of one replica.
+//! Disaster recovery: creates a new cluster from the store of one replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +13,9 @@ use kv::DEFAULT_INDEX_BUMP;
 use util::lock;
 
 impl Store {
-    /// Makes replica `id` the only member of a new cluster, durably. That has all that is in
-    /// its log, though some of it may never have been acknowledged. Gives the members that
-    /// are left behind, whose ids are never used again; none if this is no member itself.
+    /// Durably makes replica `id` the only member of a new cluster. The cluster keeps the whole
+    /// log, including entries that may never have been acknowledged. Returns the other members,
+    /// whose IDs are never reused, or `None` if `id` is not a member.
     pub fn found_anew(
         &mut self,
         id: ReplicaId,
@@ -47,7 +47,7 @@ impl Store {
             let log = lock(&self.log);
             (log.last, log.vote)
         };
-        // After a snapshot the log before it may still be there, and is of no more use.
+        // After a snapshot, the obsolete log before it may still be there.
         let last = written.max(self.state.summary().applied.last);
         let mut members = self.state.members().membership.membership().clone();
         self.for_each_unapplied(|entry| {
@@ -86,7 +86,7 @@ impl Store {
         Ok(Some(members.nodes().map(|(id, _)| *id).filter(|other| *other != id).collect()))
     }
 
-    /// No less than the highest modified index once the whole log is applied.
+    /// An upper bound on the highest modified index once the whole log is applied.
     pub fn highest_index(&self) -> Result<u64, StoreError> {
         let mut highest = self.state.summary().applied.changes;
         self.for_each_unapplied(|entry| match entry.payload {

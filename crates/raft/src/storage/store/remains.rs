@@ -1,7 +1,7 @@
-//! All that a stopped replica holds, as if its whole Raft log were committed.
+//! Reads the contents of a stopped replica, as if its whole Raft log were committed.
 //!
-//! It cannot tell which of its unapplied entries were acknowledged. They are applied in memory only,
-//! so the replica can still rejoin its cluster afterwards.
+//! The replica does not know which of its unapplied entries were acknowledged. They are applied in
+//! memory only, so the replica can still rejoin its cluster afterwards.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +77,7 @@ impl Store {
     }
 }
 
-/// Stored rows, and changes of them. `None` removes a row.
+/// Stored rows, overlaid with in-memory changes. `None` removes a row.
 struct Overlay {
     stored: Viewed,
     newer: BTreeMap<Vec<u8>, Option<Bytes>>,

@@ -1,4 +1,4 @@
-//! The stored facts about a repair. They outlast restarts until the member has caught up.
+//! The stored metadata of a repair. It persists across restarts until the member has caught up.
 
 use super::{fact, put_fact, read_fact};
 use crate::membership::generations::StoredGeneration;
@@ -12,7 +12,7 @@ use disk::{Disk, Durability, Space, StoreError, Writes};
 use identity::ClusterId;
 use identity::generation::Generation;
 
-/// How a replica starts whose log ends at `first_last`. A new doubt is durable on return.
+/// The initial condition of a replica whose log ends at `first_last`. A new doubt is made durable.
 pub fn first_condition(
     disk: &Disk,
     options: Options,
@@ -44,7 +44,7 @@ pub fn first_condition(
     Ok(InitialCondition { condition, last: first_last, admission })
 }
 
-/// Records durably that the store's cluster must not serve beside the first one.
+/// Durably records that the store's cluster duplicates the `first` one, and must not serve.
 pub fn write_superseded(
     disk: &Disk,
     second: ClusterId,
@@ -55,7 +55,7 @@ pub fn write_superseded(
     disk.commit(writes, Durability::Now)
 }
 
-/// Records a doubt or its end, durably, and gives the store a new generation.
+/// Durably records or clears a doubt, together with a new generation and an admission if given.
 pub fn write_doubt(
     disk: &Disk,
     doubt: Option<StoredDoubt>,

@@ -35,7 +35,7 @@ impl Seeding {
         Ok(Seeding { disk, writes: Writes::default() })
     }
 
-    /// Takes rows of the v3 keyspace out of `rows`.
+    /// Drains rows of the v3 keyspace from `rows` into the store.
     pub fn add(&mut self, rows: &mut Vec<mvcc::RowWrite>) -> Result<(), StoreError> {
         for row in rows.drain(..) {
             add_rows(&mut self.writes, STATE, vec![row]);
@@ -79,7 +79,7 @@ impl Seeding {
         self.sync()
     }
 
-    /// Makes a store, with a state or without, that of the founder with this nonce.
+    /// Durably sets the cluster and the nonce of an initial member's store, seeded or empty.
     pub fn belong(disk: &Disk, cluster: ClusterId, nonce: Nonce) -> Result<(), StoreError> {
         let mut writes = Writes::default();
         put_fact(&mut writes, fact::NONCE, &nonce);

@@ -1,4 +1,4 @@
-//! Makes staged writes durable, and then answers their jobs in order (group commit).
+//! Makes staged writes durable, and then responds to their jobs in order (group commit).
 //!
 //! On a slow disk it runs on a thread of its own. Committed entries are then applied during the sync
 //! of later ones, instead of after it.
@@ -17,10 +17,10 @@ use util::lock;
 /// Other members may commit an entry long before such a sync ends.
 const VERY_SLOW_SYNC: Duration = Duration::from_millis(10);
 
-/// What follows once writes are durable.
+/// The work to do once the staged writes are durable.
 #[derive(Default)]
 pub(super) struct Staged {
-    /// Whether there are votes or entries among them, of which others may hear.
+    /// Whether the writes include votes or entries, which other members may learn of.
     pub takes_part: bool,
     pub first_appended: Option<u64>,
     pub last_appended: Option<u64>,
@@ -32,9 +32,9 @@ pub(super) struct Staged {
 pub struct Syncer {
     disk: Disk,
     log: SharedLog,
-    /// What waits for the next sync, and since when.
+    /// The work that waits for the next sync, and since when.
     waiting: Mutex<Option<(Instant, Staged)>>,
-    /// Held from the start of a sync to its last answer.
+    /// Held from the start of a sync to its last response.
     turn: Mutex<()>,
 }
 
@@ -43,7 +43,7 @@ impl Syncer {
         Syncer { disk, log, waiting: Mutex::default(), turn: Mutex::default() }
     }
 
-    /// Has the next sync cover writes that the disk has already taken.
+    /// Adds writes that the disk has already accepted to the next sync.
     pub(super) fn stage(&self, later: Staged) {
         let mut waiting = lock(&self.waiting);
         let Some((_, staged)) = &mut *waiting else {
@@ -66,13 +66,13 @@ impl Syncer {
         log.has_slow_disk() && (!is_only_work || log.sync_times.median() >= Some(VERY_SLOW_SYNC))
     }
 
-    /// Returns once all that was staged before the call is durable and answered.
+    /// Returns once all writes staged before the call are durable, and their jobs have responses.
     pub fn sync(&self) -> Result<(), StoreError> {
         let _turn = lock(&self.turn);
         let Some((since, staged)) = lock(&self.waiting).take() else { return Ok(()) };
         self.commit_marked(Writes::default(), staged.takes_part)?;
         if let Some(purged) = staged.purged {
-            // Not before that is durable, since the log must not have a hole.
+            // Only after the purge is durable, because the log must not have a gap.
             self.disk.remove_before(Space::Log, &key_of(purged + 1))?;
         }
         if let Some(last) = staged.last_appended {
@@ -85,14 +85,14 @@ impl Syncer {
         Ok(())
     }
 
-    /// Makes writes durable of which other members may hear.
+    /// Durably commits writes that other members may learn of.
     pub(super) fn commit(&self, writes: Writes) -> Result<(), StoreError> {
         let _turn = lock(&self.turn);
         self.commit_marked(writes, true)
     }
 
-    /// Makes all that was written durable, and with it the next generation of the
-    /// store if one is due, which may be announced then.
+    /// Makes all writes durable, together with the store's next generation if one is due. That
+    /// generation may then be announced.
     fn commit_marked(&self, mut writes: Writes, takes_part: bool) -> Result<(), StoreError> {
         let mark = takes_part.then(|| lock(&self.log).generations.next_mark()).flatten();
         if let Some(mark) = &mark {

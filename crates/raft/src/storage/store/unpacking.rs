@@ -16,7 +16,7 @@ use disk::{Disk, Durability, Space, Staged, StoreError, Writes};
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
 /// They also keep its space, so they get longer if the disk may not hold one more state.
 const TIGHT_DISK_READER_TIMEOUT: Duration = Duration::from_secs(240);
-/// No release decodes this. So one that cannot unpack rejects the store, and never serves a part.
+/// No release can decode this, so a release that cannot unpack never serves a partial state.
 const INVALID_STATE_NUMBER: &[u8] = &[u8::MAX];
 
 /// The numbers of the two states of an unfinished installation.
@@ -38,7 +38,8 @@ impl Unpacking {
 }
 
 impl Store {
-    /// Commits the snapshot's `facts`, and replaces the state by its rows. Returns their state.
+    /// Commits the snapshot's `facts`, and replaces the state with its rows. Returns the state
+    /// number.
     pub(super) fn unpack(&mut self, packed: &Staged, mut facts: Writes) -> Result<u32, StoreError> {
         log::info!("unloading the old state to make room for the snapshot; reads wait meanwhile");
         let target = Staged::create(&self.disk)?;

@@ -20,7 +20,7 @@ impl Store {
         }
     }
 
-    /// Does one step. It shares the fsync of its group, so removals never pile up unwritten.
+    /// Reclaims some compacted versions. It shares its group's fsync, so removals never pile up.
     pub(super) fn reclaim(
         &mut self,
         done: oneshot::Sender<bool>,
