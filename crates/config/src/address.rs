@@ -1,4 +1,4 @@
-//! Addresses: of a node's listeners, of other nodes, of Redis.
+//! Parses the addresses of a node's listeners, of other nodes, and of Redis servers.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -33,15 +33,15 @@ pub(super) fn ip<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Ip
     Ok(Some(ip))
 }
 
-/// A host by itself, in a form whose fields come one by one.
+/// A validated host, for objects with separate `host` and `port` fields.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Host(#[serde(deserialize_with = "host")] pub String);
 
-/// A port by itself.
+/// A validated port, for objects with separate `host` and `port` fields.
 #[derive(Debug, Clone, Copy, Deserialize)]
 pub(super) struct Port(#[serde(deserialize_with = "port")] pub u16);
 
-/// For `deserialize_with`: a port from 1.
+/// For `deserialize_with`: a nonzero port.
 pub(super) fn port<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u16, D::Error> {
     NonZeroU16::deserialize(deserializer).map(NonZeroU16::get)
 }
@@ -86,7 +86,7 @@ pub struct RedisAddress {
 }
 
 impl RedisAddress {
-    /// The address that somebody wrote; the error says what is wrong.
+    /// Validates a host and a port. The error says what is wrong.
     pub fn checked(host: &str, port: u16) -> Result<Self, String> {
         check_host(host)?;
         match port {
@@ -113,7 +113,7 @@ impl FromStr for RedisAddress {
 }
 
 impl fmt::Display for RedisAddress {
-    /// `host:port`; an IPv6 host stands in brackets.
+    /// Writes `host:port`, with an IPv6 host in brackets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_authority(f, &self.host, self.port)
     }
@@ -126,7 +126,7 @@ fn write_authority(f: &mut fmt::Formatter<'_>, host: &str, port: u16) -> fmt::Re
     }
 }
 
-/// Where another node is reached: `http://host:port` or `https://host:port`, without a path.
+/// The URL of another node: `http://host:port` or `https://host:port`, without a path.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct HttpUrl {
@@ -139,7 +139,7 @@ pub struct HttpUrl {
 
 static ALLOWS_UNIX: AtomicBool = AtomicBool::new(false);
 
-/// Why a text is not an [`HttpUrl`].
+/// The error for a string that is not an [`HttpUrl`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not http://HOST:PORT; write it like http://127.0.0.1:8101, without a path")]
 pub struct BadUrl(String);
@@ -164,7 +164,7 @@ fn parse_url(text: &str) -> Option<HttpUrl> {
 }
 
 impl HttpUrl {
-    /// That of a port of a host.
+    /// Builds the URL for a host and a port.
     pub(super) fn new(is_tls: bool, host: String, port: u16) -> HttpUrl {
         HttpUrl { is_tls, is_unix: false, host, port }
     }
@@ -186,12 +186,12 @@ impl HttpUrl {
         self.is_tls
     }
 
-    /// The host when it is an address; `None` when it is a name.
+    /// The host's IP address, or `None` if the host is a name.
     pub(super) fn ip(&self) -> Option<IpAddr> {
         self.host.parse().ok()
     }
 
-    /// Whether the host is the name of this machine, whichever that is.
+    /// Whether the host is `localhost`, in any letter case.
     pub(super) fn is_localhost(&self) -> bool {
         self.host.eq_ignore_ascii_case("localhost")
     }
@@ -202,7 +202,7 @@ impl HttpUrl {
         self.port
     }
 
-    /// Another port of the same host.
+    /// The same URL with another port.
     pub(super) fn with_port(&self, port: u16) -> HttpUrl {
         HttpUrl { port, ..self.clone() }
     }

@@ -10,10 +10,10 @@ use serde_json::Value;
 #[serde(try_from = "Fields", into = "Fields")]
 #[non_exhaustive]
 pub enum AutoCompaction {
-    /// All of it, until a client compacts.
+    /// All history, until a client compacts.
     #[default]
     Off,
-    /// The changes of this long.
+    /// The changes made within this period.
     Periodic(Duration),
     /// This many revisions.
     Revision(u64),

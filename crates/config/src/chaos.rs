@@ -1,18 +1,18 @@
-//! Who may make a node misbehave.
+//! Access control for fault injection.
 
 use std::fmt;
 
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Who may cut a node's connections, kill it, and put a connection matrix in
-/// force: `false`, `true` or `"anywhere"` in a deployment.
+/// Which callers may drop a node's connections, kill it, or apply a connection matrix: `false`,
+/// `true` or `"anywhere"` in a deployment file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ChaosAccess {
-    /// Nobody.
+    /// Fault injection is disabled.
     #[default]
     Nobody,
-    /// Who asks from the same machine, over a loopback address.
+    /// Callers on the same machine, over a loopback address.
     Loopback,
     /// Every caller that reaches the admin listener.
     Anywhere,

@@ -1,4 +1,4 @@
-//! What the fields of a deployment must say together.
+//! Checks that the fields of a deployment are consistent with each other.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -16,8 +16,7 @@ use super::names;
 use super::options::NodeOptions;
 
 impl Deployment {
-    /// The third pass over a deployment. Paths in the problems are those of a
-    /// deployment file.
+    /// The third validation pass. Errors use the JSON paths of a deployment file.
     pub(super) fn check(&self) -> Result<(), Problem> {
         self.check_with(None)
     }
@@ -118,7 +117,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// The listeners that everybody on other machines may use, since the file wants that.
+    /// The listeners that other machines may use without authentication, because of `insecure`.
     pub fn open_listeners(&self) -> Vec<SocketAddr> {
         self.open_listeners_with(NodeOptions::default())
     }
@@ -133,14 +132,15 @@ impl Deployment {
         self.listen.each_with(options.redis).filter(is_open).map(|(_, address)| address).collect()
     }
 
-    /// What other machines reach asks who they are, unless the file wants it otherwise.
+    /// Requires authentication on listeners that other machines can reach, unless `insecure` is
+    /// set.
     fn check_exposed(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
         for (name, address) in self.listen.each_with(redis) {
             let path = format!("listen.{name}");
             let missing = match (&self.tls, &self.users) {
                 _ if self.insecure || address.ip().is_loopback() => continue,
                 (Some(_), Some(_)) => continue,
-                // Nodes have certificates.
+                // Peers authenticate with certificates, and need no users file.
                 (Some(_), None) if name == "peer" => continue,
                 (Some(_), None) => "users",
                 (None, Some(_)) => "tls",
@@ -156,7 +156,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// An address with https needs an authority to trust.
+    /// Checks that an https URL comes with a CA to trust.
     pub(super) fn check_url(&self, path: &str, url: &HttpUrl) -> Result<(), Problem> {
         match url.is_tls() && self.tls.is_none() {
             true => {
@@ -180,7 +180,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Each acceptor that a proposer lists is where the rest of the file says.
+    /// Checks that each of the proposer's acceptors is on this node, on a peer, or in Redis.
     fn check_places(&self, proposer: &ProposerActor) -> Result<(), Problem> {
         let own = self.actors.acceptor.as_ref().map(|acceptor| &acceptor.id);
         let this = &self.node;
@@ -218,7 +218,7 @@ impl Deployment {
     }
 }
 
-/// Notes that what stands at `path` uses `address`, unless something does.
+/// Records that the field at `path` uses `address`. Fails if another field already does.
 pub(super) fn claim(
     taken: &mut BTreeMap<String, String>,
     address: &impl Display,
@@ -233,8 +233,7 @@ pub(super) fn claim(
     Ok(())
 }
 
-/// Each acceptor of a list, at `path`, is another one: no id, node or Redis
-/// server stands there twice.
+/// Checks the length of the acceptor list at `path`, and that no ID, node or Redis server repeats.
 pub(super) fn check_acceptors(path: &str, acceptors: &[AcceptorRef]) -> Result<(), Problem> {
     if acceptors.is_empty() {
         return Err(Problem::at(path, "is empty; list at least one acceptor"));
@@ -271,7 +270,7 @@ pub(super) fn check_acceptors(path: &str, acceptors: &[AcceptorRef]) -> Result<(
     Ok(())
 }
 
-/// The quorums, at `path`, are possible and meet (rule 11).
+/// Checks that the quorum sizes at `path` are possible, and that the quorums intersect (rule 11).
 pub(super) fn check_quorum(
     path: &str,
     configuration: &Configuration,

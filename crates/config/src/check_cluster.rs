@@ -1,4 +1,4 @@
-//! What the nodes of a cluster file must say together.
+//! Checks that the nodes of a cluster are consistent with each other.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -7,8 +7,8 @@ use super::deployment::{Deployment, ProposerActor};
 use super::error::{ConfigError, Problem, listed};
 use super::nodes::{Deployments, Paths};
 
-/// Deployment files of one cluster say together what its cluster file would have to. The
-/// error is that of the last one.
+/// Applies the checks of a cluster file to the deployment files of each cluster. The error names
+/// the later of the two files that conflict.
 pub fn check_together(nodes: &[(PathBuf, Deployment)]) -> Result<(), ConfigError> {
     for (index, (file, node)) in nodes.iter().enumerate() {
         let cluster = nodes[..=index].iter().filter(|(_, other)| other.cluster == node.cluster);
@@ -20,9 +20,9 @@ pub fn check_together(nodes: &[(PathBuf, Deployment)]) -> Result<(), ConfigError
     Ok(())
 }
 
-/// All proposers start with the same acceptors and quorums: what one writes to a
-/// quorum of its own, another one need not find in its. The acceptors refuse a
-/// proposer that was started with others than they know; this is told before.
+/// Checks that all proposers start with the same acceptors and quorums. Otherwise one proposer
+/// could miss another's writes. Acceptors reject such a proposer too, but this check reports it
+/// earlier.
 pub(super) fn check_proposers(nodes: &Deployments, paths: &Paths) -> Result<(), Problem> {
     let mut proposers =
         nodes.values().filter_map(|node| Some((node, node.actors.proposer.as_ref()?)));
@@ -44,14 +44,14 @@ pub(super) fn check_proposers(nodes: &Deployments, paths: &Paths) -> Result<(), 
     }
 }
 
-/// Says whom a proposer asks.
+/// Describes a proposer's acceptors and quorums for an error message.
 fn asks(proposer: &ProposerActor) -> String {
     let ids = listed(proposer.acceptors.iter().map(|acceptor| &acceptor.id));
     format!("asks {ids} with read {} and write {}", proposer.quorum.read, proposer.quorum.write)
 }
 
-/// No two nodes of one machine keep their data in one directory, or in one that is
-/// inside the other's. Relative paths count from one working directory.
+/// Checks that no two nodes on one machine have the same or nested data directories. Relative paths
+/// are assumed to share one working directory.
 pub(super) fn check_directories(nodes: &Deployments, paths: &Paths) -> Result<(), Problem> {
     let all: Vec<_> = nodes.values().flat_map(directories).collect();
     for (index, (node, field, path)) in all.iter().enumerate() {
@@ -79,7 +79,7 @@ pub(super) fn check_directories(nodes: &Deployments, paths: &Paths) -> Result<()
     Ok(())
 }
 
-/// Where a node keeps what it must not lose, with the fields that say so.
+/// The directories with a node's durable data, and the field that sets each.
 fn directories(node: &Deployment) -> Vec<(&Deployment, &'static str, &Path)> {
     let actors = &node.actors;
     let keeps_data =
@@ -91,8 +91,8 @@ fn directories(node: &Deployment) -> Vec<(&Deployment, &'static str, &Path)> {
     data.into_iter().chain(snapshots).collect()
 }
 
-/// Whether two nodes are on one machine for certain. Those that listen on every
-/// interface may be on different ones, each with the same directories.
+/// Whether two nodes are certainly on the same machine. Nodes that listen on every interface may be
+/// on different machines, and so may use the same paths.
 fn share_a_machine(one: &Deployment, other: &Deployment) -> bool {
     let ip = |node: &Deployment| node.listen.peer.or(node.listen.client).map(|at| at.ip());
     match (ip(one), ip(other)) {

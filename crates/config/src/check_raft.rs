@@ -1,4 +1,4 @@
-//! What the fields of a raft replica must say together.
+//! Checks that the fields of a Raft replica are consistent with each other.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -18,7 +18,7 @@ impl Deployment {
         check_settings("actors.raft.settings", raft.settings)
     }
 
-    /// The others are told to reach this replica where it listens.
+    /// Checks that this replica's URL in the member list matches its peer listener.
     fn check_own_url(&self, raft: &RaftActor) -> Result<(), Problem> {
         let Some(listener) = self.listen.peer else {
             return Err(Problem::at(
@@ -33,8 +33,8 @@ impl Deployment {
                 format!("does not list {id}, this replica's own id; add its peer URL"),
             ));
         };
-        // A name, or a listener on every interface, may stand behind a router
-        // that changes the port.
+        // A host name, or a listener on every interface, may be behind a router that changes the
+        // port.
         let is_direct = own.ip().is_some() && !listener.ip().is_unspecified();
         if is_direct && own.port() != listener.port() {
             return Err(Problem::at(
@@ -59,7 +59,7 @@ impl Deployment {
     }
 }
 
-/// Far more members than a majority of them could still be fast.
+/// The limit on members. It is far above the size at which a majority is still fast.
 const MAX_MEMBERS: usize = 100;
 
 fn check_members(raft: &RaftActor) -> Result<(), Problem> {
@@ -94,7 +94,7 @@ fn check_members(raft: &RaftActor) -> Result<(), Problem> {
 const HEARTBEAT_MS: RangeInclusive<u64> = 1..=60_000;
 const MAX_ELECTION_MS: u64 = 600_000;
 
-/// The settings at `path` let a leader stay one and another be elected.
+/// Checks that the timeouts at `path` allow both a stable leader and successful elections.
 pub(super) fn check_settings(path: &str, settings: RaftSettings) -> Result<(), Problem> {
     let RaftSettings { heartbeat_ms, election_ms: ElectionTimes { min, max }, .. } = settings;
     let (field, message) = if !HEARTBEAT_MS.contains(&heartbeat_ms) {

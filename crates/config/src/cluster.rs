@@ -1,4 +1,4 @@
-//! Clusters: all nodes at once.
+//! A validated cluster file, expanded into the deployments of its nodes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -13,10 +13,10 @@ use super::expand::expand;
 use super::json;
 use super::options::NodeOptions;
 
-/// A cluster that fits together.
+/// A validated cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
-    /// Its name.
+    /// The cluster's name.
     name: String,
     /// The names of its nodes, in the order of the file.
     order: Vec<String>,
@@ -64,7 +64,7 @@ impl Cluster {
             let own = options.entry(name.clone()).or_default();
             *own = own.with_node(&document).with_node(&document["nodes"][name]);
         }
-        // Those that only proposers and loads speak of.
+        // These nodes are only implied by proposers and loads.
         let implied: Vec<_> = deployments.keys().filter(|name| !order.contains(name)).collect();
         order.extend(implied.into_iter().cloned());
         Ok(Cluster { name, order, deployments, redis, acceptors, proposers, options })
@@ -75,7 +75,7 @@ impl Cluster {
         self.options.get(node).copied().unwrap_or_default()
     }
 
-    /// Its name.
+    /// The cluster's name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -105,8 +105,8 @@ impl Cluster {
         &self.proposers
     }
 
-    /// Where clients reach each node that serves them: its name and
-    /// `http://HOST:PORT`, in the order of the names.
+    /// The name and client URL (`http://HOST:PORT`) of each node that serves clients, sorted by
+    /// name.
     pub fn endpoints(&self) -> Vec<(String, String)> {
         let url = |node: &Deployment| Some((node.node.clone(), node.client_url()?.to_string()));
         self.deployments.values().filter_map(url).collect()

@@ -1,4 +1,4 @@
-//! The fields of a cluster file, a superset of the original program's.
+//! The fields of a cluster file, a superset of the format of Gryadka JS.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -21,13 +21,13 @@ use super::raft::{RaftSettings, RaftSettingsFields};
 use super::redis_order::RedisOrder;
 use super::threads::Threads;
 
-/// A cluster file as it stands; nothing in it is known to fit together.
+/// A cluster file as it was parsed, before the consistency checks.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object that describes a cluster")]
 pub(super) struct ClusterFile {
     #[serde(default = "unnamed", deserialize_with = "names::name")]
     pub cluster: String,
-    /// What all nodes share.
+    /// This and the next two fields apply to all nodes.
     #[serde(default)]
     pub tls: Option<TlsDirectory>,
     #[serde(default)]
@@ -42,10 +42,10 @@ pub(super) struct ClusterFile {
     pub proposers: BTreeMap<String, ProposerFields>,
     #[serde(default)]
     pub replicas: BTreeMap<String, ReplicaFields>,
-    /// What all replicas share.
+    /// The default settings of all replicas.
     #[serde(default)]
     pub raft: RaftSettings,
-    /// How all proposers collect.
+    /// The garbage collection settings of all proposers.
     #[serde(default)]
     pub collection: CollectionSettings,
     #[serde(default)]
@@ -113,7 +113,7 @@ struct RawAcceptor {
     /// The hash of a Lua script; acceptors load their scripts themselves.
     #[serde(rename = "accept")]
     _accept: Option<IgnoredAny>,
-    /// Likewise.
+    /// Ignored, like `accept`.
     #[serde(rename = "prepare")]
     _prepare: Option<IgnoredAny>,
 }
@@ -157,7 +157,7 @@ pub(super) struct ProposerFields {
 pub(super) enum ProposerHome {
     /// On one of `nodes`.
     Node(String),
-    /// On a node of the proposer's name, of which this is the only listener.
+    /// On an implied node that has the proposer's name, and only this listener.
     Listener(SocketAddr),
 }
 

@@ -1,10 +1,10 @@
-//! When the registers of deleted keys are removed.
+//! Settings for the garbage collection of deleted keys.
 
 use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 
-/// How a proposer collects the registers of deleted keys. Proposers may differ.
+/// How a proposer removes the registers of deleted keys. Proposers may have different settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(
     deny_unknown_fields,
@@ -12,15 +12,13 @@ use serde::{Deserialize, Serialize};
     expecting = "an object with interval_ms, retain_ms and pause_ms"
 )]
 pub struct CollectionSettings {
-    /// How often it looks for deleted keys, in milliseconds; 1,000 unless
-    /// given.
+    /// The interval between scans for deleted keys, in milliseconds (default: 1,000).
     pub interval_ms: NonZeroU64,
-    /// How long a deleted key is left alone, in milliseconds; 60,000 unless
-    /// given. So long the outcome of a request with an `Idempotency-Key` is
-    /// remembered at least.
+    /// How long a deleted key is kept, in milliseconds (default: 60,000). The outcome of a request
+    /// with an `Idempotency-Key` is remembered for at least this long.
     pub retain_ms: u64,
-    /// The pause between two pages of tombstones, in milliseconds; 50 unless given.
-    /// A collector that is late does not pause.
+    /// The pause between two pages of tombstones, in milliseconds (default: 50). A collector that
+    /// is behind schedule does not pause.
     pub pause_ms: u64,
 }
 

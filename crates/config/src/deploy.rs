@@ -9,7 +9,7 @@ use super::cluster::Cluster;
 use super::error::listed;
 use super::redis_conf;
 
-/// Why a cluster's files were not, or not all, written.
+/// Why writing a cluster's files failed. Some files may have been written.
 #[derive(Debug, thiserror::Error)]
 pub enum DeployError {
     /// A name is neither a node nor an acceptor of the cluster.
@@ -17,7 +17,7 @@ pub enum DeployError {
     UnknownName {
         /// The name.
         name: String,
-        /// What there is, separated by commas.
+        /// The valid names, separated by commas.
         known: String,
     },
     /// A file could not be written.
@@ -25,18 +25,17 @@ pub enum DeployError {
     Write {
         /// The file, or the directory it should be in.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         #[source]
         error: io::Error,
     },
 }
 
-/// Writes `out/NODE.json` for each node and `out/ACCEPTOR/redis.conf` for each
-/// acceptor in Redis: of all of them, or only of those named. An embedded
-/// acceptor's name stands for its node.
+/// Writes `out/NODE.json` for each node and `out/ACCEPTOR/redis.conf` for each acceptor in Redis.
+/// Unless `names` is empty, it selects among them; an embedded acceptor's name selects its node.
 ///
-/// Gives the files that were written. Each is replaced as a whole, so a reader
-/// sees the old file or the new one; nothing is written when a name is unknown.
+/// Returns the paths of the written files. Each is replaced atomically, and nothing is written if a
+/// name is unknown.
 pub fn write_deployment(
     cluster: &Cluster,
     names: &[String],

@@ -17,7 +17,7 @@ use super::listen::Listen;
 use super::names;
 use super::raft::RaftActor;
 
-/// The cluster that files without a cluster's name belong to.
+/// The cluster name for files that specify none.
 pub(super) const ORIGINAL_CLUSTER: &str = "gryadka";
 /// The cluster that all members of `raftkvd` belong to.
 pub(super) const RAFTKV_CLUSTER: &str = "raftkv";
@@ -25,63 +25,61 @@ pub(super) const RAFTKV_CLUSTER: &str = "raftkv";
 /// Everything a node needs to know.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Deployment {
-    /// Names the cluster; nodes of another one are refused.
+    /// The cluster's name. Nodes with a different cluster name are rejected.
     pub cluster: String,
     /// This node's name.
     pub node: String,
-    /// Where the node keeps its files; `data/<node>` unless given. A relative
-    /// path counts from the working directory.
+    /// The node's data directory (default: `data/<node>`). A relative path is resolved against the
+    /// working directory.
     pub data_dir: PathBuf,
     /// Where the node listens.
     #[serde(skip_serializing_if = "Listen::is_nowhere")]
     pub listen: Listen,
-    /// The name or address of its host, under which others reach its listeners; the
-    /// address that each of them is at unless given.
+    /// The host name or address at which others reach the listeners (default: each listener's
+    /// address).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// Its certificates. With them its listeners speak TLS, and nothing else.
+    /// The node's certificates. If they are set, its listeners accept only TLS.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsFiles>,
-    /// The file that says who may use the client and admin listeners; everybody unless
-    /// given.
+    /// The file of the users who may use the client and admin listeners. Without it, anyone may.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<PathBuf>,
-    /// Whether everybody may use what other machines can reach.
+    /// Whether listeners that other machines can reach may lack authentication.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub insecure: bool,
     /// The peer listeners of the other nodes, by node.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<String, HttpUrl>,
-    /// Where clients reach the proposers' nodes, this one too, by node. Clients that ask
-    /// for the machines of the cluster are told so.
+    /// The client URL of each proposer's node, including this one, by node name. Clients get this
+    /// list when they ask for the cluster's machines.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub clients: BTreeMap<String, HttpUrl>,
-    /// Who may cut the node's connections and kill it, over its admin listener.
+    /// Which callers may drop the node's connections and kill it, through its admin listener.
     pub chaos: ChaosAccess,
-    /// The nodes whose connections its page can upset together, in the order of the
-    /// matrix; none where that is not allowed.
+    /// The nodes into which the dashboard can inject network faults, in the order of the connection
+    /// matrix. Empty if that is not allowed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub chaos_nodes: Vec<ChaosNode>,
-    /// The log names requests of clients that take longer; 500 ms unless given.
+    /// Client requests that take longer than this are logged (default: 500 ms).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slow_ms: Option<NonZeroU64>,
-    /// Who serves the client listener; needed where both could.
+    /// Which actor serves the client listener. Required if there is both a proposer and a replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub serves: Option<Serving>,
     /// What the node runs; at least one actor.
     pub actors: Actors,
 }
 
-/// Certificates, in PEM.
+/// The paths of a node's TLS files, in PEM format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with cert, key and ca")]
 pub struct TlsFiles {
-    /// That of the node, with those between it and the authority behind it.
+    /// The node's certificate, followed by any intermediate certificates.
     pub cert: PathBuf,
-    /// Its private key.
+    /// The node's private key.
     pub key: PathBuf,
-    /// That of the authority which all nodes of the cluster have theirs from, and users
-    /// who are known by a certificate.
+    /// The certificate of the CA that signs all node and user certificates of the cluster.
     pub ca: PathBuf,
 }
 
@@ -92,7 +90,7 @@ impl Deployment {
         [ORIGINAL_CLUSTER, RAFTKV_CLUSTER].contains(&self.cluster.as_str())
     }
 
-    /// A node that does nothing yet.
+    /// Creates a deployment without listeners or actors.
     pub(super) fn new(cluster: &str, node: &str) -> Deployment {
         Deployment {
             cluster: cluster.to_owned(),
@@ -113,13 +111,13 @@ impl Deployment {
         }
     }
 
-    /// How long a request takes that the log names.
+    /// The latency above which a request is logged.
     pub fn slow(&self) -> Duration {
         Duration::from_millis(self.slow_ms.map_or(500, NonZeroU64::get))
     }
 }
 
-/// Where to reach a node whose connections may be upset.
+/// The addresses of a node that permits fault injection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with name, peer and admin")]
 pub struct ChaosNode {
@@ -235,12 +233,12 @@ pub struct ProposerActor {
     /// Its name inside ballots, unique in the cluster.
     #[serde(deserialize_with = "names::proposer_id")]
     pub id: ProposerId,
-    /// Whom it asks, in a cluster whose configuration was never changed.
+    /// The initial acceptors, which apply until the cluster's configuration is changed.
     pub acceptors: Vec<AcceptorRef>,
     /// How many of them must agree.
     pub quorum: QuorumSizes,
-    /// How many event loops share its keys, 1 to 16; 1 unless given. More pay
-    /// where cores are idle.
+    /// The number of event loops that share the keys, 1 to 16 (default: 1). More help if cores are
+    /// idle.
     #[serde(default = "one", skip_serializing_if = "is_one")]
     pub shards: NonZeroU32,
     /// How it collects the registers of deleted keys.
@@ -253,7 +251,7 @@ fn is_one(number: &NonZeroU32) -> bool {
 }
 
 impl ProposerActor {
-    /// The most event loops that share the keys.
+    /// The maximum number of event loops.
     pub(super) const MOST_SHARDS: u32 = 16;
 
     /// The configuration that the cluster starts with: both phases ask the
@@ -268,9 +266,9 @@ impl ProposerActor {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with read and write")]
 pub struct QuorumSizes {
-    /// Promises before a value is known (the prepare phase).
+    /// The promises needed to learn a value (the prepare phase).
     pub read: usize,
-    /// Accepts before a value is decided (the accept phase).
+    /// The accepts needed to decide a value (the accept phase).
     pub write: usize,
 }
 
@@ -298,8 +296,7 @@ pub enum AcceptorPlace {
     Redis {
         /// Where the server listens.
         storage: RedisAddress,
-        /// Whether the server may forget; a durable one is checked for its
-        /// persistence settings.
+        /// Whether the server may lose data. If not, its persistence settings are checked.
         #[serde(rename = "isTransient")]
         is_transient: bool,
     },
@@ -348,13 +345,13 @@ impl TryFrom<AcceptorRefFields> for AcceptorRef {
 pub struct LoadActor {
     /// The client listeners it uses, by node.
     pub endpoints: BTreeMap<String, HttpUrl>,
-    /// What it prints.
+    /// Its output format.
     #[serde(default)]
     pub format: LoadFormat,
-    /// Connections to each endpoint, 1 unless given.
+    /// The number of connections to each endpoint (default: 1).
     #[serde(default = "one")]
     pub connections: NonZeroU32,
-    /// When it ends by itself; never unless given.
+    /// How long it runs before it exits (default: forever).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_seconds: Option<NonZeroU64>,
 }
@@ -363,8 +360,8 @@ pub(super) fn one() -> NonZeroU32 {
     NonZeroU32::MIN
 }
 
-/// The line that a load generator prints each second, and with that its workload:
-/// increments, or counters that clients race for.
+/// The line that a load generator prints each second. This also selects its workload: increments,
+/// or counters that clients race for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LoadFormat {
@@ -391,7 +388,7 @@ impl FromStr for LoadFormat {
 }
 
 impl Deployment {
-    /// Puts in what is not given and follows from the rest.
+    /// Fills in the defaults that depend on other fields.
     pub(super) fn fill_in(&mut self) {
         if self.data_dir.as_os_str().is_empty() {
             self.data_dir = Path::new("data").join(&self.node);
@@ -412,8 +409,7 @@ impl Deployment {
         }
     }
 
-    /// Who serves the client listener; `None` on a node that has neither a
-    /// proposer nor a raft replica.
+    /// The actor that serves the client listener, or `None` without a proposer and a Raft replica.
     pub fn serving(&self) -> Option<Serving> {
         match (&self.actors.proposer, &self.actors.raft) {
             (Some(_), Some(_)) => self.serves,
@@ -423,7 +419,7 @@ impl Deployment {
         }
     }
 
-    /// Where clients reach the node; `None` when nothing serves them.
+    /// The node's client URL, or `None` if it serves no clients.
     ///
     /// A client listener on every interface (0.0.0.0) is reached at the host
     /// where the peers reach the node, or on this machine when that is unknown.
@@ -432,8 +428,7 @@ impl Deployment {
         self.reached_at(self.listen.client?)
     }
 
-    /// Where clients reach the nodes of the cluster: this one alone when the file does
-    /// not tell the others.
+    /// The client URLs of the cluster's nodes, or only this node's URL if the file lists none.
     pub fn machines(&self) -> BTreeMap<String, HttpUrl> {
         match self.clients.is_empty() {
             true => self.client_url().map(|url| (self.node.clone(), url)).into_iter().collect(),
@@ -441,13 +436,13 @@ impl Deployment {
         }
     }
 
-    /// Where operators reach the node, by the same rule.
+    /// The URL of the admin listener, derived in the same way as `client_url`.
     pub fn admin_url(&self) -> Option<HttpUrl> {
         self.serving()?;
         self.reached_at(self.listen.admin?)
     }
 
-    /// Where the other nodes reach it, as their deployments say.
+    /// The URL at which the other nodes reach this one.
     pub fn peer_url(&self) -> Option<HttpUrl> {
         match &self.actors.raft {
             Some(raft) => Some(raft.peer_url().clone()),
@@ -455,8 +450,7 @@ impl Deployment {
         }
     }
 
-    /// Where others reach a listener; none if it is on every interface, and nobody says
-    /// what the host is called.
+    /// The URL of a listener. `None` if it listens on every interface and `host` is not set.
     pub(super) fn url_of(&self, listener: SocketAddr) -> Option<HttpUrl> {
         let address = Some(listener.ip()).filter(|ip| !ip.is_unspecified());
         let host = self.host.clone().or_else(|| Some(address?.to_string()))?;

@@ -1,4 +1,4 @@
-//! The fields of a deployment file, which has more of them than [`Deployment`].
+//! The fields of a deployment file, which are a superset of the fields of [`Deployment`].
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;

@@ -1,14 +1,13 @@
-//! Why a configuration is refused.
+//! The errors for an invalid configuration.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// The exit status of a program that was given a bad configuration or bad
-/// arguments; other failures end with 1.
+/// The exit code for an invalid configuration or invalid arguments. Other failures exit with 1.
 pub const EXIT_BAD_CONFIG: i32 = 2;
 
-/// Why a configuration file is refused: one line that names the file, the path
-/// inside it, the value and the remedy.
+/// Why a configuration file is invalid: one line that names the file, the path inside it, the value
+/// and the remedy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {problem}", .file.display())]
 pub struct ConfigError {
@@ -19,14 +18,14 @@ pub struct ConfigError {
 /// A [`ConfigError`] that does not know its file yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Problem {
-    /// Such as `actors.proposer.quorum.read`; empty for the whole document.
+    /// The JSON path, such as `actors.proposer.quorum.read`. Empty for the whole document.
     path: String,
     message: String,
 }
 
 impl Problem {
-    /// Longest message, in characters: a value from the file is part of it,
-    /// and the file may be large.
+    /// The maximum length of a message in characters, since it may quote a large value from the
+    /// file.
     const MAX_CHARS: usize = 600;
 
     pub fn at(path: impl Into<String>, message: impl Into<String>) -> Problem {
@@ -37,12 +36,12 @@ impl Problem {
         ConfigError { file: file.to_path_buf(), problem: self }
     }
 
-    /// The same problem, with more about its remedy.
+    /// Appends further advice to the message.
     pub fn and(self, more: &str) -> Problem {
         Problem::at(self.path, format!("{}, {more}", self.message))
     }
 
-    /// The same problem where the thing it speaks of has another path.
+    /// Translates the path, for example from a deployment file to its cluster file.
     pub fn map_path(self, rename: impl FnOnce(&str) -> String) -> Problem {
         Problem { path: one_line(&rename(&self.path)), message: self.message }
     }
@@ -57,7 +56,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Keeps what a file holds from garbling the terminal.
+/// Replaces control characters and truncates, so that a file's contents cannot garble the terminal.
 fn one_line(text: &str) -> String {
     let plain = |c: char| if c.is_control() { '?' } else { c };
     let mut line: String = text.chars().map(plain).take(Problem::MAX_CHARS).collect();
@@ -67,7 +66,7 @@ fn one_line(text: &str) -> String {
     line
 }
 
-/// A list of names for a message, bounded.
+/// Joins names for a message, and truncates a long list.
 pub(super) fn listed<T: fmt::Display>(names: impl IntoIterator<Item = T>) -> String {
     const MOST: usize = 20;
     let mut names: Vec<String> =

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use crate::ReportedVersion;
 
-/// How a node serves etcd's API. The default is that of `gryadka` and `raftkvd`.
+/// How a node serves etcd's API. `gryadka` and `raftkvd` use the defaults.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EtcdOptions {
-    /// Whether the node stands in for etcd.
+    /// Whether the node runs as a drop-in replacement for etcd.
     pub is_etcd: bool,
     /// The size of the data above which writes are rejected.
     pub quota_bytes: Option<u64>,
@@ -29,7 +29,7 @@ pub struct EtcdOptions {
     pub client_urls: Vec<String>,
     /// Replaces the default interval of progress notifications.
     pub watch_progress_interval: Option<Duration>,
-    /// Replaces the daily interval of scrubs, and has each end with a comparison of states.
+    /// Replaces the daily interval of scrubs, and makes each end with a comparison of states.
     pub scrub_interval: Option<Duration>,
     /// How often the members compare their states if there has been a compaction.
     pub compaction_check_interval: Option<Duration>,
@@ -41,9 +41,10 @@ pub struct EtcdOptions {
     pub bcrypt_cost: u32,
     /// Whether the common name of a client certificate identifies a user.
     pub client_cert_auth: bool,
-    /// Whether a node that stands in for etcd also serves the v2 API.
+    /// Whether a node that replaces etcd also serves the v2 API.
     pub serves_v2: bool,
-    /// Holds root's first password. With it, no other client is served while authentication is off.
+    /// The file with root's first password. If set, only root is served while authentication is
+    /// off.
     #[doc(hidden)]
     pub root_password_file: Option<PathBuf>,
     /// Replaces the release of etcd that the node reports.

@@ -1,8 +1,7 @@
-//! From a cluster file to its nodes.
+//! Expands a cluster file into the deployments of its nodes.
 //!
-//! The rules that concern several nodes are checked here and in
-//! `check_cluster.rs`, with paths of the cluster file; each node that comes out
-//! passes the rules of `check.rs`, with its paths translated back.
+//! Rules that concern several nodes are checked here and in `check_cluster.rs`. Each resulting node
+//! must also pass `check.rs`, whose error paths are translated back to the cluster file.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -76,7 +75,7 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
 /// What all nodes of a cluster have in common.
 struct Common {
     cluster: String,
-    /// Where their certificates are.
+    /// The directory of the certificates.
     certificates: Option<PathBuf>,
     users: Option<PathBuf>,
     insecure: bool,
@@ -97,7 +96,7 @@ impl Common {
     }
 }
 
-/// Adds the nodes that only a proposer with a port, or a load, speaks of.
+/// Adds the nodes that are only implied, by a proposer with a port or by a load.
 fn imply_nodes(
     common: &Common,
     proposers: &BTreeMap<String, ProposerFields>,
@@ -115,7 +114,7 @@ fn imply_nodes(
             ));
         }
         let listen = ListenFields { client: Some(address), ..ListenFields::default() };
-        // Its cluster's: clusters call their proposers alike, and run one after the other.
+        // The path includes the cluster, because different clusters reuse proposer names.
         let data_dir = Path::new("data").join(&common.cluster).join(name);
         let fields = NodeFields { listen, data_dir, ..NodeFields::default() };
         nodes.insert(name.clone(), common.node(name, fields));
@@ -128,8 +127,8 @@ fn imply_nodes(
     Ok(())
 }
 
-/// No two listeners and Redis servers have the same address. Listeners on
-/// every interface may be on different machines.
+/// Checks that no two listeners or Redis servers have the same address. Listeners on every
+/// interface are exempt, because they may be on different machines.
 fn check_addresses(
     nodes: &Deployments,
     redis: &RedisListeners,
@@ -143,8 +142,7 @@ fn check_addresses(
                 continue;
             }
             claim(&mut taken, &address, paths.listener(name, listener)).map_err(|problem| {
-                // The original's file gives a port alone, and its proposers listen
-                // everywhere.
+                // A Gryadka JS file has only a port, and its proposers listen on all interfaces.
                 match paths.listen.contains_key(name) && address.ip() == DEFAULT_HOST {
                     true => problem.and("on other machines with \"host\": \"IP\" beside the port"),
                     false => problem,
@@ -221,7 +219,7 @@ fn place_proposers(
     Ok(())
 }
 
-/// A proposer's id: the one it is given, or else its name.
+/// A proposer's configured ID, or else its name.
 fn proposer_id(name: &str, proposer: &ProposerFields) -> Result<ProposerId, Problem> {
     match proposer.id {
         Some(given) => Ok(given.id),
@@ -231,7 +229,7 @@ fn proposer_id(name: &str, proposer: &ProposerFields) -> Result<ProposerId, Prob
     }
 }
 
-/// The acceptors that a proposer on `home` lists, each with its place.
+/// Resolves the acceptor names that a proposer on the node `home` lists.
 fn acceptor_refs(
     proposer: &str,
     home: &str,
@@ -261,8 +259,8 @@ fn acceptor_refs(
     list.iter().enumerate().map(resolve).collect()
 }
 
-/// Tells each node of the others' peer listeners. Raft replicas have their
-/// members instead.
+/// Gives each CASPaxos node the other nodes' peer URLs. Raft replicas use their member list
+/// instead.
 fn introduce_peers(nodes: &mut Deployments) -> Result<(), Problem> {
     let url = |(name, node): (&String, &Deployment)| {
         let address = node.listen.peer?;
@@ -289,13 +287,12 @@ fn introduce_peers(nodes: &mut Deployments) -> Result<(), Problem> {
     Ok(())
 }
 
-/// Where clients reach the nodes that serve them.
+/// The client URL of each node that serves clients.
 fn client_urls(nodes: &Deployments) -> BTreeMap<String, HttpUrl> {
     nodes.values().filter_map(|node| Some((node.node.clone(), node.client_url()?))).collect()
 }
 
-/// Tells each proposer's node where clients find the others. Raft replicas tell each
-/// other.
+/// Gives each proposer's node the client URLs of all proposers. Raft replicas publish their own.
 fn introduce_clients(nodes: &mut Deployments) {
     let is_proposer = |node: &&mut Deployment| node.actors.proposer.is_some();
     let mut all = client_urls(nodes);
@@ -307,7 +304,7 @@ fn introduce_clients(nodes: &mut Deployments) {
     nodes.values_mut().filter(is_proposer).for_each(|node| node.clients.clone_from(&all));
 }
 
-/// Tells each node where to upset the others, if all of them allow it.
+/// Gives each node the addresses for injecting faults into the others, if all nodes allow that.
 fn introduce_chaos(nodes: &mut Deployments) {
     let serving = nodes.values().filter(|node| node.serving().is_some());
     let place = |node: &Deployment| {

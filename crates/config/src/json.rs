@@ -28,12 +28,11 @@ pub(super) fn read(file: &Path) -> Result<Vec<u8>, Problem> {
     Ok(text)
 }
 
-/// What programs for texts put in front, and JSON does not have (RFC 8259, section
-/// 8.1).
+/// The marks that editors may prepend, and that JSON forbids (RFC 8259, section 8.1).
 const BYTE_ORDER_MARKS: [(&[u8], &str); 3] =
     [(b"\xef\xbb\xbf", "UTF-8"), (b"\xff\xfe", "UTF-16"), (b"\xfe\xff", "UTF-16")];
 
-/// What is wrong with the beginning of a text that people write, if something is.
+/// Returns an error message if the text begins with a byte order mark.
 pub fn wrong_beginning(text: &[u8]) -> Option<String> {
     let mark = BYTE_ORDER_MARKS.iter().find(|(mark, _)| text.starts_with(mark));
     mark.map(|(_, encoding)| {
@@ -41,9 +40,8 @@ pub fn wrong_beginning(text: &[u8]) -> Option<String> {
     })
 }
 
-/// The first pass: the document is JSON and no object in it has a key twice
-/// (serde's maps would silently keep the last). Gives the keys of the outermost
-/// object, none when the document is something else.
+/// The first validation pass: the document is JSON, and no object has a duplicate key (serde's maps
+/// would silently keep the last). Returns the top-level keys, which are empty for a non-object.
 pub(super) fn top_level_keys(text: &[u8]) -> Result<BTreeSet<String>, Problem> {
     if let Some(why) = wrong_beginning(text) {
         return Err(Problem::at("", why));
@@ -65,7 +63,7 @@ pub(super) fn parse<T: DeserializeOwned>(text: &[u8]) -> Result<T, Problem> {
     Ok(value)
 }
 
-/// Puts serde's message into words of the file's author.
+/// Rewrites serde's message without Rust's type names.
 fn explain(path: String, error: &serde_json::Error) -> Problem {
     let (line, column) = (error.line(), error.column());
     let text = error.to_string();
@@ -94,7 +92,7 @@ fn explain(path: String, error: &serde_json::Error) -> Problem {
     Problem::at(path, format!("{message} (line {line}, column {column})"))
 }
 
-/// Any JSON whose objects have each key once, with the outermost object's keys.
+/// Any JSON value without duplicate keys. It keeps only the top-level keys.
 struct OuterKeys(BTreeSet<String>);
 
 impl<'de> Deserialize<'de> for OuterKeys {

@@ -61,7 +61,7 @@ impl Deployment {
         {
             return Some(OldData::Unmigrated(directory.clone()));
         }
-        // An earlier release may have created a store beside etcd's files.
+        // An earlier release may have created a store next to etcd's files.
         if !directory.join("store").exists()
             && !directory.join("configuration.json").exists()
             && (has_store || has_proposer)

@@ -1,15 +1,12 @@
-//! Cluster files and deployment files: what they say, and whether it holds
-//! together.
+//! Parses and validates cluster files and deployment files. Read `deployment.rs` first.
 //!
-//! Two kinds of file, both JSON:
+//! There are two kinds of file, both JSON:
 //!
-//! - A **deployment file** is one node: its listeners, its peers, its actors.
-//!   A node needs nothing else ([`Deployment`]). The original proposer's flat
-//!   file is read as one too.
-//! - A **cluster file** is all of them: nodes, acceptors, proposers, replicas,
-//!   loads ([`Cluster`]). `gryadkactl deploy` turns it into deployment files, and
-//!   into a `redis.conf` for each acceptor that lives in Redis
-//!   ([`write_deployment`]).
+//! - A **deployment file** describes one node: its listeners, peers and actors ([`Deployment`]). A
+//!   node needs nothing else. The flat proposer file of Gryadka JS is read as one too.
+//! - A **cluster file** describes a whole cluster: nodes, acceptors, proposers, replicas, loads
+//!   ([`Cluster`]). `gryadkactl deploy` turns it into deployment files, and into a `redis.conf` for
+//!   each acceptor that lives in Redis ([`write_deployment`]).
 //!
 //! A file is checked in three passes, and each error ([`ConfigError`]) names
 //! the file, the path inside it, the value and the remedy:
@@ -17,17 +14,15 @@
 //! 1. *shape*: it is JSON, not too large, and no object has a key twice;
 //! 2. *fields*: each field has its type, and leaves such as addresses and
 //!    names are well formed; no field is unknown;
-//! 3. *sense*: what the fields say together. Quorums meet, names refer to
-//!    something, no two things claim one address. The rules of one node are in
-//!    `check.rs` and `check_raft.rs`; a cluster is expanded into its nodes,
-//!    which obey the same rules, in `expand.rs` and `replicas.rs`.
+//! 3. *consistency*: quorums intersect, names resolve, and no address is used twice. The rules of
+//!    one node are in `check.rs` and `check_raft.rs`; a cluster is expanded into its nodes, which
+//!    obey the same rules, in `expand.rs` and `replicas.rs`.
 //!
-//! So a [`Deployment`] or [`Cluster`] in hand has passed all three. The command
-//! line of `raftkvd` becomes a deployment by the same rules ([`raftkv`]).
+//! So a loaded [`Deployment`] or [`Cluster`] has passed all three. The command line of `raftkvd`
+//! becomes a deployment by the same rules ([`raftkv`]).
 //!
-//! This layer knows the names and numbers of [`caspaxos`] and [`identity`]; it
-//! must not know what the actors do with them, and does no IO but reading and
-//! writing these files.
+//! This crate uses the ID and quorum types of [`caspaxos`] and [`identity`], but must not depend on
+//! what the actors do with them. Its only I/O is reading and writing these files.
 
 mod address;
 mod auto_compaction;

@@ -10,19 +10,19 @@ use super::address;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "an object with client, peer and admin")]
 pub struct Listen {
-    /// The key-value APIs.
+    /// The listener for the key-value APIs.
     #[serde(deserialize_with = "address::listener", skip_serializing_if = "Option::is_none")]
     pub client: Option<SocketAddr>,
-    /// Batches from other nodes.
+    /// The listener for messages from other nodes.
     #[serde(deserialize_with = "address::listener", skip_serializing_if = "Option::is_none")]
     pub peer: Option<SocketAddr>,
-    /// Configuration, chaos, debugging.
+    /// The listener for configuration, fault injection and debugging.
     #[serde(deserialize_with = "address::listener", skip_serializing_if = "Option::is_none")]
     pub admin: Option<SocketAddr>,
 }
 
 impl Listen {
-    /// The listeners that are there, by name.
+    /// The configured listeners, with their names.
     pub(super) fn each(&self) -> impl Iterator<Item = (&'static str, SocketAddr)> {
         let all = [("client", self.client), ("peer", self.peer), ("admin", self.admin)];
         all.into_iter().filter_map(|(name, address)| Some((name, address?)))

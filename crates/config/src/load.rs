@@ -1,4 +1,4 @@
-//! From a file to a [`Deployment`].
+//! Loads a configuration file as a [`Deployment`] or a cluster.
 
 use std::path::Path;
 
@@ -32,7 +32,7 @@ impl Described {
 }
 
 impl Deployment {
-    /// Reads and checks a deployment file, or the original proposer's flat one.
+    /// Reads and checks a deployment file, or a flat proposer file of Gryadka JS.
     pub fn load(file: &Path) -> Result<Deployment, ConfigError> {
         json::read(file).and_then(|text| Self::read(&text)).map_err(|problem| problem.in_file(file))
     }

@@ -23,7 +23,7 @@ pub(super) fn check(name: &str) -> Result<(), String> {
     ))
 }
 
-/// [`check`] for each key of an object that stands at `path`.
+/// Runs [`check`] on each key of the object at `path`.
 pub(super) fn check_keys<'a>(
     path: &str,
     names: impl IntoIterator<Item = &'a String>,
@@ -38,7 +38,7 @@ pub(super) fn name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String,
     Ok(name)
 }
 
-/// The id of an acceptor that somebody wrote; the error says what is wrong.
+/// Validates an acceptor ID. The error says what is wrong.
 pub fn parse_acceptor_id(name: &str) -> Result<AcceptorId, String> {
     check(name).map(|()| AcceptorId::from(name))
 }
@@ -57,8 +57,7 @@ pub(super) fn proposer_id<'de, D: Deserializer<'de>>(
     GivenProposerId::deserialize(deserializer).map(|given| given.id)
 }
 
-/// A proposer id as a file gives it: the original's are numbers, and the
-/// number's digits are the id.
+/// A proposer ID as written in a file. Gryadka JS uses numbers, whose digits become the ID.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct GivenProposerId {
     pub id: ProposerId,

@@ -1,14 +1,14 @@
-//! The nodes that a cluster file describes, while they are put together.
+//! Helpers for building the deployments of a cluster file.
 
 use std::collections::BTreeMap;
 
 use super::deployment::Deployment;
 use super::error::{Problem, listed};
 
-/// By name.
+/// The deployment of each node, by node name.
 pub(super) type Deployments = BTreeMap<String, Deployment>;
 
-/// The node that is named at `path`.
+/// Looks up the node that the field at `path` names.
 pub(super) fn known_node<'a>(
     nodes: &'a mut Deployments,
     path: String,
@@ -21,7 +21,7 @@ pub(super) fn known_node<'a>(
     Ok(nodes.get_mut(name).expect("it was there a line ago"))
 }
 
-/// Where the cluster file says what a deployment file says.
+/// Translates JSON paths in a deployment into paths in its cluster file, for error messages.
 #[derive(Default)]
 pub(super) struct Paths {
     /// By node: the path of its listeners.

@@ -11,7 +11,7 @@ use super::memory_budget::MemoryBudget;
 use super::redis_order::RedisOrder;
 use super::threads::Threads;
 
-/// What a deployment file says beyond its [`Deployment`].
+/// The settings of a deployment file that are not in its [`Deployment`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NodeOptions {
@@ -39,7 +39,7 @@ pub struct NodeOptions {
 }
 
 impl NodeOptions {
-    /// Overrides them with the Raft settings of a file that has been validated.
+    /// Overrides these options with the Raft settings of a validated file.
     pub(super) fn with(self, settings: &Value) -> Self {
         let given = AutoCompaction::deserialize(&settings["auto_compaction"]);
         let is_implicit = settings["implicit_directories"].as_bool();
@@ -51,7 +51,7 @@ impl NodeOptions {
         }
     }
 
-    /// Overrides them with the fields of a node, or of a whole file, that have been validated.
+    /// Overrides these options with the validated fields of a node, or of a whole file.
     pub(super) fn with_node(self, fields: &Value) -> Self {
         let given = MemoryBudget::deserialize(&fields["memory_budget_mib"]).ok();
         let threads = Threads::deserialize(&fields["threads"]).ok().or(self.threads);
@@ -68,7 +68,7 @@ impl NodeOptions {
         }
     }
 
-    /// The deployment file. It omits default options, which earlier releases would reject.
+    /// Renders the deployment file. It omits default options, which earlier releases would reject.
     pub(super) fn render(self, deployment: &Deployment) -> serde_json::Result<String> {
         if self.self_repair {
             // Appended as text, which keeps the order of the other fields.

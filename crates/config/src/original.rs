@@ -1,5 +1,5 @@
-//! The original program's proposer file: one flat object, every acceptor in
-//! Redis, no name but an id.
+//! Reads the proposer file of Gryadka JS, the original JavaScript implementation. It is one flat
+//! object with an ID instead of a name, and all acceptors are in Redis.
 
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU32;
@@ -19,7 +19,7 @@ use super::json;
 use super::listen::Listen;
 use super::names::{self, GivenProposerId};
 
-/// Where the original's proposers listen unless their file has a host.
+/// The address that such a proposer listens on, unless its file has a `host`.
 pub(super) const DEFAULT_HOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
 #[derive(Deserialize)]
@@ -43,13 +43,13 @@ struct FlatAcceptor {
     /// The hash of a Lua script; acceptors load their scripts themselves.
     #[serde(rename = "accept")]
     _accept: Option<IgnoredAny>,
-    /// Likewise.
+    /// Ignored, like `accept`.
     #[serde(rename = "prepare")]
     _prepare: Option<IgnoredAny>,
 }
 
-/// Reads the original's file. Its proposer 0 becomes node p0, an acceptor's id
-/// is its address, and there is one listener.
+/// Reads a flat proposer file. Proposer 0 becomes node `p0`, an acceptor's ID is its address, and
+/// the node has only a client listener.
 pub(super) fn read_proposer(text: &[u8]) -> Result<Deployment, Problem> {
     let FlatProposer { id: given, host, port, quorum, acceptors } = json::parse(text)?;
     let node = if given.is_number { format!("p{}", given.id) } else { given.id.to_string() };
@@ -71,7 +71,7 @@ pub(super) fn read_proposer(text: &[u8]) -> Result<Deployment, Problem> {
     let client = SocketAddr::new(host.unwrap_or(DEFAULT_HOST), port);
     let mut deployment = Deployment {
         listen: Listen { client: Some(client), ..Listen::default() },
-        // The original knows nothing else, and its file has no word for it.
+        // Gryadka JS has no authentication, and its file has no field for it.
         insecure: true,
         actors: Actors { proposer: Some(proposer), ..Actors::default() },
         ..Deployment::new(ORIGINAL_CLUSTER, &node)

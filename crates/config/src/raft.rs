@@ -15,23 +15,20 @@ use super::auto_compaction::AutoCompaction;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with id and members")]
 pub struct RaftActor {
-    /// Its name among the members: 1 or more, never used by another one.
+    /// The replica's ID: at least 1, and never used by another member.
     #[serde(deserialize_with = "replica_id")]
     pub id: ReplicaId,
-    /// The peer listeners of the first members, by id; of one that joins,
-    /// those that it knows. This replica is among them. What its data says of
-    /// the members counts for more.
+    /// The peer URLs of the initial members by ID, including this replica. A joining replica lists
+    /// the members that it knows. The stored membership takes precedence.
     #[serde(deserialize_with = "members")]
     pub members: BTreeMap<ReplicaId, HttpUrl>,
-    /// Whether a replica without data waits for a running cluster to add it
-    /// instead of founding one.
+    /// Whether a replica without data joins a running cluster, instead of bootstrapping one.
     #[serde(default)]
     pub join: bool,
-    /// Where its snapshots are; the data directory's path with `-snap` after it
-    /// unless given.
+    /// The snapshot directory (default: the data directory's path with `-snap` appended).
     #[serde(default)]
     pub snapshot_dir: PathBuf,
-    /// Times, sizes and the like.
+    /// Timeouts, size limits and other tuning.
     #[serde(default)]
     pub settings: RaftSettings,
 }
@@ -48,7 +45,7 @@ fn replica_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ReplicaId, D
     NonZeroU64::deserialize(deserializer).map(NonZeroU64::get)
 }
 
-/// For `deserialize_with`: the members by id. JSON has them as text.
+/// For `deserialize_with`: the members by ID. JSON keys are strings, so the IDs are parsed.
 fn members<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<ReplicaId, HttpUrl>, D::Error> {
@@ -57,7 +54,7 @@ fn members<'de, D: Deserializer<'de>>(
     by_id.collect::<Result<_, String>>().map_err(D::Error::custom)
 }
 
-/// Reads an id that is written as text, in its only form: `7`, not `07`.
+/// Parses an ID, and accepts only its canonical form: `7`, not `07`.
 pub(super) fn parse_replica_id(text: &str) -> Result<ReplicaId, String> {
     match text.parse() {
         Ok(id) if id > 0 && ReplicaId::to_string(&id) == text => Ok(id),
@@ -65,26 +62,23 @@ pub(super) fn parse_replica_id(text: &str) -> Result<ReplicaId, String> {
     }
 }
 
-/// How a replica goes about its work. Replicas may differ in all of it.
+/// The tuning settings of a replica. All of them may differ between replicas.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "RaftSettingsFields")]
 pub struct RaftSettings {
-    /// How often a leader says that it lives, in milliseconds; 50 unless given.
+    /// The interval between a leader's heartbeats, in milliseconds (default: 50).
     pub heartbeat_ms: u64,
-    /// How long a follower hears of no leader before it stands for election,
-    /// in milliseconds; 150 to 300 unless given.
+    /// The election timeout, in milliseconds (default: 150 to 300).
     pub election_ms: ElectionTimes,
-    /// A snapshot is made after so many entries; 100,000 unless given.
+    /// A snapshot is made after this many entries (default: 100,000).
     pub snapshot_entries: NonZeroU64,
-    /// A snapshot is made after so many bytes of log; 64 MiB unless given.
+    /// A snapshot is made after this many bytes of Raft log (default: 64 MiB).
     pub snapshot_bytes: NonZeroU64,
-    /// So many entries before a snapshot are kept for members that are behind;
-    /// 5,000 unless given.
+    /// The number of entries before a snapshot that are kept for lagging members (default: 5,000).
     pub keep_entries: u64,
-    /// They have so many bytes at most; 64 MiB unless given.
+    /// The maximum size of those entries, in bytes (default: 64 MiB).
     pub keep_bytes: u64,
-    /// What a v2 GET does that does not say `quorum=`; it is linearizable
-    /// unless given.
+    /// The consistency of a v2 GET without `quorum=` (default: linearizable).
     pub v2_default: ReadDefault,
 }
 
@@ -103,27 +97,27 @@ impl Default for RaftSettings {
     }
 }
 
-/// The bounds between which each election time is drawn, in milliseconds.
+/// The range from which each election timeout is chosen at random, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with min and max")]
 pub struct ElectionTimes {
-    /// The shortest.
+    /// The shortest timeout.
     pub min: u64,
-    /// The longest.
+    /// The longest timeout.
     pub max: u64,
 }
 
-/// What a read is when the client does not say.
+/// The consistency of a read whose client specifies none.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ReadDefault {
-    /// It sees every write that was acknowledged before it began.
+    /// The read sees every write that was acknowledged before it began.
     Linearizable,
-    /// It sees what this replica has applied.
+    /// The read sees what this replica has applied.
     Stale,
 }
 
-/// The settings that a file gives.
+/// The Raft settings as a file has them, before defaults are applied.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "an object with settings of raft replicas")]
 pub(super) struct RaftSettingsFields {
@@ -137,10 +131,10 @@ pub(super) struct RaftSettingsFields {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(rename = "auto_compaction")]
     _auto_compaction: Option<AutoCompaction>,
-    /// Likewise.
+    /// Only validated here; `NodeOptions` holds it.
     #[serde(rename = "implicit_directories")]
     _implicit_directories: Option<bool>,
-    /// Likewise.
+    /// Only validated here; `NodeOptions` holds it.
     #[serde(rename = "priority")]
     _priority: Option<u32>,
 }

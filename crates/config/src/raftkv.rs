@@ -1,4 +1,4 @@
-//! The command line of `raftkvd`, as a deployment.
+//! Converts the command line of `raftkvd` into a deployment.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -13,37 +13,37 @@ use super::error::{ConfigError, Problem, listed};
 use super::listen::Listen;
 use super::raft::{RaftActor, RaftSettings, parse_replica_id};
 
-/// `--id` from its text. The error says what is wrong, as with the other two.
+/// Parses `--id`. As with the other parsers here, the error says what is wrong.
 pub fn parse_id(text: &str) -> Result<ReplicaId, String> {
     parse_replica_id(text)
 }
 
-/// `--name` from its text.
+/// Parses `--name`.
 pub fn parse_name(text: &str) -> Result<String, String> {
     super::names::check(text).map(|()| text.to_owned())
 }
 
-/// `--host` from its text.
+/// Parses `--host`.
 pub fn parse_host(text: &str) -> Result<IpAddr, String> {
     text.parse().map_err(|_| {
         format!("\"{text}\" is not an IP address; write 127.0.0.1, or 0.0.0.0 for every interface")
     })
 }
 
-/// `--port` from its text.
+/// Parses `--port`.
 pub fn parse_port(text: &str) -> Result<NonZeroU16, String> {
     text.parse().map_err(|_| format!("\"{text}\" is not a port; use 1 to 65535"))
 }
 
-/// What the command line says.
+/// The parsed command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandLine {
-    /// The program's name, which begins those of the node and its directories.
+    /// The binary's name, which prefixes the names of the node and its directories.
     pub program: &'static str,
     /// `--id`: which member this is.
     pub id: ReplicaId,
-    /// `--cluster`: the peer URLs of the members, separated by commas. The
-    /// first is that of member 1 and so on, where `ID=URL` does not say another.
+    /// `--cluster`: the peer URLs of the members, separated by commas. A member's ID is its
+    /// position in the list, from 1, unless the item has the form `ID=URL`.
     pub cluster: String,
     /// `--host`: the address that clients are served at.
     pub host: IpAddr,
@@ -53,20 +53,19 @@ pub struct CommandLine {
     pub join: bool,
     /// `--cert-file`, `--key-file` and `--trusted-ca-file`.
     pub tls: Option<TlsFiles>,
-    /// `--users`: the file that says who may ask.
+    /// `--users`: the file of the users who may send requests.
     pub users: Option<PathBuf>,
-    /// `--insecure`: whether everybody may use what other machines can reach.
+    /// `--insecure`: whether listeners that other machines can reach may lack authentication.
     pub insecure: bool,
-    /// `--data-dir`: where the log is, with the snapshots in its `-snap`
-    /// sibling; `PROGRAM-ID` unless given.
+    /// `--data-dir`: the data directory (default: `PROGRAM-ID`). Snapshots go to its `-snap`
+    /// sibling.
     pub data_dir: Option<PathBuf>,
 }
 
-/// The member's deployment. It listens to its peers at its own URL's address;
-/// when that has a name for a host, on every interface, and only on loopback
-/// when that name is `localhost`.
+/// Builds the member's deployment. The peer listener binds the address in the member's own URL. If
+/// that URL has a host name, it binds every interface, or only loopback for `localhost`.
 ///
-/// Fails as a deployment file does, with the options' names for paths.
+/// Fails like a deployment file, except that errors name flags instead of JSON paths.
 pub fn deployment(line: CommandLine) -> Result<Deployment, ConfigError> {
     let program = Path::new(line.program);
     of(line).map_err(|problem| problem.in_file(program))
@@ -130,7 +129,7 @@ fn listener(own: &HttpUrl) -> SocketAddr {
     SocketAddr::new(own.ip().unwrap_or(by_name.into()), own.port())
 }
 
-/// The option that says what stands at a path of the deployment.
+/// The flag that corresponds to a JSON path of the deployment.
 fn option_of(path: &str) -> String {
     let option = match path {
         "data_dir" => "--data-dir",

@@ -1,9 +1,9 @@
 //! The settings of a Redis server that keeps an acceptor.
 //!
-//! What an acceptor has answered must be on disk (rule 3), so the
-//! append-only file is synced before each answer, nothing is evicted, and
-//! snapshots, which would be a second and older truth, are off. That holds for
-//! a transient acceptor too: it may forget, but need not.
+//! An acceptor's state must be on disk before it responds (rule 3). So the append-only file is
+//! synced before each response, nothing is evicted, and snapshots, which would be a second and
+//! older copy, are off. A transient acceptor gets the same settings: it may lose data, but need
+//! not.
 
 use std::net::IpAddr;
 
@@ -51,7 +51,7 @@ pub(super) fn render(acceptor: &str, address: &RedisAddress, dir: &str) -> Strin
     )
 }
 
-/// A string in the quotes of Redis' configuration language.
+/// Quotes and escapes a string for a Redis configuration file.
 fn quoted(text: &str) -> String {
     let mut quoted = String::from("\"");
     for c in text.chars() {

@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum RedisOrder {
-    /// All of them, so a connection commits one key at a time.
+    /// All commands keep their order, so a connection commits one key at a time.
     #[default]
     Connection,
-    /// Those on one key. A deletion also waits for the earlier writes that are not deletions.
+    /// Commands on the same key keep their order. A deletion also waits for all earlier
+    /// non-deletions.
     Key,
 }
 

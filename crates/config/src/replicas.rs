@@ -1,4 +1,4 @@
-//! From the replicas of a cluster file to those of its nodes.
+//! Places the replicas of a cluster file on their nodes.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ struct Member {
     joins: bool,
 }
 
-/// Puts each replica on its node. It knows those that found the cluster, and itself; one
-/// that joins knows all.
+/// Puts each replica on its node. Its member list has the initial members, or all members if it
+/// joins.
 pub(super) fn place_replicas(
     replicas: BTreeMap<String, ReplicaFields>,
     shared: RaftSettings,
@@ -78,7 +78,7 @@ fn members(
     Ok(members)
 }
 
-/// A replica's id: the one it is given, or else the number that ends its name.
+/// A replica's configured ID, or else the number at the end of its name.
 fn replica_id(name: &str, replica: &ReplicaFields) -> Result<ReplicaId, Problem> {
     if let Some(id) = replica.id {
         return Ok(id.get());

@@ -1,10 +1,10 @@
-//! The release of etcd that a server tells its clients.
+//! The etcd version that a server reports to its clients.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// The minor releases that can be reported, oldest first. Each has the patch release that applies
-/// if none is given, which must be one whose progress notifications Kubernetes trusts.
+/// The minor releases that can be reported, oldest first, each with its default patch release.
+/// Kubernetes must trust the progress notifications of that patch release.
 const RELEASES: [ReportedVersion; 4] = [
     ReportedVersion { minor: 4, patch: 37 },
     ReportedVersion { minor: 5, patch: 30 },

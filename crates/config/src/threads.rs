@@ -6,8 +6,8 @@ use std::str::FromStr;
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
-/// A valid `threads` setting. With 1, the consensus loop serves the clients itself. A larger
-/// number is the count of connection threads beside that loop.
+/// A valid `threads` setting. With 1, the consensus loop serves the clients itself. A larger number
+/// is the count of connection threads in addition to that loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Threads(u8);
 

@@ -1,4 +1,4 @@
-//! The file that says who may use the client and admin listeners of a node.
+//! The users file, which controls access to a node's client and admin listeners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,15 +11,15 @@ use super::deploy::{DeployError, replace};
 use super::error::{ConfigError, Problem};
 use super::{json, names};
 
-/// What a user may do. Each role may do all that those before it may.
+/// What a user may do. Each role includes the permissions of the roles before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// Read keys and figures.
+    /// Read keys and metrics.
     Read,
     /// Change keys.
     Write,
-    /// Change the cluster, and have everything.
+    /// Change the cluster, and use every endpoint.
     Admin,
 }
 
@@ -40,37 +40,36 @@ impl std::str::FromStr for Role {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with role, and token or keys or both")]
 pub struct User {
-    /// What it may do.
+    /// The user's role.
     pub role: Role,
-    /// The one directory or key that it may read and write, and nothing else; all unless
-    /// given.
+    /// The only directory or key that the user may access (default: all keys).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<String>,
-    /// What it is known by; a certificate with its name is good in any case.
+    /// The hash of the user's token. A certificate with the user's name is accepted in any case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<Token>,
 }
 
 impl User {
-    /// Whether it may use a key, or list a directory.
+    /// Whether the user may access a key, or list a directory.
     pub fn may_use(&self, key: &str) -> bool {
         let Some(own) = &self.keys else { return true };
         key.strip_prefix(own.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
-    /// Whether it may use every key that a user with these `keys` may.
+    /// Whether the user may access every key that a user restricted to `keys` may.
     pub fn may_use_all(&self, keys: Option<&str>) -> bool {
         keys.map_or(self.keys.is_none(), |keys| self.may_use(keys))
     }
 }
 
-/// The SHA-256 of a token, in hexadecimal: who reads the file cannot ask in anybody's
-/// name. Tokens are random and long, so that nobody finds one by trying.
+/// The SHA-256 hash of a token, in hexadecimal, so that reading the file does not let anyone
+/// impersonate a user. Tokens are long and random, so they cannot be guessed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Token(String);
 
 impl Token {
-    /// What is kept of a token.
+    /// Hashes a token.
     pub fn of(token: &str) -> Token {
         let digest = Sha256::digest(token.as_bytes());
         Token(digest.iter().map(|byte| format!("{byte:02x}")).collect())
@@ -110,20 +109,20 @@ impl Users {
         Ok(users)
     }
 
-    /// Writes the file, whole or not at all.
+    /// Writes the file atomically.
     pub fn save(&self, file: &Path) -> Result<(), DeployError> {
         let text = serde_json::to_string_pretty(self).expect("it has keys that are texts");
         replace(file, &format!("{text}\n"))
     }
 
-    /// Whether what they say holds together.
+    /// Validates the users' names and key restrictions.
     pub fn check(&self) -> Result<(), String> {
         self.sense().map_err(|problem| problem.to_string())
     }
 
     fn sense(&self) -> Result<(), Problem> {
         names::check_keys("", self.0.keys())?;
-        // Those in certificates do not tell them apart.
+        // Names in certificates are compared without regard to case.
         let mut seen = BTreeSet::new();
         if let Some(name) = self.0.keys().find(|name| !seen.insert(name.to_lowercase())) {
             return Err(Problem::at(name, "differs from another name only in letter case"));
@@ -147,8 +146,8 @@ impl Users {
         self.token_holder(token).map(|(_, user)| user)
     }
 
-    /// The name and user that a token alone authenticates. If several users share it, that is
-    /// the one whose rights all the others have too, if any.
+    /// The name and user that a token alone authenticates. If several users share the token, that
+    /// is the user whose rights all the others also have, if there is one.
     pub fn token_holder(&self, token: &str) -> Option<(&String, &User)> {
         spellings(token).find_map(|token| self.holder(token))
     }
@@ -162,7 +161,7 @@ impl Users {
         })
     }
 
-    /// The user of this name, if the token is its own.
+    /// The user with this name, if the token is that user's.
     pub fn by_name(&self, name: &str, token: &str) -> Option<&User> {
         self.0.get(name).filter(|user| spellings(token).any(|token| user.token == Some(token)))
     }
