@@ -1,4 +1,4 @@
-//! From status and body to a typed answer.
+//! Converts the status and body of a v2 response into a typed result.
 
 use serde::Deserialize;
 
@@ -7,22 +7,22 @@ use super::{ErrorKind, StatedOutcome};
 /// A key as the v2 API shows it (a *node* of its tree): the value and its indices.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyNode {
-    /// The value; empty in the answer to a delete.
+    /// The value. It is empty in the response to a delete.
     pub value: String,
-    /// The index at which this life of the key began.
+    /// The index at which the key was last created.
     pub created_index: u64,
     /// The index of the last change.
     pub modified_index: u64,
 }
 
-/// The answer to a request that changes a key.
+/// The result of a request that changes a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Written {
-    /// It was done.
+    /// The write succeeded.
     Done {
-        /// What was there; `None` when the key was absent.
+        /// The previous state, or `None` if the key was absent.
         before: Option<KeyNode>,
-        /// What is there now.
+        /// The new state.
         after: KeyNode,
     },
     /// The precondition did not hold, so nothing changed.
@@ -37,9 +37,9 @@ pub enum Written {
 /// A precondition that did not hold (412).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// Which one.
+    /// Which precondition failed.
     pub reason: ConflictReason,
-    /// In the node's words, as `[wanted != found]` or the key.
+    /// The server's description: `[wanted != found]`, or the key.
     pub cause: String,
     /// The store's index at that time.
     pub index: u64,
@@ -48,7 +48,7 @@ pub struct Conflict {
 /// Which precondition did not hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConflictReason {
-    /// Error 101: value or index are others.
+    /// Error 101: the value or the index differs.
     CompareFailed,
     /// Error 105: the key exists already.
     Exists,
@@ -58,7 +58,7 @@ const KEY_NOT_FOUND: u16 = 100;
 const COMPARE_FAILED: u16 = 101;
 const KEY_EXISTS: u16 = 105;
 
-/// An answer in the words of HTTP.
+/// The status and body of an HTTP response.
 pub(super) struct HttpAnswer<'a> {
     pub(super) status: u16,
     pub(super) body: &'a [u8],
@@ -92,7 +92,7 @@ struct RefusalBody {
 }
 
 impl HttpAnswer<'_> {
-    /// The answer to a read: `None` when the key is absent.
+    /// Parses the response to a read. Returns `None` if the key is absent.
     pub(super) fn read(&self) -> Result<Option<KeyNode>, ErrorKind> {
         match self.written()? {
             Written::Done { after, .. } => Ok(Some(after)),
@@ -101,12 +101,12 @@ impl HttpAnswer<'_> {
         }
     }
 
-    /// The answer to a change.
+    /// Parses the response to a write.
     pub(super) fn written(&self) -> Result<Written, ErrorKind> {
         self.written_to(false)
     }
 
-    /// The response to a change of a key or, if that is expected, of a directory.
+    /// Parses the response to a write of a key or, if that is expected, of a directory.
     pub(super) fn written_to(&self, expects_directory: bool) -> Result<Written, ErrorKind> {
         if matches!(self.status, 200 | 201) {
             let done: DoneBody = serde_json::from_slice(self.body)

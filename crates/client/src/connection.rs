@@ -1,4 +1,7 @@
-//! One connection to one node at a time.
+//! A connection to one node at a time, and the basic operations on v2 keys.
+//!
+//! Read `Connection` here first, and then `connection/exchange.rs`, which sends and retries
+//! requests. The other files in `connection/` add listings, TTLs, `Watcher` and `Lock`.
 
 mod directory;
 mod events;
@@ -35,39 +38,40 @@ use super::{ClientError, Retries};
 
 /// One TCP connection to one node, opened by the first request and kept.
 ///
-/// It belongs to an actix system. Any error closes it, so that a late answer
-/// is never taken for the next one's; the request after opens a new one, to
-/// another node if there is one and this one cannot serve now.
+/// It must be used within an actix system. Any error closes it, so that a late response is never
+/// mistaken for the next one. The next request reconnects, to another node if there is one and the
+/// error was transient.
 pub struct Connection {
     urls: Vec<String>,
-    /// Which of them is asked.
+    /// The index of the URL in use.
     current: usize,
     request_timeout: Duration,
-    /// When all requests are over.
+    /// The deadline for all requests.
     deadline: Option<Instant>,
-    /// Whether reads ask a quorum.
+    /// Whether reads are linearizable.
     reads_ask_quorum: bool,
     credentials: Credentials,
     client: awc::Client,
     retries: Option<Retries>,
     numbering: Numbering,
-    /// Whether the nodes heed the names of requests, once that is known.
+    /// Whether the nodes honor `Idempotency-Key`, once that is known.
     heeds_names: Option<bool>,
     pin: Option<ClusterPin>,
-    /// Whether the current node has passed the pin since the last error.
+    /// Whether the current node has been confirmed to be in the pinned cluster since the last
+    /// error.
     is_verified: bool,
-    /// Consecutive errors at nodes that had not passed the pin.
+    /// The number of consecutive errors at nodes that were not confirmed.
     unverified_errors: usize,
 }
 
-/// What a key must be for a compare-and-swap to be done.
+/// The condition of a compare-and-swap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Expected<'a> {
-    /// Its modified index; at least 1, as 0 means "any" to etcd.
+    /// The key has this modified index, which must be at least 1: to etcd, 0 means any index.
     Index(u64),
-    /// Its value; not empty, which etcd refuses.
+    /// The key has this value, which must not be empty: etcd rejects that.
     Value(&'a [u8]),
-    /// Both.
+    /// The key has both this index and this value.
     Both {
         /// Its modified index.
         index: u64,
@@ -96,9 +100,9 @@ impl fmt::Debug for Connection {
 }
 
 impl Connection {
-    /// A connection to the node at `url` (`http://HOST:PORT`). A request
-    /// takes at most `request_timeout`, connecting included, not counting the time in which a large
-    /// value is on the wire. A mutation of unknown outcome is asked for again as [`Retries::default`] has it.
+    /// Creates a connection to the node at `url` (`http://HOST:PORT`). A request takes at most
+    /// `request_timeout`, including connecting, but not counting the transfer of a large value. A
+    /// mutation with an unknown outcome is retried according to [`Retries::default`].
     pub fn new(url: &str, request_timeout: Duration) -> Connection {
         Connection {
             urls: vec![url.to_owned()],
@@ -117,8 +121,7 @@ impl Connection {
         }
     }
 
-    /// Goes on at this node of the same cluster too, when another one cannot
-    /// be reached.
+    /// Adds another node of the same cluster, to fail over to.
     ///
     /// The connection stays on the first cluster that it identifies. Before writing to a
     /// node it asks for the cluster ID, in a separate request with its own timeout. A node
@@ -160,14 +163,13 @@ impl Connection {
         self
     }
 
-    /// Asks again as told; `None`: never, and requests have no names.
+    /// Sets the retry policy. With `None`, mutations are sent once and have no `Idempotency-Key`.
     pub fn with_retries(mut self, retries: Option<Retries>) -> Connection {
         self.retries = retries;
         self
     }
 
-    /// Asks for nothing any more after this time, whatever a request or the retries
-    /// may take otherwise.
+    /// Sets a deadline for all requests, which overrides their timeouts and retries.
     pub fn with_deadline(mut self, deadline: Instant) -> Connection {
         self.deadline = Some(deadline);
         self
@@ -178,7 +180,7 @@ impl Connection {
         self.deadline = Some(deadline);
     }
 
-    /// Reads what the node has by itself, which may be old (`quorum=false`).
+    /// Makes reads use the node's local state, which may be stale (`quorum=false`).
     pub fn with_stale_reads(mut self) -> Connection {
         self.reads_ask_quorum = false;
         self
@@ -208,17 +210,17 @@ impl Connection {
         }
     }
 
-    /// Reads a key; `None` when it is absent. The read is linearizable
-    /// (`quorum=true`) unless told otherwise.
+    /// Reads a key, or returns `None` if it is absent. By default the read is linearizable
+    /// (`quorum=true`).
     pub async fn get(&mut self, key: &str) -> Result<Option<KeyNode>, ClientError> {
         let path = format!("{}?quorum={}", path(key), self.reads_ask_quorum);
         let response = self.exchange(&Request::of(Method::GET, path)).await?;
         response.answer().read().map_err(|kind| self.error(&Method::GET, kind))
     }
 
-    /// Reads the value of a key byte for byte; `None` when it is absent. The read is
-    /// linearizable unless told otherwise. JSON has no bytes, and a server that answers in JSON alone, as
-    /// etcd does, has put U+FFFD in the place of what is not UTF-8.
+    /// Reads the exact bytes of a key's value, or returns `None` if it is absent. By default the
+    /// read is linearizable. A server that responds only in JSON, as etcd does, replaces invalid
+    /// UTF-8 with U+FFFD.
     pub async fn get_value(&mut self, key: &str) -> Result<Option<Bytes>, ClientError> {
         let path = format!("{}?quorum={}", path(key), self.reads_ask_quorum);
         let request = Request { wants_bytes: true, ..Request::of(Method::GET, path) };
@@ -239,7 +241,7 @@ impl Connection {
         self.put(key, value, vec![("prevExist", "false".into())]).await
     }
 
-    /// Writes the value whatever is there.
+    /// Writes the value unconditionally.
     pub async fn set(
         &mut self,
         key: &str,
@@ -292,11 +294,10 @@ impl Connection {
     }
 }
 
-/// A client of one connection that lives until it breaks.
+/// Creates an HTTP client with a single connection, which is kept until it breaks.
 ///
-/// Connecting may take nine tenths of the request's time. So when the time
-/// of a whole request is over, it was connected, and only then is the effect
-/// in doubt.
+/// Connecting may take nine tenths of the request timeout. So a request that times out had
+/// connected, and only then is its outcome unknown.
 fn new_client(credentials: &Credentials, request_timeout: Duration) -> awc::Client {
     let (connect, handshake) = (request_timeout / 10 * 6, request_timeout / 10 * 3);
     credentials.http_client(Bounds { connections: 1, connect, handshake, idle: Duration::MAX })

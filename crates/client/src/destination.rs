@@ -1,4 +1,4 @@
-//! Where the connections of an HTTP client lead.
+//! Tracks which address an HTTP client has connected to.
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
@@ -36,7 +36,7 @@ impl Destination {
         Ok(socket)
     }
 
-    /// Tells the resolver who responded at that address.
+    /// Reports to the resolver whether the expected server responded at that address.
     pub fn report(&self, responder: Responder) {
         if let Some(Reached { host, address, is_confirmed }) = &mut *self.0.borrow_mut() {
             let was_confirmed = std::mem::replace(is_confirmed, responder == Responder::Expected);

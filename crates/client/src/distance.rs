@@ -1,9 +1,9 @@
 //! How long an attempt to connect to another node may take.
 //!
-//! The limit must be short, because on a network that drops packets the system waits ever longer
-//! before it tries again, while a new attempt does not. But it must exceed the round trip. So after
-//! an attempt has timed out, the host's distance is measured once with more patience, and later
-//! attempts get twice that time.
+//! The limit must be short: on a network that drops packets, the kernel backs off between its
+//! retries, while a new attempt starts immediately. But it must exceed the round trip. So after an
+//! attempt has timed out, the host's round-trip time is measured once with a longer timeout, and
+//! later attempts get twice that time.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,11 +13,11 @@ use std::time::Duration;
 use actix_tls::connect::ConnectError;
 use tokio::time::{Instant, timeout};
 
-/// Less than the second after which TCP repeats a lost request, which would look like distance.
+/// Below TCP's one-second retransmission timeout, so that a lost packet is not taken for distance.
 const MEASURE_TIMEOUT: Duration = Duration::from_millis(900);
-/// The most that distance can make the limit.
+/// The longest connect timeout that a host's distance can lead to.
 pub const LONGEST_LIMIT: Duration = MEASURE_TIMEOUT.saturating_mul(2);
-/// More than a cluster has members. If callers name more hosts, the table starts again.
+/// More hosts than a cluster has members. If callers name more, the table is cleared.
 const MAX_HOSTS: usize = 1024;
 
 static DISTANCES: Mutex<Distances> = Mutex::new(Distances(BTreeMap::new()));

@@ -1,4 +1,4 @@
-//! Where a node is reached, and what it is called.
+//! The name and URL of a node.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,34 +8,34 @@ use awc::http::uri::Authority;
 
 use super::security::usual_scheme;
 
-/// A node as its clients see it: a name for people, a base address for
-/// requests (`http://HOST:PORT` or `https://HOST:PORT`, nothing after it).
+/// A node as its clients see it: a display name, and a base URL (`http://HOST:PORT` or
+/// `https://HOST:PORT`, without a path).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Endpoint {
     name: String,
     url: String,
 }
 
-/// Why a text is not an endpoint.
+/// Why a string is not a valid endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadEndpoint {
     /// Anything but `http://HOST:PORT`, `https://HOST:PORT` and `HOST:PORT`.
     #[error("\"{url}\" is not the address of a node; write http://HOST:PORT or HOST:PORT")]
     Address {
-        /// What was given.
+        /// The invalid address.
         url: String,
     },
     /// A name that would break the columns of the output.
     #[error("\"{name}\" is not a node's name; use letters, digits, '.', ':', '-' and '_'")]
     Name {
-        /// What was given.
+        /// The invalid name.
         name: String,
     },
 }
 
 impl Endpoint {
-    /// A node with this name at this address, `http://HOST:PORT`, `https://HOST:PORT` or
-    /// `HOST:PORT`; a slash at the end is allowed.
+    /// Creates an endpoint. The address is `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`,
+    /// with an optional trailing slash.
     pub fn new(name: &str, address: &str) -> Result<Endpoint, BadEndpoint> {
         let (scheme, authority) = parse_address(address)?;
         let url = format!("{scheme}://{authority}");
@@ -46,12 +46,12 @@ impl Endpoint {
         Ok(Endpoint { name: name.to_owned(), url })
     }
 
-    /// What the node is called.
+    /// The node's display name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The base address, without a slash at the end.
+    /// The base URL, without a trailing slash.
     pub fn url(&self) -> &str {
         &self.url
     }
@@ -76,8 +76,7 @@ fn parse_address(address: &str) -> Result<(&'static str, Authority), BadEndpoint
         .ok_or_else(bad)
 }
 
-/// `NAME=ADDRESS`, or an address alone, which is then named by its host and
-/// port.
+/// Parses `NAME=ADDRESS`, or a bare address, whose host and port then serve as the name.
 impl FromStr for Endpoint {
     type Err = BadEndpoint;
 

@@ -12,11 +12,11 @@ use super::security::AUTHORITIES_VARIABLE;
 /// How the message of a failed [`ClusterPin::check`](crate::ClusterPin::check) begins.
 pub(super) const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
 
-/// A request that got no answer it could use.
+/// A request that got no usable response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{endpoint}: {kind}")]
 pub struct ClientError {
-    /// The base address that was asked.
+    /// The base URL of the node.
     pub endpoint: String,
     /// What went wrong.
     pub kind: ErrorKind,
@@ -30,46 +30,45 @@ pub enum ErrorKind {
     /// No connection, so nothing was sent.
     #[error("cannot connect: {0}")]
     Connect(String),
-    /// Connected, but no whole answer within the request time-out.
+    /// The client connected, but got no complete response within the request timeout.
     #[error("no response within {}", humantime::format_duration(*.0))]
     Timeout(Duration),
-    /// Connected, but the connection broke before the whole answer came.
+    /// The client connected, but the connection broke before the response was complete.
     #[error("the connection broke: {0}")]
     Closed(String),
-    /// Answered with a status that is neither success nor a plain "no".
+    /// The response has an error status, other than for a missing key or a failed precondition.
     #[error("{}", describe_status(*.status, *.error_code, .message))]
     Status {
         /// The HTTP status.
         status: u16,
-        /// What the answer says about the effect of the request.
+        /// The outcome of the request, if the response states it.
         outcome: Option<StatedOutcome>,
         /// etcd's error code.
         error_code: Option<u16>,
-        /// The reason in words; empty when there was none.
+        /// The server's error message, which may be empty.
         message: String,
     },
-    /// An etcd has a directory of this name, and so no such key.
+    /// The name belongs to a directory, not a key.
     #[error("the key is a directory")]
     IsDirectory,
-    /// Answered with success, but in a form that is not the API's.
+    /// The response has a success status, but an invalid body.
     #[error("invalid response: {0}")]
     BadBody(String),
 }
 
-/// What a gryadka node says about the effect of a request that it did not
-/// finish.
+/// The outcome that a gryadka node reports for a request that it did not complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatedOutcome {
-    /// It had no effect and will have none.
+    /// The request had no effect, and will have none.
     Failed,
-    /// It may have had an effect, or may have one yet.
+    /// The request may have taken effect, or may still do so.
     Unknown,
 }
 
 impl From<SendRequestError> for ErrorKind {
     fn from(error: SendRequestError) -> Self {
         match error {
-            // awc's word for an end of the stream where the answer should be.
+            // awc reports it this way if the stream ends before the response.
             SendRequestError::Connect(ConnectError::Disconnected) => {
                 ErrorKind::Closed("no response received".to_owned())
             }
@@ -80,7 +79,7 @@ impl From<SendRequestError> for ErrorKind {
     }
 }
 
-/// Why there is no connection, and what helps where TLS is the reason.
+/// Describes a connection failure, with advice if TLS is the cause.
 fn described(error: &ConnectError) -> String {
     let variable = AUTHORITIES_VARIABLE;
     match error {
@@ -106,10 +105,9 @@ impl ClientError {
     /// True when the request may have taken effect, or may do so yet. A
     /// read never does.
     ///
-    /// Only what is certain counts as failed: no connection, a client error
-    /// (4xx, and so 429), or an answer that says so. A server error that
-    /// says nothing is in doubt: etcd answers a proposal that timed out
-    /// with a plain 500.
+    /// A request counts as failed only if that is certain: there was no connection, the status is
+    /// 4xx (including 429), or the response says so. Any other server error leaves the outcome
+    /// unknown, because etcd responds to a proposal that timed out with a plain 500.
     pub fn is_unknown(&self) -> bool {
         self.mutation
             && match &self.kind {
@@ -124,7 +122,7 @@ impl ClientError {
             }
     }
 
-    /// True when the same request may be answered differently later.
+    /// True when the error is transient, so that a retry may succeed.
     pub fn may_pass(&self) -> bool {
         match &self.kind {
             ErrorKind::Connect(_) | ErrorKind::Timeout(_) | ErrorKind::Closed(_) => true,
@@ -133,7 +131,7 @@ impl ClientError {
         }
     }
 
-    /// True when the node belongs to another cluster than the one that this client began with,
+    /// True when the node belongs to a different cluster than the one that this client began with,
     /// as after a restore or a recovery. Unless the error [may pass](Self::may_pass), no node of
     /// the original cluster responds, and only a new connection can use the new cluster.
     pub fn is_cluster_mismatch(&self) -> bool {
@@ -155,7 +153,7 @@ impl ClientError {
         }
     }
 
-    /// True when the network failed, and not the node behind it.
+    /// True when the network failed, as opposed to the node returning an error.
     pub fn is_network(&self) -> bool {
         matches!(self.kind, ErrorKind::Connect(_) | ErrorKind::Timeout(_) | ErrorKind::Closed(_))
     }

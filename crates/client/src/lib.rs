@@ -1,22 +1,19 @@
-//! How a client speaks to a node: etcd's v2 keys API over one connection.
+//! Clients for etcd's v2 keys API and its v3 API. Read `connection.rs` first.
 //!
-//! A [`Connection`] is one TCP connection that sends one request at a time;
-//! an error closes it, and the next request opens a new one. What a node
-//! answers becomes a type: a [`KeyNode`], a [`Conflict`], "not found", or a
-//! [`ClientError`] that knows whether the request may have taken effect.
-//! Everything is bounded: the time of a request and the bytes of an answer.
+//! A [`Connection`] is one TCP connection that sends one request at a time. An error closes it, and
+//! the next request opens a new one. Responses are typed: a [`KeyNode`], a [`Conflict`], "not
+//! found", or a [`ClientError`] that knows whether the request may have taken effect. Both the
+//! duration of a request and the size of a response are bounded.
 //!
-//! A mutation of unknown outcome is asked for again under the same
-//! `Idempotency-Key`, here or at another node, until its outcome is known or
-//! [`Retries`] run out. That works where the nodes heed the header, which they
-//! are asked for first.
+//! A mutation with an unknown outcome is retried with the same `Idempotency-Key`, at the same or
+//! another node, until its outcome is known or the [`Retries`] run out. The client first checks
+//! that the nodes honor that header.
 //!
 //! A [`Watcher`] follows a key or a directory, and a [`Lock`] contends for a lock or an
 //! election. Both fail over between nodes. `examples/coordination.rs` uses them.
 //!
-//! Nothing else of that is particular to gryadka: a real etcd is spoken to
-//! alike, and never asked again. Only an [`Operator`] speaks to the admin
-//! listener of our own nodes.
+//! Nothing else is specific to gryadka: the client also works with etcd, where it does not retry
+//! such a mutation. Only an [`Operator`] uses the admin listener of gryadka nodes.
 //!
 //! [`v3`] is a separate client for the gRPC API.
 
@@ -59,6 +56,6 @@ pub use {
     security::{http_client_to, keep_peer_schemes},
 };
 
-/// The longest answer that is read, in bytes. One to a change shows a value of a megabyte
-/// and the one before it, and JSON may write each of their bytes in six.
+/// The maximum size of a response, in bytes. The response to a write has the new and the previous
+/// value, of up to 1 MiB each, and JSON may escape each of their bytes as six.
 pub const MAX_ANSWER_BYTES: usize = 13 << 20;

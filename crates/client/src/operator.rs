@@ -1,4 +1,4 @@
-//! How the operator's tools speak to a node: one request at a time, answered in JSON.
+//! The HTTP client of the operator's tools: one request at a time, with JSON responses.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,52 +13,52 @@ use super::error::ErrorKind;
 use super::progress::unless_stalled;
 use super::security::{Bounds, Credentials, Security};
 
-/// The longest answer that is read, in bytes: a listing of 32 MiB, whose bytes JSON may
-/// write in six each.
+/// The maximum size of a response, in bytes: a listing of 32 MiB, where JSON may escape each byte
+/// as six.
 pub(crate) const MAX_BYTES: usize = 6 * (32 << 20);
 
-/// A listener of a node. A timeout restarts while a large request or response keeps advancing.
+/// A client for one listener of a node. Timeouts restart while a large transfer makes progress.
 #[derive(Clone)]
 pub struct Operator {
     url: String,
     client: awc::Client,
-    /// What says who asks.
+    /// The `Authorization` header.
     authorization: Option<String>,
     pin: Option<ClusterPin>,
 }
 
-/// A request that was not done.
+/// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OperatorError {
-    /// No usable answer; what was asked may have been done.
+    /// There was no usable response, so the request may have taken effect.
     #[error("{url}: {why}")]
     Silent {
-        /// Who was asked.
+        /// The node's URL.
         url: String,
         /// What went wrong.
         why: String,
     },
-    /// The node says no.
+    /// The node rejected the request.
     #[error("{message} ({url}: status {status})")]
     Refused {
-        /// Who was asked.
+        /// The node's URL.
         url: String,
         /// The HTTP status.
         status: u16,
-        /// The kind of refusal; may be empty.
+        /// The error code, which may be empty.
         code: String,
-        /// The reason in the node's words.
+        /// The node's error message.
         message: String,
     },
 }
 
 impl Operator {
-    /// The listener at `http://HOST:PORT`. It belongs to an actix system.
+    /// Creates a client for `http://HOST:PORT`. It must be used within an actix system.
     pub fn new(url: &str) -> Operator {
         Operator::open(url, &Credentials::default())
     }
 
-    /// Uses these credentials instead of those of the process.
+    /// Uses these credentials instead of the process's default credentials.
     pub fn with_security(self, security: &Security) -> Operator {
         Operator { pin: self.pin, ..Operator::open(&self.url, &Credentials::own(security)) }
     }
@@ -99,7 +99,7 @@ impl Operator {
         })
     }
 
-    /// Asks on behalf of somebody who has sent this.
+    /// Sends a caller's `Authorization` header, if there is one, instead of the client's own.
     pub fn on_behalf_of(mut self, authorization: Option<&str>) -> Operator {
         self.authorization = authorization.map(str::to_owned).or(self.authorization);
         self
@@ -113,12 +113,12 @@ impl Operator {
         }
     }
 
-    /// Where it is.
+    /// The listener's base URL.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// GET; what is asked is part of the path.
+    /// Sends a GET request. `path` includes the query.
     pub async fn get(&self, path: &str, timeout: Duration) -> Result<Value, OperatorError> {
         let request = self.request(Method::GET, path);
         self.answer(request.send(), timeout).await
@@ -142,7 +142,7 @@ impl Operator {
             .and_then(|index| index.to_str().ok()?.parse().ok()))
     }
 
-    /// The node's time, rounded down to a second; `None` if it does not tell.
+    /// The node's time, rounded down to a second, or `None` if it sends no `Date` header.
     #[doc(hidden)]
     pub async fn date(&self, timeout: Duration) -> Option<SystemTime> {
         let sent = self.request(Method::GET, "/version").send();
@@ -151,7 +151,7 @@ impl Operator {
         Some(date.into())
     }
 
-    /// POST of a JSON value.
+    /// Sends a POST request with a JSON body.
     pub async fn post(
         &self,
         path: &str,
@@ -162,7 +162,7 @@ impl Operator {
         self.answer(request.send_json(body), timeout).await
     }
 
-    /// PUT of a JSON value.
+    /// Sends a PUT request with a JSON body.
     pub async fn put(
         &self,
         path: &str,
@@ -173,7 +173,7 @@ impl Operator {
         self.answer(request.send_json(body), timeout).await
     }
 
-    /// POST of a text.
+    /// Sends a POST request with a text body.
     pub async fn post_text(
         &self,
         path: &str,
@@ -184,7 +184,7 @@ impl Operator {
         self.answer(request.send_body(text.to_owned()), timeout).await
     }
 
-    /// POST of bytes.
+    /// Sends a POST request with a binary body.
     pub async fn post_bytes(
         &self,
         path: &str,
@@ -194,14 +194,14 @@ impl Operator {
         self.answer(self.request(Method::POST, path).send_body(body), timeout).await
     }
 
-    /// DELETE.
+    /// Sends a DELETE request.
     pub async fn delete(&self, path: &str, timeout: Duration) -> Result<Value, OperatorError> {
         let request = self.request(Method::DELETE, path);
         self.answer(request.send(), timeout).await
     }
 
-    /// GET of a body of any length, which is handed on piece by piece; each may take
-    /// `timeout`.
+    /// Sends a GET request, and passes a body of any length to `take` in chunks. `timeout` applies
+    /// to each chunk.
     pub async fn download(
         &self,
         path: &str,
@@ -256,7 +256,7 @@ impl Operator {
     fn refused(&self, status: u16, body: &[u8]) -> OperatorError {
         let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
         let text = |name: &str| parsed[name].as_str().unwrap_or_default().to_owned();
-        // Below /v2 there is a cause besides; health checks give a reason.
+        // Errors of the v2 API also have a cause, and health checks have a reason.
         let words = [text("message"), text("cause"), text("reason")];
         let message = match words.into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>() {
             none if none.is_empty() => String::from_utf8_lossy(body).trim().to_owned(),

@@ -64,12 +64,12 @@ impl PeerStream {
         Ok(PeerStream { io, socket: self.socket })
     }
 
-    /// Has `progress` follow this connection.
+    /// Makes `progress` track this connection.
     pub fn report_to(&self, progress: &Progress) {
         progress.attach(&self.socket);
     }
 
-    /// The bytes, above TLS.
+    /// The byte stream, inside TLS if that is in use.
     pub fn io(&mut self) -> &mut dyn Io {
         &mut *self.io
     }

@@ -1,8 +1,8 @@
 //! Whether the bytes of a request or of its response are still moving.
 //!
-//! The system takes megabytes of a request at once, so only it knows how much of them the other
-//! host has acknowledged. It is asked when a deadline is reached, which quick requests never do.
-//! Where it does not tell, only the bytes that were read count as progress.
+//! The kernel accepts megabytes of a request immediately, so only it knows how much the other host
+//! has acknowledged. It is queried when a deadline is reached, which fast requests never do. If it
+//! provides no data, only the bytes that were read count as progress.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -36,7 +36,7 @@ pub struct Progress(Rc<State>);
 #[derive(Default)]
 struct State {
     socket: RefCell<Weak<RefCell<Socket>>>,
-    /// The socket's byte count when it was last asked, and the result that follows from it.
+    /// The socket's byte count at the last query, and the resulting value of `silent_from`.
     known: Cell<(u64, Option<Instant>)>,
 }
 
@@ -50,8 +50,8 @@ impl Progress {
         self.0.socket.replace(socket.0.clone());
     }
 
-    /// The time from which the request counts as silent: when bytes last moved, plus the time that
-    /// TCP may need to send lost ones again. `None` if nothing is known.
+    /// The time from which the request counts as stalled: when bytes last moved, plus the time that
+    /// TCP may need to retransmit. `None` if nothing is known.
     pub fn silent_from(&self) -> Option<Instant> {
         let socket = self.0.socket.borrow().upgrade();
         if let Some(activity) = socket.and_then(|socket| socket.borrow().activity())
@@ -81,7 +81,7 @@ impl Progress {
         socket.and_then(|socket| socket.borrow().activity()).is_some_and(|it| it.is_in_transit)
     }
 
-    /// Whether the other host has accepted a connection for it. TLS may not be ready yet.
+    /// Whether the other host has accepted the request's connection. TLS may not be ready yet.
     #[doc(hidden)]
     pub fn is_connected(&self) -> bool {
         self.0.socket.borrow().strong_count() > 0
@@ -93,7 +93,7 @@ impl Progress {
     }
 }
 
-/// Waits for a request until `timeout` has passed without a large transfer. `None` after that.
+/// Waits for a request. Returns `None` once `timeout` passes without progress in a large transfer.
 pub(crate) async fn unless_stalled<F: Future>(timeout: Duration, request: F) -> Option<F::Output> {
     let progress = Progress::default();
     let (mut request, mut since) = (pin!(progress.follow(request)), Instant::now());
@@ -109,7 +109,7 @@ pub(crate) async fn unless_stalled<F: Future>(timeout: Duration, request: F) -> 
     }
 }
 
-/// A connection, and how far its current exchange has come.
+/// A connection, and the progress of its current request.
 #[derive(Debug)]
 struct Socket {
     stream: TcpStream,

@@ -1,13 +1,13 @@
-//! How a mutation of unknown outcome is asked for again.
+//! The retry policy for mutations with an unknown outcome.
 
 use std::time::Duration;
 
 /// How often and how long a mutation is tried until its outcome is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Retries {
-    /// How often it is sent, the first time included.
+    /// The maximum number of attempts, including the first.
     pub tries: u32,
-    /// No try begins when so much time has passed since the first one began.
+    /// No attempt starts later than this after the first one.
     pub within: Duration,
 }
 
@@ -21,13 +21,13 @@ impl Retries {
     const FIRST_PAUSE: Duration = Duration::from_millis(20);
     const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
-    /// How long to wait after the try of this number, from 1.
+    /// The pause after attempt number `tried`, counted from 1.
     pub(super) fn pause(tried: u32) -> Duration {
         Self::LONGEST_PAUSE.min(Self::FIRST_PAUSE * 2_u32.pow(tried.min(10) - 1))
     }
 }
 
-/// The requests of one connection, numbered under a name of its own.
+/// Generates the request IDs of one connection: a random prefix and a counter.
 #[derive(Debug)]
 pub(super) struct Numbering {
     name: String,
@@ -35,7 +35,7 @@ pub(super) struct Numbering {
 }
 
 impl Numbering {
-    /// Under a new name.
+    /// Starts with a new random prefix.
     pub(super) fn new() -> Self {
         Numbering { name: format!("{:016x}", rand::random::<u64>()), last: 0 }
     }

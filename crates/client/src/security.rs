@@ -20,30 +20,30 @@ use super::destination::Destination;
 use super::distance;
 use super::progress::WatchedSocket;
 
-/// The authority whose nodes are trusted: a file in PEM.
+/// The environment variable that names the PEM file of the trusted CAs.
 pub(super) const AUTHORITIES_VARIABLE: &str = "GRYADKA_CACERT";
 const CERTIFICATE_VARIABLE: &str = "GRYADKA_CERT";
 const KEY_VARIABLE: &str = "GRYADKA_KEY";
-/// What a user is known by.
+/// The environment variable with the user's token.
 pub const TOKEN_VARIABLE: &str = "GRYADKA_TOKEN";
 /// With the value 1, tokens are also sent over plain HTTP to other hosts.
 const PLAINTEXT_VARIABLE: &str = "GRYADKA_PLAINTEXT_TOKEN";
-/// The longest wait for a name, whatever the connect timeout is.
+/// The longest wait for a DNS lookup, whatever the connect timeout is.
 const MAX_LOOKUP_WAIT: Duration = Duration::from_secs(60);
 
 /// Credentials, for the whole process ([`secure`]) or for one connection
 /// ([`Connection::with_security`](crate::Connection::with_security)).
 #[derive(Clone, Debug, Default)]
 pub struct Security {
-    /// Whom it trusts, and its certificate if it has one. Without that there is no https.
+    /// The trusted CAs, and the client's certificate if it has one. Required for https.
     pub tls: Option<Tls>,
-    /// The token of the user on whose behalf it asks.
+    /// The token that authenticates the user.
     pub token: Option<String>,
 }
 
 impl Security {
-    /// What the environment says: `GRYADKA_CACERT`, `GRYADKA_CERT` and `GRYADKA_KEY` are
-    /// files, `GRYADKA_TOKEN` is the token itself.
+    /// Reads the credentials from the environment. `GRYADKA_CACERT`, `GRYADKA_CERT` and
+    /// `GRYADKA_KEY` name files, and `GRYADKA_TOKEN` is the token itself.
     pub fn from_environment() -> Result<Security, TlsError> {
         let path = |name| env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
         let own = path(CERTIFICATE_VARIABLE).zip(path(KEY_VARIABLE));
@@ -83,12 +83,12 @@ fn prepared() -> impl Deref<Target = Prepared> {
     PREPARED.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The credentials of one client. By default they are those of the process.
+/// The credentials of one client. The default uses the process-wide credentials.
 #[derive(Clone, Default)]
 pub(super) struct Credentials(Option<Arc<Prepared>>);
 
 impl Credentials {
-    /// Credentials that take nothing from those of the process.
+    /// Credentials that do not fall back on the process-wide credentials.
     pub(super) fn own(security: &Security) -> Self {
         Credentials(Some(Arc::new(security.clone().into())))
     }
@@ -157,8 +157,8 @@ impl Credentials {
     }
 }
 
-/// Where a node asks another one that was said to be at this URL. All nodes of a
-/// cluster have certificates, or none; those that have them always speak TLS.
+/// The URL at which to call a peer that is listed at `url`. Either all nodes of a cluster have
+/// certificates or none does, so a node with certificates always uses TLS.
 pub fn peer_url(url: &str) -> String {
     match Address::parse(url).filter(|_| !KEEPS_PEER_SCHEMES.load(Ordering::Relaxed)) {
         Some(address) if prepared().tls.is_some() => format!("https://{}", address.authority()),
@@ -212,15 +212,15 @@ pub(super) fn basic_login(token: &str) -> Option<String> {
     String::from_utf8(decoded).ok().filter(|login| login.contains(':'))
 }
 
-/// The bounds of an [`http_client`].
+/// The limits of an [`http_client`].
 pub struct Bounds {
-    /// How many connections to a node it has at most.
+    /// The maximum number of connections.
     pub connections: usize,
-    /// How long one may take to be made, its name to be looked up included.
+    /// The connect timeout, including the DNS lookup.
     pub connect: Duration,
-    /// How long TLS may take on it then.
+    /// The timeout of the TLS handshake.
     pub handshake: Duration,
-    /// How long it is kept without a request.
+    /// How long an idle connection is kept.
     pub idle: Duration,
 }
 
@@ -246,13 +246,14 @@ pub(super) fn lookup_limit(connect_limit: Duration) -> Duration {
 /// A URI whose host can be the server name of a TLS handshake with `target`.
 pub(super) fn for_handshake(target: &Uri) -> Uri {
     let bracketed = target.host().and_then(|host| host.strip_prefix('['));
-    // A zone ID is no part of a certificate.
+    // Certificates do not contain zone IDs.
     let address = bracketed.and_then(|host| host.split([']', '%']).next()?.parse().ok());
     let alias = address.and_then(|address| format!("https://{}", ipv6_alias(address)).parse().ok());
     alias.unwrap_or_else(|| target.clone())
 }
 
-/// Uses the HTTP client's own parser, so that both agree on the host.
+/// Whether a URL uses TLS or stays on this machine. It uses the HTTP client's parser, so that both
+/// agree on the host.
 fn stays_secret(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let host = uri.host().unwrap_or_default();
@@ -262,7 +263,7 @@ fn stays_secret(url: &str) -> bool {
         || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
 }
 
-/// How nodes are asked whose address does not say it.
+/// The scheme for an address that has none.
 pub(super) fn usual_scheme() -> &'static str {
     match env::var_os(AUTHORITIES_VARIABLE).is_some_and(|path| !path.is_empty()) {
         true => "https",

@@ -1,11 +1,11 @@
-//! Asks the system about a TCP connection. The answer is only a hint, and may be missing.
+//! Queries the kernel about a TCP connection. The result is only a hint, and may be missing.
 
 use std::os::fd::AsFd;
 use std::time::Duration;
 
 use actix_rt::net::TcpStream;
 
-/// What the system knows about a connection.
+/// The kernel's statistics for a connection.
 pub struct Activity {
     /// The bytes that the other host has acknowledged or sent.
     pub bytes: u64,

@@ -35,10 +35,10 @@ pub(super) struct Events {
     /// The length of the buffer's prefix that is known to have no newline.
     searched: usize,
     has_delivered: bool,
-    /// How far the node was when the watch began.
+    /// The node's position when the watch began.
     pub began_at: Option<Position>,
     is_proxied: bool,
-    /// Whether a proxy has sent nothing for long, and so may be holding events back.
+    /// Whether a proxy has sent nothing for a long time, and so may be buffering events.
     pub may_be_buffered: bool,
 }
 

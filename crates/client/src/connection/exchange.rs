@@ -15,14 +15,14 @@ use crate::answer::{HttpAnswer, Written};
 use crate::progress::unless_stalled;
 use crate::{ClientError, ErrorKind, Retries, cluster};
 
-/// The header that names a request.
+/// The header with a request's ID.
 const NAME_HEADER: &str = "Idempotency-Key";
-/// The media type of a value alone.
+/// The media type of a bare value, without JSON.
 const BYTES: &str = "application/octet-stream";
 
 impl Connection {
-    /// Sends a mutation, and as long as its outcome is unknown again. An
-    /// answer to a later try that it failed speaks of that try alone.
+    /// Sends a mutation, and retries it while its outcome is unknown. An error from a later attempt
+    /// does not show that the earlier attempts failed.
     pub(super) async fn mutate(&mut self, mut request: Request) -> Result<Written, ClientError> {
         let Some(retries) = self.retries else {
             return self.try_to(&request).await;
@@ -110,8 +110,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Whether the nodes heed the names of requests: those of gryadka do.
-    /// `None` when it cannot be asked now.
+    /// Whether the nodes honor `Idempotency-Key`, as gryadka nodes do. `None` if the check failed.
     pub(super) async fn heeds_names(&mut self) -> Option<bool> {
         if self.heeds_names.is_none() {
             let version = Request::of(Method::GET, "/version".to_owned());
@@ -127,7 +126,7 @@ impl Connection {
         self.deadline.map_or(Duration::MAX, left)
     }
 
-    /// Sends one request and reads the whole answer, in time.
+    /// Sends one request and reads the whole response, within the timeout and the deadline.
     pub(super) async fn exchange(&mut self, request: &Request) -> Result<Response, ClientError> {
         let left = self.time_left();
         let timeout = self.request_timeout.min(left);
@@ -179,7 +178,7 @@ impl Connection {
         answer.map_err(|kind| self.error(&request.method, kind))
     }
 
-    /// An error, after which the connection is a new one.
+    /// Builds an error and closes the connection. A transient error also selects the next node.
     pub(super) fn error(&mut self, method: &Method, kind: ErrorKind) -> ClientError {
         self.reconnect(self.request_timeout);
         let was_verified = std::mem::take(&mut self.is_verified);
@@ -196,11 +195,11 @@ impl Connection {
     }
 }
 
-/// What a node answers.
+/// A node's response.
 pub(super) struct Response {
     pub(super) status: u16,
     pub(super) body: Bytes,
-    /// Whether the body is a value alone.
+    /// Whether the body is a bare value, without JSON.
     pub(super) is_bytes: bool,
     pub(super) position: Option<Position>,
 }
@@ -211,8 +210,7 @@ impl Response {
     }
 }
 
-/// What awc does not check: a connection that breaks inside the body looks
-/// to it like the body's end.
+/// The `Content-Length`. awc does not check it, and treats a broken connection as the body's end.
 fn announced_length(headers: &HeaderMap) -> Option<usize> {
     headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }

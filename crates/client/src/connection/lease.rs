@@ -3,8 +3,8 @@
 //! A lease counts from the moment its request was sent, which precedes the start of the
 //! server's timer. A renewal of unknown outcome extends nothing.
 //!
-//! Time daemons slew the clock of timers, chrony by up to 8%. So a deadline has passed as soon as
-//! either that clock or the hardware's unadjusted one says so.
+//! Time daemons slew the monotonic clock that timers use, chrony by up to 8%. So a deadline has
+//! passed as soon as either that clock or the hardware's unadjusted one says so.
 
 use std::time::Duration;
 
@@ -28,13 +28,13 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// The present.
+    /// Reads both clocks.
     pub fn now() -> Moment {
         let raw = clock_gettime(RAW_CLOCK).try_into().expect("the clock is not negative");
         Moment { instant: Instant::now(), raw }
     }
 
-    /// The time since then, by the faster clock.
+    /// The time since this reading, by the faster clock.
     pub fn elapsed(&self) -> Duration {
         let now = Moment::now();
         (now.instant - self.instant).max(now.raw.saturating_sub(self.raw))

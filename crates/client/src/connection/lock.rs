@@ -29,7 +29,7 @@ struct Claim {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Leader {
-    /// What it published, such as its address.
+    /// The value that the holder published, such as its address.
     pub value: String,
     /// Its fencing token.
     pub token: u64,
@@ -155,8 +155,8 @@ impl Lock {
     async fn start_renewal(&mut self, mut lease: Lease) -> Option<Lease> {
         let limit = self.ttl / 2;
         let mut renewer = Renewer::new(&self.writer, &self.key, &self.claim, self.ttl, lease);
-        // After a slow grant, an equally slow renewal would come too late. Work then starts
-        // with the first renewal, when the next ones are already under way.
+        // After a slow grant, an equally slow renewal would come too late. Work then starts with
+        // the first renewal, when the next ones are already in flight.
         if lease.sent.elapsed() >= self.ttl / 4 {
             lease = timeout(limit, renewer.renew()).await.ok()?.ok()?;
         }

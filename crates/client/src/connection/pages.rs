@@ -105,9 +105,9 @@ impl Pages {
 }
 
 impl Connection {
-    /// The next entries of a listing, possibly none; `None` at its end. The directory itself, or
-    /// the key of its name, comes first. Subdirectories precede their contents, and may be
-    /// omitted if those imply them.
+    /// The next entries of a listing, which may be empty, or `None` at its end. The directory
+    /// itself, or the key with its name, comes first. Subdirectories precede their contents, and
+    /// may be omitted if those imply them.
     ///
     /// Pages are separate reads, each failing over like [`Connection::list`]. A key that exists
     /// throughout is listed exactly once. etcd and earlier releases return one page.

@@ -18,7 +18,7 @@ impl Position {
         }
     }
 
-    /// Cursors have no order.
+    /// Always false for cursors, which have no order.
     pub(super) fn precedes(&self, other: &Position) -> bool {
         matches!((self, other), (Position::Index(own), Position::Index(other)) if own < other)
     }

@@ -28,14 +28,14 @@ struct Attempt {
 }
 
 pub(super) struct Renewer {
-    /// Only forked. Its current node gets the next attempt.
+    /// A template that is only forked. Its current node gets the next attempt.
     nodes: Connection,
     key: String,
     claim: String,
     ttl: Duration,
     token: u64,
     next_attempt: Instant,
-    /// Oldest first.
+    /// The attempts in flight, oldest first.
     open: VecDeque<Attempt>,
     idle: Vec<Connection>,
     /// By node: whether its last response since the last renewal came from another cluster.
@@ -123,7 +123,7 @@ impl Renewer {
             }
             (_, Ok(_)) => Err(LockLost::Revoked),
             (_, Err(error)) => {
-                // A proxy that reloads may respond with any status, so only the deadline ends those.
+                // A reloading proxy may respond with any status, so other errors are retried.
                 self.has_rejected[node] = error.is_cluster_mismatch() && !error.may_pass();
                 if !self.has_rejected.contains(&false) {
                     return Err(LockLost::Rejected);
@@ -137,7 +137,7 @@ impl Renewer {
     }
 }
 
-/// The place and the response of an attempt that has ended, which the caller must remove.
+/// The index and the response of an attempt that has ended, which the caller must remove.
 async fn first_response(open: &mut VecDeque<Attempt>) -> (usize, Response) {
     poll_fn(|context| {
         for (place, attempt) in open.iter_mut().enumerate().rev() {

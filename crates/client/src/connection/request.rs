@@ -5,8 +5,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::MAX_ANSWER_BYTES;
 
-/// What stays as it is in a path: the unreserved characters of RFC 3986 and
-/// the slash, which makes directories.
+/// The characters to percent-encode in a path: all but the unreserved characters of RFC 3986 and
+/// the slash, which separates directories.
 const IN_PATH: AsciiSet =
     NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
@@ -18,9 +18,9 @@ pub struct Request {
     pub method: Method,
     pub path: String,
     pub form: Option<String>,
-    /// The same in every try.
+    /// The `Idempotency-Key`, which is the same in every attempt.
     pub name: Option<String>,
-    /// Whether a value alone is wanted instead of JSON.
+    /// Whether to ask for the bare value instead of JSON.
     pub wants_bytes: bool,
     pub is_for_directory: bool,
     /// Whether the node should wait for the outcome as long as the client does.
@@ -29,7 +29,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// One without a body and without a name.
+    /// Creates a request without a body or an `Idempotency-Key`.
     pub fn of(method: Method, path: String) -> Self {
         Request {
             method,
@@ -44,8 +44,8 @@ impl Request {
     }
 }
 
-/// A PUT with its conditions in the query, where the etcd-like server of the original
-/// looks for them. It knows no `prevValue`, which may be longer than a query can be.
+/// Builds a PUT with its conditions in the query, where the etcd-like server of Gryadka JS expects
+/// them. `prevValue` goes in the body: that server lacks it, and it may not fit in a query.
 pub fn put(key: &str, value: &[u8], parameters: Parameters) -> Request {
     let (mut form, query): (Vec<_>, Vec<_>) =
         parameters.into_iter().partition(|(name, _)| *name == "prevValue");

@@ -1,4 +1,4 @@
-//! The time for which a lock is held, whatever protocol renews it.
+//! Keeps a lock's lease renewed, independently of the protocol.
 
 use tokio::sync::watch;
 
@@ -10,7 +10,7 @@ use super::lease::{Lease, LockLost};
 pub struct Tenure(Option<watch::Receiver<Result<Lease, LockLost>>>);
 
 impl Tenure {
-    /// `renew` waits for the renewal that follows a lease, without a time limit.
+    /// Starts the task. `renew` waits for the renewal that follows a lease, without a time limit.
     pub fn start(
         mut lease: Lease,
         mut renew: impl AsyncFnMut(Lease) -> Result<Lease, LockLost> + 'static,

@@ -1,7 +1,7 @@
 //! A gRPC client for the etcd v3 API, as served by gryadka or etcd.
 //!
-//! A [`Client`] is one HTTP/2 connection to one node. It never reconnects or retries, because
-//! only the caller knows whether repeating a request is safe.
+//! A [`Client`] is one HTTP/2 connection to one node. It never reconnects or retries, because only
+//! the caller knows whether repeating a request is safe. Read `calls.rs` first.
 
 mod calls;
 mod counted;
