@@ -1,4 +1,4 @@
-//! Parses server addresses, `SCHEME://HOST:PORT`, without changing their spelling.
+//! Parses `SCHEME://HOST:PORT` into an `Address`, without changing its spelling.
 //!
 //! Addresses are stored, compared between nodes and hashed into the cluster ID, so a
 //! normalized address would not match the one that a cluster was bootstrapped with.
@@ -13,11 +13,11 @@ const OPAQUE: &str = "x-";
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Address {
-    /// In lowercase.
+    /// The scheme, in lowercase.
     pub scheme: String,
     /// A name or an IP address, without brackets.
     pub host: String,
-    /// Always explicit.
+    /// The port, which must be explicit.
     pub port: u16,
 }
 

@@ -1,4 +1,5 @@
 //! Atomic replacement of files that operators manage: users, certificates, deployments.
+//! `Replacement` stages the new contents, and `replace` does it all in one call.
 //!
 //! A plain write-and-rename replaces a symbolic link instead of its target, and gives the file
 //! to whoever ran the tool. Either way, the node keeps using the previous contents.

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use crate::name::Candidates;
 use crate::table::{Unresolved, resolve};
 
-/// The attempts at the preferred addresses are spread over this time, so that one which drops
-/// packets does not use up a short connect timeout. The doubtful addresses follow.
+/// The attempts at the preferred addresses are spread over this time, so that an address which
+/// drops packets does not use up a short connect timeout. The doubtful addresses follow.
 const SPREAD: Duration = Duration::from_millis(100);
 
 /// Why there is no connection.
@@ -22,7 +22,7 @@ pub enum ConnectError {
     /// No address is known.
     #[error(transparent)]
     Unresolved(#[from] Unresolved),
-    /// No address accepted. This is the first failure.
+    /// No address accepted. This is a refusal if there was one, and otherwise the first failure.
     #[error(transparent)]
     Io(io::Error),
 }

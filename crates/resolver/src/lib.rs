@@ -5,10 +5,10 @@
 //! until a later lookup succeeds. A name server that is slow or down therefore delays only the
 //! first connection to a name.
 //!
-//! Only the caller can tell whether a connection reached the right server. It reports that with
+//! Only the caller knows whether a connection reached the right server. It reports that with
 //! [`report`], which decides the order in which addresses are tried.
 //!
-//! - `name.rs` holds what is known about one name, and has no clock or thread.
+//! - `name.rs` holds what is known about one name, and has no clock or thread. Read it first.
 //! - `table.rs` holds the names of the process, and runs the lookups.
 //! - `connect.rs` tries the addresses of a name.
 

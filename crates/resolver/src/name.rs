@@ -1,4 +1,4 @@
-//! What is known about one host name: its addresses, its lookups, and who responded where.
+//! The state of one host name: its addresses, its lookups, and which server responded where.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 /// The result of a lookup is used for this long without another one.
 const FRESH: Duration = Duration::from_millis(500);
-/// Another lookup starts beside one that has taken this long. The system's resolver waits 5 s for
-/// a lost response, and would miss the return of the name server for as long.
+/// Another lookup starts if the running one has taken this long. The system's resolver waits 5 s
+/// for a lost response, and would miss the return of the name server for as long.
 const OVERDUE: Duration = Duration::from_secs(1);
 /// A lookup that has taken this long is reported as a problem.
 const SILENT: Duration = Duration::from_secs(2);
@@ -20,7 +20,7 @@ const REPORTED_FOR: Duration = Duration::from_secs(15);
 
 pub const NO_RESPONSE: &str = "the name server has not responded";
 
-/// Who responded on a connection.
+/// Which server responded on a connection.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Responder {
     /// The server that the caller wanted.
@@ -55,9 +55,9 @@ pub struct Name {
     latest: Option<(Instant, Instant)>,
     /// When each of the running lookups began.
     running: Vec<Instant>,
-    /// By port, the last address at which the expected server responded.
+    /// The last address at which the expected server responded, by port.
     worked: BTreeMap<u16, IpAddr>,
-    /// Where anyone else responded last, and when.
+    /// The addresses whose last response was not from the expected server, and when that was.
     doubts: BTreeMap<SocketAddr, (Instant, Responder)>,
 }
 
@@ -77,7 +77,7 @@ impl Name {
         !self.is_literal() && !is_fresh && !is_expected_soon && self.running.len() < MAX_LOOKUPS
     }
 
-    /// When the newest lookup began whose result is still wanted.
+    /// When the newest lookup began, unless its result is already outdated.
     pub fn newest_lookup(&self) -> Option<Instant> {
         self.running.last().copied().filter(|began| !self.is_superseded(*began))
     }
@@ -94,8 +94,9 @@ impl Name {
         self.running.push(now);
     }
 
-    /// A failure keeps the addresses, even one that denies the name. Kubernetes withdraws the name
-    /// of a pod that is not ready, and a member cannot become ready without its peers.
+    /// Records a lookup's result. A failure keeps the known addresses, even if DNS says that the
+    /// name does not exist: Kubernetes withdraws the name of a pod that is not ready, and a member
+    /// cannot become ready without its peers.
     pub fn end_lookup(
         &mut self,
         began: Instant,
@@ -128,8 +129,8 @@ impl Name {
         self.found.iter().chain(self.worked.values()).any(|known| known.to_canonical() == address)
     }
 
-    /// What DNS says comes first. The address that worked last is tried even if DNS no longer
-    /// lists it, because a name server may be out of date.
+    /// The addresses to try, beginning with those from DNS. The address that worked last is tried
+    /// even if DNS no longer lists it, because a name server may be out of date.
     pub fn candidates(&self, port: u16) -> Candidates {
         let worked = self.worked.get(&port);
         let mut all = self.found.clone();

@@ -16,7 +16,7 @@ use crate::name::{Candidates, NO_RESPONSE, Name, Responder};
 const MAX_NAMES: usize = 1024;
 /// How many lookups may run at a time.
 const MAX_THREADS: usize = 96;
-/// Beyond this many, a name gets no second lookup beside its first.
+/// With this many lookups running, a name gets no second concurrent lookup.
 const MAX_THREADS_TO_OVERLAP: usize = 32;
 /// A caller that could use known addresses gives a lookup this long, which is ample for a healthy
 /// name server.
@@ -45,7 +45,7 @@ impl Unresolved {
 }
 
 struct Table {
-    /// With the time of each name's last use.
+    /// Each name, with the time of its last use.
     names: BTreeMap<String, (Name, Instant)>,
     threads: usize,
 }
@@ -54,7 +54,7 @@ fn table() -> MutexGuard<'static, Table> {
     TABLE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// URLs put an IPv6 address in brackets.
+/// Strips the brackets that URLs put around an IPv6 address.
 fn bare(host: &str) -> &str {
     host.trim_matches(['[', ']'])
 }
@@ -195,8 +195,8 @@ pub async fn resolves_to(hosts: &[&str], address: IpAddr) -> bool {
     .await
 }
 
-/// Looks a name up now and then. An idle node would otherwise miss a new address, and could not
-/// get it later if DNS is down by then.
+/// Looks a name up periodically. An idle node would otherwise miss a new address, and could not get
+/// it later if DNS is down by then.
 pub async fn keep_fresh(host: String) {
     while bare(&host).parse::<IpAddr>().is_err() {
         table().refresh(&host, Instant::now());
@@ -204,7 +204,7 @@ pub async fn keep_fresh(host: String) {
     }
 }
 
-/// Records who responded at an address of `host`.
+/// Records which server responded at an address of `host`.
 pub fn report(host: &str, address: SocketAddr, responder: Responder) {
     let now = Instant::now();
     table().name(bare(host), now).report(address, responder, now);

@@ -19,13 +19,13 @@ type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
 /// Takes a key, a digest and a signature.
 type Verify = fn(&[u8], &[u8], &[u8]) -> Option<()>;
 
-/// The other provider that rustls has takes as long to build as half of the rest.
+/// Uses ring, because rustls's other provider takes half as long to build as everything else.
 #[expect(deprecated, reason = "it has no post-quantum algorithms")]
 pub(crate) fn ring_provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
-/// All that signatures in certificates and handshakes may use.
+/// The algorithms that signatures in certificates and handshakes may use.
 pub(crate) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     let usual = ring_provider().signature_verification_algorithms;
     // In TLS 1.3 a scheme means its first algorithm, and in TLS 1.2 its hash with any curve.

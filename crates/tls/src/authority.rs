@@ -23,28 +23,28 @@ use super::validation::{Chain, Purpose, check_period};
 
 /// The common name of a new CA.
 const NAME: &str = "gryadka";
-/// Of the curve P-256: with P-384, which is larger, a node takes 9 ms for each new
-/// connection, and all others wait.
+/// Keys use the curve P-256. With the larger P-384, each new connection takes a node 9 ms, during
+/// which all other connections wait.
 const ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
-/// How long its certificate is good.
+/// The validity period of a new CA's certificate.
 const AUTHORITY_LIFE: Duration = Duration::from_secs(10 * 365 * 86_400);
 
-/// Signs certificates.
+/// A certificate authority (CA).
 pub struct Authority {
     issuer: Issuer<'static, Signer>,
     certificate: CertificateDer<'static>,
 }
 
-/// Whose certificate it is.
+/// The subject of a certificate.
 pub enum Holder<'a> {
-    /// A node can serve, and ask.
+    /// A node, which can both accept and open connections.
     Node {
         /// Its name.
         name: &'a str,
         /// The names and addresses of its host.
         hosts: &'a [String],
     },
-    /// A client can ask.
+    /// A client, which can only open connections.
     Client {
         /// Its name.
         name: &'a str,
@@ -52,8 +52,8 @@ pub enum Holder<'a> {
 }
 
 impl Authority {
-    /// The authority whose certificate is there, with its key beside it (`ca.key` with
-    /// `ca.pem`); a new one if nothing is.
+    /// Opens the CA with this certificate, whose key is next to it (`ca.key` for `ca.pem`). Creates
+    /// a new CA if neither file exists.
     pub fn open(certificate: &Path) -> Result<Authority, TlsError> {
         let key = certificate.with_extension("key");
         let failed = |error: rcgen::Error| TlsError::new(&key, error);
@@ -84,8 +84,8 @@ impl Authority {
         Ok(Authority { issuer, certificate: own })
     }
 
-    /// Makes a certificate that is good from now on for so long, and its key. They replace
-    /// what is in their files, unless the certificate fails verification.
+    /// Issues a certificate that is valid for `life` from now, and its key. They replace the
+    /// contents of their files, unless the certificate fails verification.
     pub fn issue(
         &self,
         holder: &Holder<'_>,
@@ -206,7 +206,7 @@ fn called(name: &str) -> DistinguishedName {
     called
 }
 
-/// From a minute ago, since clocks differ.
+/// Sets the validity period. It starts a minute ago, to allow for clock skew.
 fn set_life(params: &mut CertificateParams, life: Duration) {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let epoch = date_time_ymd(1970, 1, 1);

@@ -1,4 +1,4 @@
-//! Who is at the other end of a connection that was accepted.
+//! The identity of the client on an accepted connection.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -9,13 +9,13 @@ use super::fields::{self, AltNames};
 use super::nodes::Names;
 use super::trust::{Trust, Usage};
 
-/// Who has shown a certificate of the authority.
+/// A client that has presented a certificate from a trusted CA.
 pub struct Caller {
     certificate: CertificateDer<'static>,
     others: Vec<CertificateDer<'static>>,
     trust: Arc<Trust>,
     names: Arc<Names>,
-    /// Whether it is a node, once that was asked.
+    /// The cached result of `is_any_node`.
     is_any_node: OnceLock<bool>,
     alt_names: AltNames,
     common_name: Option<String>,
@@ -52,8 +52,8 @@ impl Caller {
         named.or_else(|| users.get_key_value(self.common_name.as_ref()?))
     }
 
-    /// Whether this is the node of that name: it could serve under it. What was true stays
-    /// so as long as the connection.
+    /// Whether the caller is the node with this name, so its certificate could serve under that
+    /// name. The result stays the same for the life of the connection.
     pub fn is_node(&self, name: &str) -> bool {
         self.is_any_node() && self.has_name(name)
     }

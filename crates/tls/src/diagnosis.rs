@@ -1,4 +1,4 @@
-//! Explains why handshakes fail, or will.
+//! Explains why handshakes fail, or are going to fail.
 
 use std::io;
 use std::path::Path;
@@ -20,14 +20,14 @@ pub fn rejection(error: &io::Error) -> Option<String> {
     Some(match error {
         Error::NoCertificatesPresented => "it presented no certificate".into(),
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => UNTRUSTED.into(),
-        // The verifier does not tell a short key from a wrong signature.
+        // The verifier does not distinguish a short key from a wrong signature.
         Error::InvalidCertificate(CertificateError::BadSignature) => {
             format!("{UNTRUSTED}, or its chain has an RSA key below 2,048 bits")
         }
         Error::InvalidCertificate(CertificateError::Other(OtherError(why))) => {
             format!("its certificate {}", describe_flaw(why.as_ref()))
         }
-        // Operators search for etcd's words in these two.
+        // These two messages use etcd's wording, because operators search for it.
         Error::InvalidCertificate(
             why @ (CertificateError::NotValidForName
             | CertificateError::NotValidForNameContext { .. }),

@@ -1,8 +1,8 @@
 //! A host name that stands for an IPv6 address in a handshake.
 //!
-//! The HTTP client gives rustls a URL's host with its brackets, which is no valid server name, and a
-//! URL cannot hold the address without them. So the client uses an alias, and the verifier checks
-//! the certificate against the address.
+//! The HTTP client gives rustls a URL's host with its brackets, which is not a valid server name,
+//! and a URL cannot hold the address without them. So the client uses an alias, and the verifier
+//! checks the certificate against the address.
 
 use std::net::Ipv6Addr;
 

@@ -1,10 +1,11 @@
-//! TLS for a process: its certificate, and whom it trusts, which may be replaced while
-//! connections last.
+//! A process's TLS certificates and trusted CAs, which can be reloaded while connections are open.
+//! Read `Tls` in this file first. `Authority` issues certificates, and `Caller` identifies a
+//! client.
 //!
-//! One authority signs for a cluster. It signs two kinds of certificates: with that of a
-//! *node* a process can serve under the node's name, and with that of a *client* it can
-//! only ask. [`Caller::is_node`] distinguishes them, and [`Tls::require`] applies the same
-//! rules to the process's own certificate.
+//! One CA signs two kinds of certificates for a cluster. A *node* certificate lets a process serve
+//! under the node's name, and a *client* certificate only lets it connect. [`Caller::is_node`]
+//! distinguishes them, and [`Tls::require`] applies the same rules to the process's own
+//! certificate.
 //!
 //! Certificates from other tools are accepted and rejected as Go does: see `trust`.
 
@@ -68,16 +69,17 @@ pub use validation::Purpose;
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<Shared>);
 
-// Part of the API since f643916. The watch channel lacks them, but holds only a counter.
+// These traits are in the API since f643916. The watch channel lacks them, but holds only a
+// counter.
 impl UnwindSafe for Tls {}
 impl RefUnwindSafe for Tls {}
 
-/// Who may connect to a listener.
+/// Which clients may connect to a listener.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Callers {
-    /// Whoever shows a certificate of the authority.
+    /// Only clients with a certificate from a trusted CA.
     Certified,
-    /// Everybody. Who shows a certificate is known by it.
+    /// All clients. A client that presents a certificate is identified by it.
     All,
 }
 
@@ -87,7 +89,7 @@ impl Tls {
         Tls::load_with(files, Policy::default())
     }
 
-    /// As [`Tls::load`], with other rules.
+    /// As [`Tls::load`], with a custom policy.
     #[doc(hidden)]
     pub fn load_with(files: Files, policy: Policy) -> Result<Tls, TlsError> {
         let stamps = Mutex::new(stamps(&files, &policy));
@@ -166,19 +168,20 @@ impl Tls {
         }
     }
 
-    /// For connections to others, those after a [reload](Tls::reload) too.
+    /// The configuration for outgoing connections. It stays valid after a [reload](Tls::reload).
     pub fn client(&self) -> Arc<ClientConfig> {
         let builder = ClientConfig::builder_with_provider(self.0.policy.provider());
         let builder = builder.with_protocol_versions(&self.0.policy.versions());
         let builder = builder.expect("the policy was checked when the files were read");
         let builder = builder.dangerous().with_custom_certificate_verifier(self.0.clone());
         let mut config = builder.with_client_cert_resolver(self.0.clone());
-        // A session that is resumed shows no certificate.
+        // A resumed session presents no certificate.
         config.resumption = Resumption::disabled();
         Arc::new(config)
     }
 
-    /// For a connection that comes now. None without a certificate of its own.
+    /// The current configuration for an incoming connection. `None` if the process has no
+    /// certificate.
     pub fn server(&self, callers: Callers) -> Option<Arc<ServerConfig>> {
         let loaded = self.0.loaded();
         loaded.servers.as_ref().map(|servers| match callers {
@@ -192,12 +195,12 @@ impl Tls {
         self.0.loaded().servers.as_ref().map(|servers| servers.with_http2.clone())
     }
 
-    /// Who has shown these certificates on a connection that was accepted.
+    /// Identifies the client that presented these certificates on an accepted connection.
     pub fn caller(&self, certificates: &[CertificateDer<'_>]) -> Option<Caller> {
         Caller::new(certificates, self.0.loaded().trust.clone(), self.0.names())
     }
 
-    /// When one of its own certificates or of their issuers expires. None if it has no certificate.
+    /// The earliest expiry of this process's certificates and their issuers. `None` if it has none.
     pub fn expires(&self) -> Option<SystemTime> {
         let loaded = self.0.loaded();
         loaded

@@ -19,12 +19,12 @@ use super::verifiers::ClientVerifier;
 const UNSUPPORTED_KEY: &str =
     "unsupported key; use RSA (2,048, 3,072 or 4,096 bits), P-256, P-384, P-521 or Ed25519";
 
-/// Where a process has its certificates: files in PEM.
+/// The paths of a process's PEM files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
-    /// Those of the authorities that it trusts.
+    /// The certificates of the trusted CAs.
     pub authorities: PathBuf,
-    /// Its own, with those between it and an authority behind it, and the private key.
+    /// The process's certificate, followed by any intermediate certificates, and its private key.
     pub own: Option<(PathBuf, PathBuf)>,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct Loaded {
     pub outgoing: Option<Arc<CertifiedKey>>,
     pub trust: Arc<Trust>,
     pub client_verifier: Arc<ClientVerifier>,
-    /// `None` without a certificate of its own.
+    /// `None` if the process has no certificate.
     pub servers: Option<Servers>,
 }
 

@@ -36,8 +36,8 @@ impl Names {
                     || has_any(&self.nodes)
                     || !names_user()
             }
-            // No extension permits every usage (RFC 5280 §4.2.1.12), and is openssl's default for
-            // users too. An unknown name may be that of a removed user.
+            // A missing extension permits every usage (RFC 5280 §4.2.1.12), and is openssl's
+            // default for users too. An unknown name may belong to a removed user.
             (Ok(Some(_)), Ok(usages)) if usages.as_ref().is_none_or(|it| it.value.any) => {
                 has_any(&self.nodes) && !names_user()
             }

@@ -10,10 +10,10 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKey
 
 use super::error::TlsError;
 
-/// Far more than a bundle of all public CAs.
+/// The size limit of a file. It is far above the size of a bundle of all public CAs.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
-/// Changes when a file is rewritten or replaced, also behind a symbolic link.
+/// A file's fingerprint. It changes when the file, or a link's target, is rewritten or replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     inode: u64,
@@ -28,7 +28,7 @@ impl Stamp {
     }
 }
 
-/// The revocation lists in a PEM file, or else its bytes as one in DER.
+/// The revocation lists in a PEM file. A file without any is treated as one list in DER.
 pub(crate) fn revocation_lists(
     path: &Path,
 ) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {

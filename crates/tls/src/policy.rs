@@ -15,7 +15,7 @@ use super::fields::{AltNames, common_name};
 use super::pem_file::revocation_lists;
 use super::provider::provider;
 
-/// What a [`Tls`](crate::Tls) accepts. The default is that of [`Tls::load`](crate::Tls::load).
+/// The rules of a [`Tls`](crate::Tls). [`Tls::load`](crate::Tls::load) uses the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Policy {
@@ -40,12 +40,12 @@ pub struct Policy {
 /// Whether a listener asks clients for a certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClientCertificates {
-    /// It verifies one that is presented.
+    /// The server verifies a client certificate if one is presented.
     #[default]
     Optional,
-    /// It rejects clients without one.
+    /// The server rejects clients without a certificate.
     Required,
-    /// It does not ask.
+    /// The server requests no client certificate.
     Ignored,
 }
 
@@ -120,7 +120,7 @@ impl Policy {
     }
 }
 
-/// Go also knows the ChaCha20 suites without their last part.
+/// Whether a TLS 1.2 suite has this name. Go also accepts ChaCha20 names without `_SHA256`.
 fn is_called(suite: &SupportedCipherSuite, name: &str) -> bool {
     let own = suite.suite().as_str().unwrap_or_default();
     let is_short = name.ends_with("POLY1305") && own.strip_suffix("_SHA256") == Some(name);

@@ -29,7 +29,7 @@ pub(crate) const UNPOISONED: &str = "nothing panics while it is held";
 pub(crate) struct Shared {
     pub files: Files,
     pub policy: Policy,
-    /// The files as they were before they were last read.
+    /// The files' fingerprints from just before they were last read.
     pub stamps: Mutex<Vec<Option<Stamp>>>,
     pub loaded: RwLock<Arc<Loaded>>,
     pub names: RwLock<Arc<Names>>,

@@ -112,7 +112,7 @@ impl SignatureVerificationAlgorithm for OnOriginals<'_> {
     }
 }
 
-/// What follows the header of a sequence. `None` unless that is in DER and fills `der`.
+/// The contents of a sequence. `None` unless the sequence is in DER and fills `der`.
 fn contents(der: &[u8]) -> Option<&[u8]> {
     let length = *der.get(1)?;
     let (given, rest) = der.split_at_checked(2 + usize::from(length.saturating_sub(0x80)))?;

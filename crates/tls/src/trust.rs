@@ -1,8 +1,8 @@
 //! Verifies a certificate chain as Go's `crypto/x509` does, and therefore etcd.
 //!
 //! webpki builds the path, and checks signatures and name constraints. It takes only the name, key
-//! and name constraints of a trusted certificate, whereas Go holds that to the rules for any other
-//! issuer. So [`check`] applies those to each certificate on the path.
+//! and name constraints of a trusted certificate, whereas Go applies the same rules to it as to any
+//! other issuer. So [`check`] applies those to each certificate on the path.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,9 +33,9 @@ pub(crate) enum Usage {
 #[derive(Debug)]
 pub(crate) struct Trust {
     pub certificates: Vec<CertificateDer<'static>>,
-    /// Tells clients which of their certificates to present.
+    /// The CAs' subjects, from which clients choose the certificate to present.
     pub subjects: Vec<DistinguishedName>,
-    /// In the order of `certificates`.
+    /// The trust anchors, in the order of `certificates`.
     anchors: Vec<TrustAnchor<'static>>,
 }
 
@@ -131,7 +131,7 @@ fn check(der: &[u8], depth: usize, usage: Usage, now: UnixTime) -> Result<(), Er
     }
 }
 
-/// A root of version 1 has no extensions to say so.
+/// Whether a certificate may issue others. A version 1 root may, although it has no extensions.
 pub(crate) fn may_sign(certificate: &X509Certificate<'_>) -> bool {
     (certificate.is_ca() || certificate.version == X509Version::V1)
         && certificate.key_usage().is_ok_and(|it| it.is_none_or(|it| it.value.key_cert_sign()))
@@ -167,7 +167,7 @@ fn is_understood(extension: &X509Extension<'_>) -> bool {
     }
 }
 
-/// rustls chooses the alert by the variant.
+/// Converts a webpki error. The variant matters, because rustls chooses the alert by it.
 pub(crate) fn to_rustls(error: Error) -> rustls::Error {
     rustls::Error::InvalidCertificate(match error {
         Error::CertExpired { time, not_after } => {

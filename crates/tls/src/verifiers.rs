@@ -1,4 +1,4 @@
-//! What rustls asks about the client of a handshake.
+//! The verifier that rustls calls for a client's certificate.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ pub(crate) use verify_handshakes;
 pub(crate) struct ClientVerifier {
     pub trust: Arc<Trust>,
     pub policy: Policy,
-    /// Serial numbers.
+    /// The serial numbers of revoked certificates.
     pub revoked: BTreeSet<Vec<u8>>,
     pub is_mandatory: bool,
 }

@@ -1,4 +1,5 @@
-//! The helpers for mutexes, logs and tasks that several crates share. They are internal to gryadka.
+//! Helpers that several gryadka crates share: `lock` for mutexes, `Throttle` for recurring
+//! warnings, and `spawn_background` for tasks. Each has its own file. They are internal to gryadka.
 
 mod background;
 mod lock;

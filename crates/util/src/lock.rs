@@ -1,8 +1,8 @@
-//! Locks that are held for a moment.
+//! Locks a mutex without handling poisoning at each call site.
 
 use std::sync::{Mutex, MutexGuard};
 
-/// Locks what no thread holds while it waits.
+/// Locks a mutex that is never held across a wait. Panics if the mutex is poisoned.
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().expect("nothing panics while it holds the lock")
 }
