@@ -1,8 +1,7 @@
-//! The acceptor: whom it serves, and one pure step per request on the register of one
-//! key.
+//! The acceptor: its checks on callers, and one pure step per request on a key's register.
 //!
-//! A step takes the register as it is and says what to write and what to
-//! answer; the write is made durable first (rules 1-4).
+//! A step takes the current register, and returns a write and a reply. The write is made durable
+//! before the reply is sent (rules 1-4).
 
 use super::feed::{Coverage, Feed, Hint, Observe, Observed};
 use super::planted::{Bug, Planted};
@@ -26,40 +25,40 @@ pub struct Acceptor<R> {
     planted: Planted,
 }
 
-/// What serving a call leads to.
+/// The result of serving a call.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Served {
-    /// The reply. It may leave when all is durable that the registers were told so far.
+    /// The reply. It may be sent only once all earlier writes to the registers are durable.
     pub reply: Reply,
-    /// Two values came under one ballot: a proposer broke the protocol (rule 2).
+    /// Whether two values arrived under one ballot, so that a proposer broke the protocol (rule 2).
     pub is_alarm: bool,
 }
 
 impl<R: Registers> Acceptor<R> {
-    /// An acceptor with what it has stored.
+    /// Creates an acceptor from its stored state.
     pub fn new(membership: Membership, registers: R) -> Self {
         let (leased_feed, full_feed, planted) = Default::default();
         Acceptor { membership, registers, leased_feed, full_feed, planted }
     }
 
-    /// Where it stands towards its cluster.
+    /// The acceptor's membership in its cluster.
     pub fn membership(&self) -> &Membership {
         &self.membership
     }
 
-    /// Where its registers are kept.
+    /// The storage of the acceptor's registers.
     pub fn registers(&self) -> &R {
         &self.registers
     }
 
-    /// The same, for what is due beside calls.
+    /// Mutable access to the storage, for work other than serving calls.
     pub fn registers_mut(&mut self) -> &mut R {
         &mut self.registers
     }
 
-    /// Becomes the only acceptor of a new cluster, which has the values that this one has
-    /// accepted. Gives the configuration of that, which stands in its register as after
-    /// any [step](super::ReconfigurationError).
+    /// Makes this acceptor the only member of a new cluster, which keeps its accepted values.
+    /// Returns that cluster's configuration, which is also written to the configuration register,
+    /// as after any [step](super::ReconfigurationError).
     pub fn found_anew(
         &mut self,
         cluster: ClusterId,
@@ -70,7 +69,7 @@ impl<R: Registers> Acceptor<R> {
         self.recover(cluster, own, address, index_floor.min(Configuration::MAX_INDEX_FLOOR))
     }
 
-    /// The highest modified index that it knows of, on any key. Reads every register.
+    /// The highest modified index that the acceptor knows of, on any key. Reads every register.
     pub fn highest_index(&mut self) -> Result<u64, R::Error> {
         let fence = &self.membership.fence;
         let index_floor = fence.configuration.as_ref().map_or(0, Configuration::index_floor);
@@ -120,7 +119,7 @@ impl<R: Registers> Acceptor<R> {
         self.planted.plant(bug);
     }
 
-    /// Whether this bug is planted, for those that its storage has to show.
+    /// Whether this bug is planted. It is for the bugs that the storage layer has to simulate.
     pub fn is_planted(&self, bug: Bug) -> bool {
         self.planted.is(bug)
     }
@@ -219,7 +218,7 @@ impl<R: Registers> Acceptor<R> {
         Ok(reply)
     }
 
-    /// Why a call is not let in.
+    /// Returns the rejection for a call that must not be served.
     fn check(&mut self, call: &Call) -> Option<Reply> {
         let mut call = std::borrow::Cow::Borrowed(call);
         let fence = &mut self.membership.fence;
@@ -247,12 +246,11 @@ fn grant_equal(register: &Register, request: &RegisterRequest) -> Step {
     step
 }
 
-/// An acceptor that forgets all when it ends, and so breaks its promises: for
-/// tests and examples.
+/// An in-memory acceptor for tests and examples. It forgets its promises when it is dropped.
 pub type MemoryAcceptor = Acceptor<MemoryRegisters>;
 
 impl MemoryAcceptor {
-    /// An empty one that founded a cluster. Each acceptor has another nonce.
+    /// Creates an empty initial member of a cluster. Each acceptor needs a different nonce.
     pub fn of_founder(nonce: Nonce, cluster: ClusterId, configuration: Configuration) -> Self {
         let (epoch, configuration) = (configuration.epoch, Some(configuration));
         let fence = Fence { epoch, configuration, ..Fence::default() };
@@ -262,15 +260,15 @@ impl MemoryAcceptor {
     }
 }
 
-/// What a step wants done: first the write, then the answer.
+/// The result of a step: a write, and the reply to send after it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Step {
-    /// The register to make durable before the reply is sent; one that is as
-    /// new is to be removed.
+    /// The register to make durable before the reply is sent. A register in its initial state is
+    /// removed instead.
     pub write: Option<Register>,
     /// The reply.
     pub reply: Reply,
-    /// Two values came under one ballot: a proposer broke the protocol.
+    /// Whether two values arrived under one ballot, so that a proposer broke the protocol.
     pub is_alarm: bool,
 }
 
@@ -284,7 +282,7 @@ impl Step {
     }
 }
 
-/// What a request makes of a register.
+/// Applies a request to a register.
 ///
 /// ```
 /// use caspaxos::acceptor::{Register, step};
@@ -311,7 +309,7 @@ pub fn step(register: &Register, request: &RegisterRequest) -> Step {
     step
 }
 
-/// Rule 1: promises a ballot that is above everything the register has met.
+/// Rule 1: promises a ballot only if it is higher than every ballot that the register has seen.
 fn prepare(register: &Register, ballot: Ballot) -> Step {
     if ballot <= register.promise || ballot <= register.accepted {
         return Step::refuse(register);
@@ -320,9 +318,8 @@ fn prepare(register: &Register, ballot: Ballot) -> Step {
     Step { write: Some(Register { promise: ballot, ..register.clone() }), reply, is_alarm: false }
 }
 
-/// Rule 2: accepts a value unless a higher ballot is promised or one at least
-/// as high is accepted. The same value under the same ballot is a message
-/// that came twice, and is answered alike.
+/// Rule 2: accepts a value unless a higher ballot is promised, or an equal or higher ballot is
+/// accepted. The same value under the same ballot is a duplicate message, and gets the same reply.
 fn accept(register: &Register, ballot: Ballot, value: &RegisterValue, next: Ballot) -> Step {
     if ballot == register.accepted && !ballot.is_zero() {
         if *value == register.value {
@@ -341,16 +338,16 @@ fn accept(register: &Register, ballot: Ballot, value: &RegisterValue, next: Ball
     Step { write: Some(accepted), reply: Reply::Accepted, is_alarm: false }
 }
 
-/// Answers the accepted value and changes nothing.
+/// Returns the accepted value and changes nothing.
 fn read(register: &Register) -> Step {
     Step::answer(Reply::was_read(register.accepted, &register.value))
 }
 
 /// Removes the register if it still holds the tombstone that was accepted
-/// under `accepted`, and has promised nothing that counts above `floor`.
+/// under `accepted`, and has promised no ballot with a counter above `floor`.
 ///
-/// All proposers that are served count higher by then, so a higher promise is
-/// of one that works on the key again, and must be remembered.
+/// By then, every proposer that is still served uses higher counters. So a higher promise means
+/// that a proposer is using the key again, and it must be remembered.
 fn remove(register: &Register, accepted: Ballot, floor: u64) -> Step {
     let is_that = register.is_dead() && register.accepted == accepted;
     if is_that && register.promise.counter <= floor {

@@ -11,7 +11,7 @@ use kv::{Command, Outcome, Record, RequestTable, Submission, apply};
 
 /// The time to live of a key.
 ///
-/// Its countdown is named by the change that started it. The index alone would not do: a value
+/// Its countdown is identified by the change that started it. The index is not enough: a value
 /// that was never chosen can share it with one that is chosen much later. Index and ballot together
 /// are unique (rule 5). Writes with [`Lifetime::Keep`] pass both on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -53,7 +53,7 @@ impl Lease {
         Duration::from_millis(self.term.ttl_ms)
     }
 
-    /// The time since 1970 at which it ends, even if its countdown has been restarted.
+    /// The Unix time at which the lease ends, even if its countdown has been restarted.
     pub(crate) fn deadline(&self) -> Option<Duration> {
         self.term.deadline_ms.map(|ms| Duration::from_millis(ms.get()))
     }
@@ -98,7 +98,7 @@ pub enum Lifetime {
     /// A write leaves the countdown running on every node; a key without one stays permanent.
     /// It needs feature level 3, because older proposers would count from the start again.
     Keep,
-    /// As `Ttl` or `Refresh`, and the key also ends once a majority's clocks have passed a
+    /// Like `Ttl` or `Refresh`, but the key also expires once a majority's clocks have passed a
     /// deadline. It needs feature level 6, because older nodes cannot read such a lease.
     #[doc(hidden)]
     Deadline { ttl: Duration, unix_ms: u64, is_refresh: bool },
@@ -107,7 +107,7 @@ pub enum Lifetime {
     Transient,
 }
 
-/// The leases of a key around a command.
+/// The leases of a key before and after a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Leases {
@@ -137,7 +137,7 @@ impl Version {
         Version { record, annotation }
     }
 
-    /// Its time to live.
+    /// The version's lease, if it has a TTL.
     pub fn lease(&self) -> Option<Lease> {
         self.annotation?.lease
     }

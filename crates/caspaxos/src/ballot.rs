@@ -1,4 +1,4 @@
-//! Ballots: the total order in which changes of one register are tried.
+//! Ballots, which totally order the attempts to change a register.
 
 use std::fmt;
 use std::str::FromStr;
@@ -21,7 +21,7 @@ impl ProposerId {
     }
 }
 
-/// Why a text is not a proposer id.
+/// The error for a string that is not a valid proposer ID.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a proposer id is 1 to 16 letters, digits, '.', '_' or '-', not {0:?}")]
 pub struct BadProposerId(String);
@@ -77,7 +77,7 @@ impl<'de> Deserialize<'de> for ProposerId {
     }
 }
 
-/// 64 random bits that a proposer draws at each start (rule 5).
+/// 64 random bits that a proposer generates at each start (rule 5).
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize,
 )]
@@ -100,9 +100,9 @@ pub struct Incarnation(pub u64);
 pub struct Ballot {
     /// Grows with each ballot of a proposer.
     pub counter: u64,
-    /// Who made the ballot.
+    /// The proposer that made the ballot.
     pub proposer: ProposerId,
-    /// Which life of the proposer made it.
+    /// Identifies the run of the proposer's process.
     pub incarnation: Incarnation,
 }
 
@@ -119,7 +119,7 @@ impl Ballot {
         *self == Ballot::ZERO
     }
 
-    /// True when the same life of the same proposer made both.
+    /// Whether both ballots come from the same incarnation of the same proposer.
     pub fn same_author(&self, other: &Ballot) -> bool {
         self.proposer == other.proposer && self.incarnation == other.incarnation
     }
@@ -130,7 +130,7 @@ impl Ballot {
         format!("{:020}|{:<16}|{:016x}", self.counter, self.proposer, self.incarnation.0)
     }
 
-    /// Reads [`Ballot::to_sortable`] back; `None` when the text is not one.
+    /// Parses the output of [`Ballot::to_sortable`], or returns `None` for any other text.
     pub fn from_sortable(text: &str) -> Option<Ballot> {
         let mut parts = text.split('|');
         let (counter, proposer, incarnation) = (parts.next()?, parts.next()?, parts.next()?);

@@ -1,11 +1,11 @@
-//! Keeps an emptied acceptor out of a second cluster. No I/O and no clock.
+//! Keeps a wiped acceptor from bootstrapping a second cluster. It uses no I/O and no clock.
 //!
 //! A proposer asks only the acceptors in its deployment file, and the cluster may have gained others
 //! since. The proposers of that cluster still call this acceptor, under a later epoch. While there
-//! is such a [sign](identity::signs), it lets nobody bootstrap with it.
+//! is such a [sign](identity::signs), the acceptor rejects requests to bootstrap.
 //!
 //! A call does not say which proposer sends it. If several acceptors bootstrap, the caller may be
-//! the last of their own nodes to be emptied, so the sign ends when the calls do.
+//! the last of their own nodes to be wiped, so the sign ends when the calls do.
 //!
 //! A lone acceptor that has bootstrapped and is then polled by its earlier cluster stops serving.
 //! A restore, a recovery and any change of the acceptors raise the epoch, and rule that out.
@@ -18,7 +18,7 @@ use identity::signs::{Observation, Obstacle, Signs};
 
 /// How long after the last call several acceptors may bootstrap.
 const QUIET_TIME: Duration = Duration::from_secs(3);
-/// A cluster that is alive asks for the status in this many different seconds, without a long gap.
+/// A live cluster polls the status in this many different seconds, without a long gap.
 const POLLS: u32 = 3;
 
 /// What an acceptor has heard from other clusters since its process started.
@@ -31,7 +31,7 @@ pub struct BootstrapGuard {
 }
 
 impl BootstrapGuard {
-    /// Why the acceptor rejects a call, if it does. `now` counts from its start.
+    /// Why the acceptor rejects a call, if it does. `now` is the time since the acceptor started.
     pub fn check(
         &mut self,
         now: Duration,

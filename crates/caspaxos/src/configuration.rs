@@ -1,4 +1,5 @@
-//! Which acceptors a proposer asks, and how many of them must agree.
+//! `Configuration`: which acceptors a proposer asks, and how many of them must agree.
+//! `configuration/step.rs` has the rules for changing it.
 
 mod error;
 mod numbers;
@@ -36,25 +37,25 @@ impl fmt::Debug for AcceptorId {
     }
 }
 
-/// The version of a configuration. Acceptors keep the newest one they have
-/// met and refuse requests that carry an older one.
+/// The version of a configuration. Acceptors store the newest epoch that they have seen, and
+/// reject requests that carry an older one.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize,
 )]
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// That of the configuration that a cluster starts with.
+    /// The epoch of a newly bootstrapped cluster.
     pub const FOUNDING: Epoch = Epoch(1);
 
-    /// The one after this.
+    /// The following epoch.
     pub fn next(self) -> Epoch {
         Epoch(self.0 + 1)
     }
 }
 
-/// Where an acceptor is, as the program understands it that connects to it. The
-/// protocol passes it on with the configuration and never reads it.
+/// An acceptor's address, in a format that the transport defines. The protocol passes it on with
+/// the configuration and never parses it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct AcceptorAddress(pub Arc<str>);
 
@@ -74,8 +75,8 @@ impl Quorum {
         self.acceptors.iter().filter(|id| agreed.contains(id)).count() >= self.size
     }
 
-    /// True when every pick of this quorum has an acceptor in common with
-    /// every pick of the other: their sum is greater than the union.
+    /// Whether any set that satisfies this quorum intersects any set that satisfies the other.
+    /// That holds if the two sizes add up to more than the union of the lists.
     pub fn meets(&self, other: &Quorum) -> bool {
         let of_other = other.acceptors.iter().filter(|id| !self.acceptors.contains(id));
         self.size + other.size > self.acceptors.len() + of_other.count()
@@ -87,30 +88,30 @@ impl Quorum {
     }
 }
 
-/// The most acceptors of a list: far more than a quorum of them could still be fast,
-/// and few enough to compare each with each.
+/// The maximum length of an acceptor list. It is far above any practical cluster size, and small
+/// enough for quadratic comparisons.
 pub const MAX_ACCEPTORS: usize = 100;
 
-/// What a proposer knows of its acceptors (CASPaxos §2.3: the prepare and the
+/// A proposer's view of its acceptors (CASPaxos §2.3: the prepare and the
 /// accept phase may have lists and quorums of their own).
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Configuration {
     /// The version of this configuration.
     pub epoch: Epoch,
-    /// Who is asked to promise, and read.
+    /// The acceptors and quorum size for prepares and reads.
     pub prepare: Quorum,
-    /// Who is asked to accept.
+    /// The acceptors and quorum size for accepts.
     pub accept: Quorum,
-    /// Accept quorums of earlier configurations that may be all that holds a
-    /// value, until every key was rescanned.
+    /// The accept quorums of earlier configurations. Until every key has been rescanned, a value
+    /// may exist only on one of these.
     pub held: Vec<Quorum>,
-    /// Where the acceptors are. Names that begin with `#` are not acceptors: they hold the
+    /// The acceptors' addresses. Names that begin with `#` are not acceptors: they hold the
     /// [feature level](Self::feature_level) and the [index floor](Self::index_floor).
     pub addresses: BTreeMap<AcceptorId, AcceptorAddress>,
 }
 
 impl Configuration {
-    /// One list for both phases, whose quorums must meet.
+    /// Builds a configuration with one list for both phases. The two quorums must intersect.
     ///
     /// ```
     /// use caspaxos::{AcceptorId, Configuration, Epoch};
@@ -126,9 +127,9 @@ impl Configuration {
         Configuration { epoch, prepare, accept, held: Vec::new(), addresses: BTreeMap::new() }
     }
 
-    /// Checks rule 11: every prepare quorum meets every accept quorum.
+    /// Checks rule 11: every prepare quorum intersects every accept quorum.
     ///
-    /// For lists P, A and quorums p, a, the smallest overlap of the two picks
+    /// For lists P, A and quorum sizes p, a, the smallest overlap of two quorums
     /// is p + a - |P ∪ A|, so that sum must be at least one.
     pub fn validate(&self) -> Result<(), UnsafeConfiguration> {
         for (phase, quorum) in [("prepare", &self.prepare), ("accept", &self.accept)] {
@@ -162,19 +163,17 @@ impl Configuration {
         self.prepare.is_met_by(&acceptors) && self.accept.is_met_by(&acceptors)
     }
 
-    /// True when no change of acceptors is under way.
+    /// Whether no membership change is in progress.
     pub fn is_settled(&self) -> bool {
         let (prepare, accept) = (&self.prepare.acceptors, &self.accept.acceptors);
         let is_same = prepare.len() == accept.len() && prepare.iter().all(|id| accept.contains(id));
         is_same && self.held.is_empty()
     }
 
-    /// A number by which configurations of the same acceptors and quorums are
-    /// told from others: the XXH3 of, for the prepare and then the accept
-    /// phase, the ids in ascending order and the size of the quorum, as
-    /// postcard encodes them. The order of a list, the epoch, the addresses and
-    /// the quorums that are held do not count. Acceptors store it, so it must
-    /// never change.
+    /// A hash of the acceptors and quorum sizes. It is the XXH3 of the postcard encoding of the
+    /// sorted IDs and the quorum size, first for the prepare phase and then for the accept phase.
+    /// List order, the epoch, the addresses and `held` do not affect it. Acceptors store it, so
+    /// its definition must never change.
     pub fn digest(&self) -> u64 {
         let canonical = [&self.prepare, &self.accept].map(|quorum| {
             let mut ids: Vec<&str> = quorum.acceptors.iter().map(|id| &*id.0).collect();

@@ -1,4 +1,4 @@
-//! The errors of a proposer, as people read them.
+//! A proposer's errors, with messages for clients and operators.
 
 use std::fmt;
 
@@ -15,7 +15,7 @@ pub enum Failure {
     /// The command may have taken effect, or may do so later.
     #[error("no quorum of acceptors confirmed the change in time; it may have been made")]
     Unknown,
-    /// There is no quorum without acceptors whose disks are full; nothing was changed.
+    /// Every quorum needs one of these acceptors, whose disks are full. Nothing was changed.
     #[error("no space is left on the disk of {}", Names(.0))]
     Full(Vec<AcceptorId>),
 }
@@ -30,19 +30,19 @@ impl From<Failure> for Refusal {
     }
 }
 
-/// Why a step was not made.
+/// Why a configuration step failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReconfigurationError {
-    /// It would not be safe, or is a step from another configuration.
+    /// The step is unsafe, or is based on a configuration other than the active one.
     #[error(transparent)]
     Unsafe(#[from] UnsafeConfiguration),
-    /// This proposer makes another one.
+    /// This proposer is already performing another step.
     #[error("another configuration change is in progress; try again later")]
     Busy,
     /// An acceptor that is to be added holds data.
     #[error("acceptor {0} holds registers of an earlier membership; wipe it first")]
     NotEmpty(AcceptorId),
-    /// An acceptor that is to be added is one of another cluster.
+    /// An acceptor that is to be added belongs to another cluster.
     #[error(
         "acceptor {id} belongs to another cluster, {held}, and this one is {ours}; nothing was \
          changed: if the acceptor's data is no longer needed, stop its node, remove its data \
@@ -53,7 +53,7 @@ pub enum ReconfigurationError {
         id: AcceptorId,
         /// Its cluster.
         held: ClusterId,
-        /// That of the proposer.
+        /// The proposer's cluster.
         ours: ClusterId,
     },
     /// An acceptor that is to be added knows a newer configuration than all members.
@@ -71,13 +71,13 @@ pub enum ReconfigurationError {
     Unfinished {
         /// Its version.
         epoch: Epoch,
-        /// Those that do not serve.
+        /// The acceptors that are unavailable.
         silent: Vec<AcceptorId>,
     },
     /// An acceptor that is to be added does not answer; nothing was changed.
     #[error("acceptor {0} does not answer; nothing was changed: start it")]
     Unreachable(AcceptorId),
-    /// Those that serve are no quorum of this configuration, or of the next one.
+    /// The available acceptors are not a quorum of the current or of the next configuration.
     #[error(
         "no quorum of acceptors is available (missing: {}); nothing was changed: start them",
         Names(.0)
@@ -89,7 +89,7 @@ pub enum ReconfigurationError {
     /// No quorum answered; nothing was changed.
     #[error("no quorum of acceptors answered in time; nothing was changed")]
     Failed,
-    /// Nobody knows yet whether it is made.
+    /// The step may or may not take effect.
     #[error("no quorum of acceptors confirmed the change in time; it may still take effect")]
     Unknown,
 }
@@ -97,7 +97,7 @@ pub enum ReconfigurationError {
 /// Why a proposer does not know its cluster.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Unidentified {
-    /// Not everybody has answered who must.
+    /// These acceptors must respond, but have not.
     #[error(
         "bootstrapping a cluster needs all of its acceptors, and there is no answer from {}; \
          start them",
@@ -112,7 +112,7 @@ pub enum Unidentified {
         .0.0, .0.1, .1.0, .1.1
     )]
     TwoClusters((AcceptorId, ClusterId), (AcceptorId, ClusterId)),
-    /// A quorum belongs to another cluster than the proposer was of before.
+    /// A quorum belongs to a different cluster than the one that the proposer has recorded.
     #[error(
         "this node belongs to cluster {previous}, according to configuration.json in its data \
          directory, but acceptor {acceptor} and others in its configuration belong to cluster \
@@ -120,14 +120,14 @@ pub enum Unidentified {
          directory; remove its data directory only to move this node to the other cluster"
     )]
     OtherCluster {
-        /// One of the quorum.
+        /// An acceptor in that quorum.
         acceptor: AcceptorId,
         /// Its cluster.
         held: ClusterId,
-        /// That of the proposer.
+        /// The proposer's recorded cluster.
         previous: ClusterId,
     },
-    /// An acceptor was founded with another configuration.
+    /// An acceptor was bootstrapped with a different configuration.
     #[error(
         "acceptor {acceptor} belongs to a cluster that was bootstrapped with {founded}, but this \
          node's deployment file says {given}; write the same acceptors and quorums into the \
@@ -136,12 +136,12 @@ pub enum Unidentified {
     OtherConfiguration {
         /// The acceptor.
         acceptor: AcceptorId,
-        /// What it was founded with, as text.
+        /// The configuration that it was bootstrapped with, as text.
         founded: String,
-        /// What this proposer was given, as text.
+        /// This proposer's configuration, as text.
         given: String,
     },
-    /// Acceptors are empty whose cluster was founded.
+    /// The cluster exists, but too many of its acceptors are empty to form a quorum.
     #[error(
         "acceptor {holder} belongs to the existing cluster {cluster}, which has no quorum because \
          the data of {} is missing or damaged; restore that data, or go on from what is left with \
@@ -149,14 +149,14 @@ pub enum Unidentified {
         Names(.empty)
     )]
     Lost {
-        /// One that belongs to the cluster.
+        /// An acceptor that belongs to the cluster.
         holder: AcceptorId,
         /// The cluster.
         cluster: ClusterId,
-        /// Those that belong to none.
+        /// The acceptors that belong to no cluster.
         empty: Vec<AcceptorId>,
     },
-    /// All acceptors are empty, and the proposer was of a cluster before.
+    /// All acceptors are empty, but the proposer has recorded a cluster.
     #[error(
         "this node belongs to cluster {cluster}, according to configuration.json in its data \
          directory, but the data of {} is missing; restore that data, or remove the data of all \
@@ -172,7 +172,7 @@ pub enum Unidentified {
     /// An acceptor belongs to no cluster and holds registers.
     #[error("acceptor {0} belongs to no cluster, yet holds registers; wipe it or remove its data")]
     NotEmpty(AcceptorId),
-    /// Two acceptors have one store.
+    /// Two acceptors share the same store.
     #[error(
         "acceptors {0} and {1} are one and the same store; give each a store (or a Redis) of its \
          own"
@@ -180,7 +180,7 @@ pub enum Unidentified {
     OneStore(AcceptorId, AcceptorId),
 }
 
-/// Acceptors in a sentence.
+/// Formats a list of acceptors for a message.
 struct Names<'a>(pub &'a [AcceptorId]);
 
 impl fmt::Display for Names<'_> {

@@ -1,4 +1,4 @@
-//! What goes into a proposer and what comes out of it.
+//! A proposer's inputs (`Event`) and outputs (`Effect`).
 
 use std::time::Duration;
 
@@ -12,30 +12,30 @@ use kv::{Key, Outcome, Submission};
 /// Time since an origin of the caller's choice; it must never go back.
 pub type Instant = Duration;
 
-/// Names a command from its submission to its answer; chosen by the caller.
+/// Identifies a command from its submission to its response. The caller chooses it.
 pub type CommandId = u64;
 
-/// Names a round of a key; replies and timers carry it back.
+/// Identifies a round on a key. Replies and timers carry it back.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Token {
     /// The key.
     pub key: Key,
-    /// The round; unique in the life of a proposer.
+    /// The round's number, which is unique within one incarnation of a proposer.
     pub round: u64,
 }
 
-/// What happens to a proposer.
+/// An input to a proposer.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The proposer begins.
+    /// The proposer has started.
     Started,
-    /// A client asks for a command on a key.
+    /// A client has submitted a command on a key.
     Submitted {
-        /// Comes back with the answer.
+        /// Returned with the response.
         id: CommandId,
         /// The key.
         key: Key,
-        /// The command, and the name of the request.
+        /// The command and its request ID.
         submission: Submission,
         /// Deadline of the client's request.
         deadline: Instant,
@@ -44,36 +44,35 @@ pub enum Event {
     Replied {
         /// As in the effect that sent the request.
         token: Token,
-        /// Who answered.
+        /// The acceptor that replied.
         from: AcceptorId,
-        /// What it answered; `None` when it is known that no answer will
-        /// come, though the request may have been served.
+        /// The reply, or `None` if no reply will come. The request may still have been served.
         reply: Option<Reply>,
     },
-    /// An acceptor's fence came to be known.
+    /// The caller has learned of an acceptor's fence.
     FenceLearned(Fence),
-    /// An acceptor turned away a call that was made in the name of this proposer and
-    /// is no effect of it, such as a page of a listing.
+    /// An acceptor rejected a call that was made on this proposer's behalf but was not one of its
+    /// effects, such as a request for a page of a listing.
     TurnedAway {
         /// The acceptor.
         by: AcceptorId,
-        /// What it answered.
+        /// The acceptor's reply.
         reply: Reply,
     },
-    /// It is time to mark the acceptors, so that old copies of their stores can be
-    /// told. To come again and again, each second or so.
+    /// It is time to advance the generations of the acceptors' stores, so that stale copies can be
+    /// detected. Send this about once a second.
     MarkDue,
-    /// Another proposer has asked an acceptor that is near for a ballot. To be
-    /// told spares a round trip and is never needed.
+    /// Another proposer has asked a nearby acceptor to promise a ballot. This event is optional:
+    /// it only saves a round trip.
     Preempted {
         /// The register.
         key: Key,
-        /// Its ballot.
+        /// The other proposer's ballot.
         by: Ballot,
     },
-    /// An operator makes a step to another configuration.
+    /// An operator requests a step to another configuration.
     Reconfigure {
-        /// Comes back with the end of it.
+        /// Returned with the result.
         id: CommandId,
         /// The step.
         step: ConfigurationStep,
@@ -83,13 +82,13 @@ pub enum Event {
     /// Deleted registers are to be removed from the acceptors. Each such batch restarts every round
     /// in the cluster, so gryadka's nodes sweep instead (`proposer/sweeping.rs`).
     Collect {
-        /// Comes back with the end of it.
+        /// Returned with the result.
         id: CommandId,
-        /// Keys whose records are deleted, as far as is known, each with the modified
-        /// index of its deletion. One that was deleted anew since stays: a request that
-        /// changed it in between may come again.
+        /// The keys that are believed to be deleted, each with the modified index of its deletion.
+        /// A key that has been deleted again since is kept, because a request that changed it in
+        /// between may be retried.
         keys: Vec<(Key, u64)>,
-        /// When it is given up.
+        /// The deadline of the collection.
         deadline: Instant,
     },
     /// A timer has run out.
@@ -100,12 +99,12 @@ pub enum Event {
 }
 
 impl Event {
-    /// What a proposer must learn from the reply to a call that was made in its name.
+    /// The event that a proposer needs after this reply to a call made on its behalf, if any.
     #[doc(hidden)]
     pub fn lesson_of(by: &AcceptorId, reply: &Reply) -> Option<Event> {
         let is_refusal = match reply {
             Reply::Fenced(_) | Reply::Behind | Reply::Unconfirmed(_) => true,
-            // It refuses everything else.
+            // An unconfirmed acceptor rejects reads and writes.
             Reply::Status(status) => !status.is_confirmed,
             _ => false,
         };
@@ -113,87 +112,86 @@ impl Event {
     }
 }
 
-/// What a proposer wants done.
+/// An action that the proposer's caller must perform.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Effect {
     /// Send a request to an acceptor.
     Send {
         /// The acceptor.
         to: AcceptorId,
-        /// To come back with the reply.
+        /// To be passed back with the reply.
         token: Token,
         /// The request.
         call: Call,
-        /// The answer is not needed unless another acceptor fails: it may wait
-        /// for other calls.
+        /// Whether the call may be delayed to share a batch, because its reply is needed only if
+        /// another acceptor fails.
         may_wait: bool,
     },
-    /// Fire a timer.
+    /// Set a timer.
     SetTimer {
-        /// To come back when it fires.
+        /// To be passed back when the timer fires.
         token: Token,
-        /// After this long.
+        /// The delay.
         after: Duration,
     },
-    /// Keep the cluster that the proposer belongs to.
+    /// Persist the ID of the cluster that the proposer belongs to.
     Identified(ClusterId),
-    /// Tell people why it does not know its cluster yet.
+    /// Report why the proposer does not know its cluster yet.
     Unidentified(Unidentified),
-    /// Tell people of an acceptor whose store is an old copy: it is left out.
+    /// Report an acceptor that is excluded because its store is a stale copy.
     FoundOldCopy(OldCopy),
-    /// The acceptors of this configuration will be asked, which is not in force
-    /// here.
+    /// Connect to the acceptors of this configuration. It is not active, but they will be called.
     Seeks(Configuration),
-    /// Keep the configuration that is in force from now on.
+    /// Persist the configuration, which is active from now on.
     Configured(Configuration),
-    /// Tell the operator how the step ended; what was [`Effect::Configured`]
-    /// before is kept by then.
+    /// Report the step's result to the operator, once every earlier [`Effect::Configured`] has
+    /// been persisted.
     Reconfigured {
-        /// As asked for.
+        /// The ID from the request.
         id: CommandId,
-        /// The version that is in force, or why the step was not made.
+        /// The active version, or the reason why the step failed.
         result: Result<Epoch, ReconfigurationError>,
     },
     /// A collection of deleted registers has ended.
     Collected {
-        /// As asked for.
+        /// The ID from the request.
         id: CommandId,
-        /// What it came to.
+        /// The result.
         collected: Collected,
     },
     /// Answer a client.
     Answer {
-        /// As submitted.
+        /// The ID from the submission.
         id: CommandId,
         /// The result.
         result: Result<Outcome, Failure>,
     },
 }
 
-/// An acceptor whose store is an old copy.
+/// An acceptor whose store is a stale copy.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OldCopy {
     /// The acceptor.
     pub acceptor: AcceptorId,
-    /// What its store tells.
+    /// The version that its store reports.
     pub told: StoreVersion,
-    /// One that knows better.
+    /// An acceptor that has recorded a later version of that store.
     pub witness: AcceptorId,
-    /// What that one knows.
+    /// The version that the witness has recorded.
     pub known: StoreVersion,
 }
 
-/// What a collection came to.
+/// The result of a garbage collection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Collected {
-    /// Keys whose registers all acceptors have removed.
+    /// The number of keys whose registers all acceptors have removed.
     pub removed: usize,
-    /// Keys that stay for another collection.
+    /// The number of keys that are left for a later collection.
     pub left: usize,
 }
 
 impl Caller {
-    /// Sends an acceptor a request of this proposer.
+    /// Builds the effect that sends a request to an acceptor.
     pub(super) fn send(self, to: &AcceptorId, token: &Token, request: Request) -> Effect {
         let (to, token) = (to.clone(), token.clone());
         Effect::Send { to, token, call: self.call(request), may_wait: false }

@@ -14,9 +14,9 @@ use kv::{Key, Record, Weighed};
 /// Which registers a feed or a scan covers.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 pub enum Coverage {
-    /// Those with a TTL. The feed also reports the change that removes it.
+    /// The registers with a TTL. The feed also reports the change that removes the TTL.
     Leased,
-    /// All of them.
+    /// All registers.
     All,
 }
 

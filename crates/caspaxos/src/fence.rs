@@ -1,57 +1,54 @@
-//! Whom an acceptor still serves, and what those whom it turns away must learn.
+//! Fencing: which proposers an acceptor still serves, and what the rejected ones must learn.
 //!
 //! Two things are fenced off, each by a number that only grows:
 //!
-//! - the **epoch** of a [`Configuration`]. Once enough acceptors have met a
-//!   newer one, no quorum of the older one can be had any more (CASPaxos §2.3
-//!   demands that every proposer follows each step; one that sleeps is fenced
-//!   off instead).
-//! - the **age** of deleted registers that were collected (§3.1, step 2.c).
-//!   What a proposer of a lower age says may come from a time before the
-//!   register was removed, and the register can no longer refuse it.
+//! - the **epoch** of a [`Configuration`]. Once enough acceptors have seen a newer epoch, the
+//!   older configuration can no longer reach a quorum. (CASPaxos §2.3 requires every proposer to
+//!   follow each step. Here, a proposer that misses a step is fenced off instead.)
+//! - the **age**, which rises when deleted registers are garbage-collected (§3.1, step 2.c).
+//!   A request with a lower age may predate a register's removal, and the removed register can no
+//!   longer reject it.
 //!
-//! A proposer that is turned away gets the whole fence and is up to date with
-//! it: the configuration, and the floor above which new lives of collected
-//! keys begin.
+//! A rejected proposer receives the whole fence, which brings it up to date: it has the
+//! configuration, and the floor above which re-created keys continue their ballots and indices.
 
 use serde::{Deserialize, Serialize};
 
 use super::{Configuration, Epoch, RegisterValue};
 use kv::{Key, Record};
 
-/// The number of a collection of deleted registers.
+/// The sequence number of a garbage collection of deleted registers.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize,
 )]
 pub struct Age(pub u64);
 
 impl Age {
-    /// That of the next collection, under a configuration of this epoch. It is above all ages
-    /// of earlier epochs: an acceptor that has left may have had one that the others never
-    /// had.
+    /// The age of the next collection in this epoch. It exceeds all ages of earlier epochs,
+    /// because an acceptor that has left may have reached an age that the others never saw.
     pub fn next_in(self, epoch: Epoch) -> Age {
         Age(self.0.max(Age::before(epoch).0).saturating_add(1))
     }
 
-    /// The one before the first of an epoch.
+    /// The age just before an epoch's first collection.
     pub fn before(epoch: Epoch) -> Age {
         Age(epoch.0.saturating_sub(1).saturating_mul(1 << 32))
     }
 }
 
-/// What all collected registers lie below: an absent register stands here, so that
-/// ballots never go back, nor do the indices of live records. (The index that tells of an
-/// absent one may: some acceptors may have its tombstone yet, which stands lower.)
+/// An upper bound on all collected registers. An absent register takes these values, so neither
+/// ballots nor the indices of live records ever decrease. (The index reported for an absent key may
+/// decrease, because some acceptors may still have its tombstone, which is lower.)
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct TombstoneFloor {
-    /// No ballot of a collected register counts higher.
+    /// No collected register has a ballot with a higher counter.
     pub counter: u64,
     /// No collected record has a higher modified index.
     pub index: u64,
 }
 
 impl TombstoneFloor {
-    /// The least floor that lies below neither.
+    /// The field-wise maximum of two floors.
     pub fn max(self, other: TombstoneFloor) -> TombstoneFloor {
         TombstoneFloor {
             counter: self.counter.max(other.counter),
@@ -59,7 +56,7 @@ impl TombstoneFloor {
         }
     }
 
-    /// What an absent register stands for.
+    /// The value of an absent register.
     pub fn value(self) -> RegisterValue {
         RegisterValue { record: self.record(), ..RegisterValue::default() }
     }
@@ -70,31 +67,31 @@ impl TombstoneFloor {
     }
 }
 
-/// Whom an acceptor serves, and what those whom it does not must learn.
+/// The minimum epoch and age that an acceptor serves, and what a rejected proposer must learn.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Fence {
-    /// The least epoch that is served.
+    /// The lowest epoch that is served.
     pub epoch: Epoch,
-    /// The configuration of that epoch; none before the acceptor was admitted.
+    /// The configuration of that epoch; `None` before the acceptor is admitted.
     pub configuration: Option<Configuration>,
-    /// The least age that is served.
+    /// The lowest age that is served.
     pub age: Age,
-    /// Where absent registers stand.
+    /// The ballot counter and index of absent registers.
     pub floor: TombstoneFloor,
     /// The keys whose collection raised the age.
     pub collected: CollectedKeys,
 }
 
-/// The keys of the registers that are collected together, by their hashes, behind the age
-/// before that. A proposer with an unsettled attempt on one of them cannot settle it any more.
+/// The age before a collection, followed by the hashes of the collected keys. A proposer can no
+/// longer learn the outcome of an unsettled attempt on one of these keys.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct CollectedKeys(pub Vec<u64>);
 
 impl CollectedKeys {
-    /// The most that are collected together: each fence carries them.
+    /// The maximum number of keys in one collection. Every fence carries their hashes.
     pub const MAX_KEYS: usize = 256;
 
-    /// These keys, which are collected by a proposer of that age.
+    /// Lists the keys that a proposer at the age `before` collects.
     pub fn of<'a>(before: Age, keys: impl Iterator<Item = &'a Key>) -> CollectedKeys {
         CollectedKeys(std::iter::once(before.0).chain(keys.map(hash)).collect())
     }
@@ -122,14 +119,14 @@ impl CollectedKeys {
         }
     }
 
-    /// Whether the key may be one of them. A proposer's own fence has no keys: then
-    /// any key may be.
+    /// Whether the key may be among the collected keys. A proposer's own fence has an empty list,
+    /// which matches every key.
     pub fn may_hold(&self, key: &Key) -> bool {
         self.0.is_empty() || self.0.contains(&hash(key))
     }
 }
 
-/// Stands in the place of a key's hash.
+/// Marks a watermark, in the position of a key's hash.
 const WATERMARK: u64 = u64::MAX;
 
 fn hash(key: &Key) -> u64 {
@@ -137,7 +134,7 @@ fn hash(key: &Key) -> u64 {
 }
 
 impl Fence {
-    /// Takes over whatever is newer in `other`.
+    /// Adopts every part of `other` that is newer.
     pub fn raise(&mut self, other: &Fence) {
         let epoch_of = |fence: &Fence| fence.configuration.as_ref().map(|known| known.epoch);
         if epoch_of(other) > epoch_of(self) {

@@ -1,26 +1,23 @@
-//! Which changes a value descends from, so that a proposer whose accept was
-//! refused can find out whether its change took effect.
+//! Lineages record which changes a value descends from, so that a proposer whose accept was
+//! rejected can find out whether its change took effect.
 //!
-//! A refused accept is not a failed one: one acceptor may have taken the
-//! value, and another proposer may have picked it up and built on it. Rule 8
-//! forbids to apply the command again on a guess. So each change leaves
-//! its version and ballot in the value, and a proposer that reads the value later can
-//! tell, for a change that it once tried:
+//! A rejected accept has not necessarily failed: one acceptor may have taken the value, and another
+//! proposer may have built on it. Rule 8 forbids applying the command again on a guess. So each
+//! change leaves its version and ballot in the value. A proposer that reads the value later can
+//! then classify an earlier attempt:
 //!
 //! - **included**: the value descends from it. It took effect, once.
-//! - **excluded**: the value descends from another change of that version, or
-//!   is not that far. A value built on this one holds the change zero times
-//!   before and, if it is applied now, exactly once after.
-//! - **forgotten**: too many others have changed it since; nobody can tell.
+//! - **excluded**: the value descends from another change with that version, or has not reached
+//!   that version. The command can be applied to this value, and then takes effect exactly once.
+//! - **forgotten**: too many other proposers have changed the value since, so the fate is unknown.
 //!
-//! Applying again after *excluded* is safe although the old attempt may still sit on
-//! a minority: a command is applied only to a value that holds none of its attempts, so
-//! every value that anybody proposes holds its effect at most once, and only one line
-//! of descent is ever chosen.
+//! Applying again after *excluded* is safe although a minority may still hold the old attempt.
+//! A command is applied only to a value that includes none of its attempts, so every proposed value
+//! includes its effect at most once, and only one line of descent is ever chosen.
 //!
-//! Of each proposer the last change is enough. When it builds on an attempt of its own
-//! that is not settled, it takes over the outcome of that attempt, and notes the new
-//! change as a further attempt of the same command.
+//! It is enough to keep each proposer's last change. When a proposer builds on its own unsettled
+//! attempt, it adopts that attempt's outcome, and records the new change as a further attempt of
+//! the same command.
 
 mod encoding;
 
@@ -38,12 +35,12 @@ pub struct Change {
     pub ballot: Ballot,
 }
 
-/// What a value tells of a change that was tried earlier.
+/// Whether a value descends from an earlier attempt at a change.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fate {
-    /// The value descends from it.
+    /// The value descends from the change.
     Included,
-    /// The value does not.
+    /// The value does not descend from the change.
     Excluded,
     /// The lineage does not reach back that far.
     Forgotten,
@@ -52,18 +49,17 @@ pub enum Fate {
 /// The newest changes that a value descends from.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Lineage {
-    /// Changes up to this version are no longer told apart.
+    /// Changes up to this version may have been dropped from `last_changes`.
     forgotten: u64,
-    /// The last change of each proposer, oldest first. Most keys have met one.
+    /// The last change of each proposer, oldest first. Most keys have only one.
     last_changes: SmallVec<[Change; 1]>,
     /// Describes the newest change.
     annotation: Option<Box<Annotation>>,
 }
 
 impl Lineage {
-    /// How many changes are kept, each of another proposer or another life of
-    /// one. So many may take their turns on a key between a refused accept and
-    /// the next look at the register.
+    /// How many changes are kept, each from a different proposer or incarnation. This many can
+    /// write a key between a rejected accept and the next read of the register.
     pub const MAX_CHANGES: usize = 16;
 
     /// The number of changes that the value descends from.
@@ -86,7 +82,7 @@ impl Lineage {
         lineage
     }
 
-    /// The same lineage with this annotation of its newest change. One needs feature level 2.
+    /// Sets the annotation of the newest change. An annotation needs feature level 2.
     pub fn annotated(self, annotation: Option<Annotation>) -> Lineage {
         Lineage { annotation: annotation.map(Box::new), ..self }
     }

@@ -1,10 +1,9 @@
-//! The keys of a prefix: the union over a prepare quorum.
+//! Lists the keys with a prefix, by merging the keys of a prepare quorum.
 //!
-//! What it promises: a record that was acknowledged before the listing began
-//! and not changed since is in it, because a prepare quorum meets the accept
-//! quorum that took it. What it does not: the records are not of one moment,
-//! and a record whose change was still under way may show or not, and may
-//! show and yet not be there later. A client that needs more reads the key itself.
+//! A listing includes every record that was acknowledged before it began and has not changed since,
+//! because a prepare quorum intersects the accept quorum that stored the record. It is not a
+//! snapshot. A change that is still in flight may or may not appear, and may appear but never take
+//! effect. A client that needs a stronger guarantee reads the key itself.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +19,7 @@ pub enum ListingError {
     /// Too few acceptors answered.
     #[error("no quorum of acceptors answered the listing")]
     NoQuorum,
-    /// More than the listing may hold.
+    /// The listing exceeds its size limit.
     #[error("the directory holds more than {limit_bytes} bytes; list a narrower one")]
     TooLarge {
         /// The bound, in bytes of keys and values.
@@ -37,45 +36,43 @@ impl From<ListingError> for Refusal {
     }
 }
 
-/// A listing under way: feed it pages until it has a result.
+/// A listing in progress. Feed it pages until it is complete.
 ///
-/// Acceptors tell their keys in order. What a prepare quorum has told of a key is the
-/// truth about it, so tombstones are kept no longer than until then.
+/// Acceptors report their keys in order. A key is settled once a prepare quorum has passed it, so
+/// its tombstone is kept only until then.
 #[derive(Debug)]
 pub struct Listing {
     caller: Caller,
     configuration: Configuration,
     prefix: String,
     scope: Scope,
-    /// How far each acceptor has come.
+    /// How far each acceptor has reported.
     told: BTreeMap<AcceptorId, Told>,
-    /// The newest that was told of keys which no prepare quorum has told yet.
+    /// The newest entry of each key that no prepare quorum has passed yet.
     open: BTreeMap<Key, ListEntry>,
-    /// The live records of those before them.
+    /// The live records of the settled keys, which precede those in `open`.
     records: Vec<(Key, Record)>,
     bytes: usize,
     limit_bytes: usize,
     lost: Vec<AcceptorId>,
-    /// Of the keys in `open` and `records` that have a TTL; `None` unless they are wanted.
+    /// The annotations of the listed keys that have a TTL; `None` unless TTLs were requested.
     annotations: Option<BTreeMap<Key, Annotation>>,
 }
 
-/// What an acceptor has told.
+/// How much of its keys an acceptor has reported.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 enum Told {
-    /// All up to this key.
+    /// All keys up to and including this one.
     UpTo(Key),
-    /// All.
+    /// All of its keys.
     All,
 }
 
 impl Listing {
-    /// What one page of one acceptor holds: small, so that nothing else waits
-    /// long behind it.
+    /// The size of a page. It is small, so that other calls do not wait long behind it.
     const PAGE_BYTES: u32 = 64 << 10;
 
-    /// So much one acceptor tells before the others where it is only asked whether there is
-    /// any key.
+    /// With `Scope::Any`, an unsettled live key is accepted once the entries exceed this size.
     const AHEAD_BYTES: usize = 1 << 20;
 
     /// Starts a listing of the keys that begin with `prefix`.
@@ -106,26 +103,26 @@ impl Listing {
         Listing { limit_bytes, ..self }
     }
 
-    /// The age under which it runs.
+    /// The age under which the listing runs.
     pub fn age(&self) -> Age {
         self.caller.age
     }
 
-    /// The same listing from its beginning, for a proposer that has followed a
-    /// fence; `None` when it knows no more than this listing did.
+    /// Returns the listing restarted from its beginning, for a proposer that has adopted a fence.
+    /// Returns `None` if the proposer's epoch and age are no newer than the listing's.
     pub fn begun_anew(&self, caller: Caller, configuration: &Configuration) -> Option<Listing> {
         let is_newer = caller.epoch > self.caller.epoch || caller.age > self.caller.age;
         is_newer.then(|| self.again(caller, configuration))
     }
 
-    /// The same listing from its beginning.
+    /// Returns the listing restarted from its beginning.
     pub fn again(&self, caller: Caller, configuration: &Configuration) -> Listing {
         let listing = Listing::new(caller, configuration.clone(), self.prefix.clone(), self.scope)
             .with_limit(self.limit_bytes);
         if self.annotations.is_some() { listing.with_leases() } else { listing }
     }
 
-    /// Whom to ask first.
+    /// The acceptors to ask for their first page.
     pub fn acceptors(&self) -> &[AcceptorId] {
         &self.configuration.prepare.acceptors
     }
@@ -144,7 +141,7 @@ impl Listing {
         })
     }
 
-    /// Takes a page in, or `None` when the acceptor will not answer. Returns
+    /// Handles a page, or `None` if the acceptor will not respond. Returns
     /// the next request for the same acceptor, if it has more.
     pub fn on_page(
         &mut self,
@@ -213,7 +210,7 @@ impl Listing {
         self.open.insert(entry.key.clone(), entry);
     }
 
-    /// What every acceptor of some prepare quorum has told.
+    /// How far every acceptor of some prepare quorum has reported.
     fn told_by_quorum(&self) -> Option<Told> {
         let Quorum { acceptors, size } = &self.configuration.prepare;
         let mut told: Vec<&Told> = acceptors.iter().filter_map(|id| self.told.get(id)).collect();
@@ -221,7 +218,7 @@ impl Listing {
         told.len().checked_sub(*size).map(|place| told[place].clone())
     }
 
-    /// Takes out what is known for sure.
+    /// Moves the settled keys from `open` to `records`, and drops their tombstones.
     fn settle(&mut self) {
         let mut settled = match self.told_by_quorum() {
             None => return,
@@ -242,7 +239,7 @@ impl Listing {
         self.records.extend(settled.into_iter().map(|(key, entry)| (key, entry.record)));
     }
 
-    /// True once a prepare quorum has told all it has, or all that is asked.
+    /// Whether a prepare quorum has reported all its keys, or `Scope::Any` has found a key.
     pub fn is_complete(&self) -> bool {
         let is_found = self.scope == Scope::Any && !self.records.is_empty();
         is_found || self.told_by_quorum() == Some(Told::All)

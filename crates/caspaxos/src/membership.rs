@@ -1,4 +1,4 @@
-//! Where an acceptor stands towards its cluster, and whom it lets in.
+//! An acceptor's membership in its cluster, and the checks that it applies to every call.
 
 use std::collections::BTreeMap;
 
@@ -11,50 +11,48 @@ use super::{
 use identity::generation::{Claim, Generations};
 use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 
-/// Where an acceptor stands towards the cluster; durable like its registers.
+/// An acceptor's membership state, which is as durable as its registers.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct Membership {
-    /// Whom it serves.
+    /// Determines which proposers the acceptor serves.
     pub fence: Fence,
-    /// The cluster that it is an acceptor of: none before it is admitted, and
-    /// none when it has lost its memory, until it is admitted as an empty one.
+    /// The acceptor's cluster. It is `None` until the acceptor is admitted, and again after it has
+    /// lost its data, until it is readmitted as an empty acceptor.
     pub cluster: Option<ClusterId>,
-    /// Drawn when its store was created.
+    /// A random number that was generated when the store was created.
     pub nonce: Nonce,
-    /// A lower bound of the highest counter of a ballot that it has met, by which
-    /// [`MAX_LEAP`] is kept. It is written only when a ballot is more than half of that
-    /// above it.
+    /// A lower bound on the highest ballot counter seen, which is used to enforce [`MAX_LEAP`].
+    /// It is updated only when a ballot exceeds it by more than half of that limit.
     pub counter: u64,
     /// The epoch in which it was admitted.
     pub admitted: Epoch,
     /// The generations of its store.
     pub generations: Generations,
-    /// The newest store versions of the other acceptors that it was told.
+    /// The newest store versions of the other acceptors that were reported to this one.
     pub known: BTreeMap<AcceptorId, StoreVersion>,
-    /// Which acceptor it is, as whoever opens the store knows.
+    /// The acceptor's ID, which is supplied by the code that opens the store.
     #[serde(skip)]
     pub id: Option<AcceptorId>,
 }
 
-/// The furthest that a number of a request may be above what an acceptor knows.
-/// Counting so far takes half a year at 60,000 ballots a second; and as many
-/// requests of a hostile caller reach the end of the numbers as 2^64 has such
-/// leaps, 16 million, each of which is logged.
+/// How far a number in a request may exceed the value that an acceptor knows. Counting this far
+/// takes half a year at 60,000 ballots a second. A hostile caller needs 16 million such leaps to
+/// exhaust 64 bits, and each of them is logged.
 pub const MAX_LEAP: u64 = 1 << 40;
 
 impl Membership {
-    /// That of an acceptor with a new store.
+    /// The membership of an acceptor with a new store.
     pub fn new(nonce: Nonce) -> Self {
         Membership { nonce, ..Membership::default() }
     }
 
-    /// The store was opened: it begins its next generation, and must be
-    /// confirmed. `tag` is random.
+    /// Records that the store was opened. It begins its next generation, and must be confirmed.
+    /// `tag` is random.
     pub fn open(&mut self, tag: u64) {
         self.generations.open(tag);
     }
 
-    /// Becomes that of the only acceptor of a new cluster. Gives the configuration of that.
+    /// Makes the acceptor the only member of a new cluster, and returns its configuration.
     pub(super) fn found_anew(
         &mut self,
         cluster: ClusterId,
@@ -76,12 +74,12 @@ impl Membership {
         configuration
     }
 
-    /// What it tells of its store.
+    /// The acceptor's report about its store.
     pub fn claim(&self) -> StoreClaim {
         StoreClaim { epoch: self.admitted, claim: self.generations.claim() }
     }
 
-    /// How an acceptor stands that holds so many registers, `dead` ones among them.
+    /// The status of an acceptor with this many registers, of which `dead` have no live record.
     pub fn status(&self, registers: u64, dead: u64) -> AcceptorStatus {
         AcceptorStatus {
             fence: self.fence.clone(),
@@ -95,20 +93,18 @@ impl Membership {
         }
     }
 
-    /// Lets a call in, or gives the answer that says why not; a caller that is turned
-    /// away changes nothing.
+    /// Returns `None` if a call may be served, and otherwise the rejection. A rejected call changes
+    /// nothing.
     ///
-    /// An acceptor serves its own cluster alone. It belongs to none until it is
-    /// admitted, as an empty one: when the cluster is founded, or by the step
-    /// that adds it. So one that lost its memory serves nobody, be it asked
-    /// under the founding epoch by a proposer that slept, or forgot all itself.
+    /// An acceptor serves only its own cluster. It has none until it is admitted while empty,
+    /// either at bootstrap or by the step that adds it. So an acceptor that lost its data serves
+    /// nobody, not even a proposer that is still at the first epoch or has lost its own state.
     ///
-    /// Its epoch rises only with a configuration that has it.
+    /// Its epoch rises only when it receives the configuration of the new epoch.
     ///
-    /// When its store was opened it serves nobody until it is confirmed: it may be
-    /// an old copy, which lacks what the acceptor promised and accepted since
-    /// (see `confirmation`). So it does when it missed a step, since then it may have been
-    /// taken out, and another one added under its name.
+    /// After its store is opened, it serves nobody until it is confirmed: the store may be a stale
+    /// copy that lacks later promises and values (see `confirmation`). The same applies after it
+    /// has missed a step, because it may have been removed and replaced under the same name.
     pub fn check(&self, call: &Call) -> Option<Reply> {
         use MembershipRequest::{Admit, AdmitStore, Confirm, Mark, Note, RaiseFence, Wipe};
         let (is_for_strangers, is_for_unconfirmed) = match &call.request {
@@ -144,18 +140,18 @@ impl Membership {
             Request::Membership(
                 Admit { fence, counter, .. } | AdmitStore { fence, counter, .. },
             ) => {
-                // An acceptor of no cluster takes over the cluster's count.
+                // An acceptor without a cluster adopts the proposer's counter.
                 let counted = if self.cluster.is_none() { *counter } else { 0 };
                 self.refuse_fence(call.epoch, fence, self.counter.max(counted))
             }
             Request::Membership(Note { of, claim }) => self.refuse_note(call.epoch, of, claim),
-            // It may be too far behind to be told of the epoch before.
+            // The acceptor may be too far behind to learn the epoch before it is confirmed.
             Request::Membership(Confirm { store_version, .. }) => {
                 let own = self.claim();
                 let is_it = self.generations.serves() || *store_version == own.store_version();
                 (!is_it).then_some(Reply::Unconfirmed(own))
             }
-            // One that belongs to no cluster cannot be told of an epoch.
+            // An acceptor without a cluster cannot learn an epoch, so skip the epoch check.
             Request::Membership(Wipe) if self.cluster.is_none() => None,
             _ if is_behind => Some(Reply::Behind),
             Request::Register(_, request) => self.refuse_numbers(request),
@@ -166,7 +162,7 @@ impl Membership {
         }
     }
 
-    /// Serves what [`Membership::check`] has let in from a proposer of a cluster.
+    /// Serves a request that has passed [`Membership::check`], from a proposer of `cluster`.
     /// The store says whether it `holds_registers`, which matters for
     /// [`MembershipRequest::Admit`] alone, and removes them for
     /// [`MembershipRequest::Wipe`].
@@ -180,10 +176,10 @@ impl Membership {
             MembershipRequest::RaiseFence { fence } => self.raise(fence),
             MembershipRequest::Admit { fence, counter, is_founding }
             | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
-                // One that founded the cluster is an acceptor of it already.
+                // An initial member may already have been admitted by another proposer.
                 let is_founder = self.cluster.is_some() && *is_founding;
                 if holds_registers && !is_founder {
-                    // They are of an earlier membership: deleted ones would come back.
+                    // The registers are from an earlier membership, and could revive deleted keys.
                     return Reply::NotEmpty;
                 }
                 if self.cluster.is_none() {
@@ -213,14 +209,14 @@ impl Membership {
             }
             MembershipRequest::Wipe => {
                 self.cluster = None;
-                // The others may never have come to that age.
+                // The other acceptors may never have reached that age.
                 (self.fence.age, self.fence.collected) = Default::default();
                 Reply::Wiped
             }
         }
     }
 
-    /// Why the fence is not raised so, if it is not.
+    /// Returns the rejection if the fence must not be raised to `fence`.
     fn refuse_fence(&self, epoch: Epoch, fence: &Fence, counter: u64) -> Option<Reply> {
         let known = &self.fence;
         let carried = fence.configuration.as_ref().map_or(Epoch(0), |told| told.epoch);
@@ -236,15 +232,15 @@ impl Membership {
         (!is_valid || !is_near).then_some(Reply::TooHigh)
     }
 
-    /// Refuses what no proposer can have come to.
+    /// Rejects numbers that no correct proposer can have reached.
     fn refuse_numbers(&self, request: &RegisterRequest) -> Option<Reply> {
         let counter = request.promise().map_or(0, |promise| promise.counter);
         let is_plausible = request.is_consistent() && is_near(self.counter, counter);
         (!is_plausible).then_some(Reply::TooHigh)
     }
 
-    /// Takes note of how far the ballot of a request counts, which [`Membership::check`]
-    /// has let in. True when that is to be made durable, which is seldom.
+    /// Records the ballot counter of a request that has passed [`Membership::check`]. Returns true
+    /// if the membership must be persisted, which is rare.
     pub fn note_counter(&mut self, request: &RegisterRequest) -> bool {
         let counter = request.promise().map_or(0, |promise| promise.counter);
         let is_far = counter.saturating_sub(self.counter) > MAX_LEAP / 2;
@@ -254,7 +250,7 @@ impl Membership {
         is_far
     }
 
-    /// Why it takes no note of another acceptor, if it does not.
+    /// Returns the rejection if another acceptor's store version must not be recorded.
     fn refuse_note(&self, epoch: Epoch, of: &AcceptorId, told: &StoreClaim) -> Option<Reply> {
         let configuration = self.fence.configuration.as_ref();
         let is_member = configuration.is_some_and(|it| it.acceptors().any(|id| id == of));
@@ -268,7 +264,7 @@ impl Membership {
         (!is_plausible).then_some(Reply::TooHigh)
     }
 
-    /// Serves from now on, in a generation with this tag.
+    /// Confirms the acceptor, which serves from now on in a generation with this tag.
     pub fn confirm(&mut self, tag: u64) -> Reply {
         if !self.generations.serves() {
             self.generations.serve(tag);
@@ -276,9 +272,9 @@ impl Membership {
         Reply::Confirmed(self.claim().store_version())
     }
 
-    /// Raises the fence. An acceptor that is not confirmed is told of it, so that it
-    /// can take note of others, and does not count as one that has raised it: its
-    /// store may be exchanged for the newest one.
+    /// Raises the fence. An unconfirmed acceptor raises it too, so that it can record the others'
+    /// store versions. But it does not count as having raised it, because its store may still be
+    /// replaced by a newer copy.
     fn raise(&mut self, fence: &Fence) -> Reply {
         if fence.epoch > self.fence.epoch && !self.has_stayed(fence.epoch) {
             self.generations.doubt();
@@ -296,18 +292,18 @@ impl Membership {
         }
     }
 
-    /// Whether it was a member all the time until a later epoch, for sure.
+    /// Whether the acceptor has certainly been a member all the time up to this later epoch.
     fn has_stayed(&self, epoch: Epoch) -> bool {
         let configuration = self.fence.configuration.as_ref();
         let is_member = self.id.as_ref().zip(configuration).is_none_or(|(own, known)| {
-            // It was told when it was taken out.
+            // If it had been removed, its own configuration would show that.
             known.acceptors().any(|member| member == own)
         });
         is_member && epoch == self.fence.epoch.next()
     }
 
-    /// Whoever comes by a configuration was admitted after the last one without it: an older
-    /// store of the same name is none of the cluster any more.
+    /// Records that each newcomer in a configuration was admitted after the last configuration
+    /// without it, so that an older store with the same name no longer belongs to the cluster.
     fn note_newcomers(&mut self, fence: &Fence) {
         let (Some(known), Some(told)) = (&self.fence.configuration, &fence.configuration) else {
             return;
@@ -331,7 +327,7 @@ impl Membership {
     }
 }
 
-/// Whether `number` is no further above what is known than by counting.
+/// Whether `number` exceeds `known` by at most `MAX_LEAP`.
 fn is_near(known: u64, number: u64) -> bool {
     number <= known.saturating_add(MAX_LEAP)
 }

@@ -1,4 +1,4 @@
-//! What proposers ask of acceptors, and what these answer.
+//! Proposers' requests to acceptors, and the acceptors' replies.
 
 use std::collections::BTreeMap;
 
@@ -14,36 +14,36 @@ use kv::{Key, Record, Weighed};
 /// One request to an acceptor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Call {
-    /// The cluster of the proposer; unknown to one that still asks for it.
+    /// The proposer's cluster; `None` while the proposer is still discovering it.
     pub cluster: Option<ClusterId>,
     /// The configuration under which the proposer works.
     pub epoch: Epoch,
-    /// Up to where it knows of collected registers.
+    /// The latest garbage collection that the proposer knows of.
     pub age: Age,
-    /// What it wants.
+    /// The request.
     pub request: Request,
 }
 
-/// As whom a proposer calls: what all of its calls carry.
+/// The proposer's state that every call carries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Caller {
     /// Its cluster, if it knows it.
     pub cluster: Option<ClusterId>,
     /// The configuration under which it works.
     pub epoch: Epoch,
-    /// Up to where it knows of collected registers.
+    /// The latest garbage collection that it knows of.
     pub age: Age,
 }
 
 impl Caller {
-    /// A call of this proposer.
+    /// Wraps a request in a call from this proposer.
     pub fn call(self, request: Request) -> Call {
         let Caller { cluster, epoch, age } = self;
         Call { cluster, epoch, age, request }
     }
 }
 
-/// What a proposer wants of an acceptor.
+/// A proposer's request to an acceptor.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// A step on the register of a key.
@@ -52,16 +52,16 @@ pub enum Request {
     List(ListRequest),
     /// Changes the acceptor's [`Membership`](crate::Membership).
     Membership(MembershipRequest),
-    /// Asks how the acceptor stands; answered to every caller.
+    /// Asks for the acceptor's status. Every caller gets a reply.
     Status,
     /// Reads what expiry and watches need. Needs feature level 2.
     Observe(Observe),
 }
 
-/// What is asked of one register; [`acceptor`](crate::acceptor) has the steps.
+/// A request on one register. [`acceptor`](crate::acceptor) implements the steps.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum RegisterRequest {
-    /// Phase one (CASPaxos §2.2): promise `ballot`, answer what was accepted.
+    /// Phase one (CASPaxos §2.2): promise `ballot`, and return the accepted value.
     Prepare {
         /// The ballot to promise.
         ballot: Ballot,
@@ -83,42 +83,42 @@ pub enum RegisterRequest {
     Remove {
         /// The ballot of the tombstone.
         accepted: Ballot,
-        /// No promise may count higher: it would be forgotten.
+        /// A register that has promised a higher counter is kept, or the promise would be lost.
         floor: u64,
     },
 }
 
-/// What concerns the acceptor as a whole.
+/// A request that concerns the acceptor as a whole.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MembershipRequest {
     /// Raises the fence.
     RaiseFence {
-        /// What to raise it to.
+        /// The new fence.
         fence: Fence,
     },
-    /// Makes an empty acceptor one of the caller's cluster, and raises its
+    /// Adds an empty acceptor to the caller's cluster, and raises its
     /// fence. Proposers before wire version 11 send this; it admits whichever store gets it.
     Admit {
-        /// What to raise it to.
+        /// The new fence.
         fence: Fence,
-        /// How far the proposer has counted its ballots.
+        /// The proposer's ballot counter.
         counter: u64,
-        /// Whether the cluster is being founded. Then each proposer admits all
-        /// acceptors, and one may serve another proposer by then.
+        /// Whether the cluster is being bootstrapped. Every proposer then admits all acceptors, so
+        /// an acceptor may already be serving another proposer.
         is_founding: bool,
     },
-    /// Takes note of another acceptor's store version.
+    /// Records another acceptor's store version.
     Note {
-        /// The other one.
+        /// The other acceptor.
         of: AcceptorId,
-        /// As it has told it.
+        /// The other acceptor's report about its store.
         claim: StoreClaim,
     },
-    /// Makes the acceptor serve: its store is no old copy.
+    /// Confirms that the acceptor's store is not a stale copy, so that it starts serving.
     Confirm {
-        /// The store version that the others have taken note of.
+        /// The store version that the other acceptors have recorded.
         store_version: StoreVersion,
-        /// A random number: it serves in the next generation of its store.
+        /// A random tag for the store's next generation, in which the acceptor serves.
         tag: u64,
     },
     /// Begins the next generation of the store, with a random tag.
@@ -132,27 +132,27 @@ pub enum MembershipRequest {
     AdmitStore {
         /// The nonce of the store, from its [`AcceptorStatus`].
         nonce: Nonce,
-        /// What to raise its fence to.
+        /// The new fence.
         fence: Fence,
-        /// How far the proposer has counted its ballots.
+        /// The proposer's ballot counter.
         counter: u64,
         /// Whether the cluster is being bootstrapped.
         is_founding: bool,
     },
 }
 
-/// No less than what a message takes besides its keys and values, in bytes:
+/// An upper bound on a message's size in bytes, excluding its keys and values. It covers
 /// ballots, indices and a full lineage.
 const FRAME_BYTES: usize = 1024;
 
-/// No less than what a fence takes, in bytes, with the configuration of a cluster.
+/// An upper bound on a fence's size in bytes, including the cluster's configuration.
 const FENCE_BYTES: usize = 8 << 10;
 
-/// No register is changed so often: a million changes a second take 146,000 years.
+/// No register is changed this often: a million changes a second take 146,000 years.
 const MAX_CHANGES: u64 = 1 << 62;
 
 impl Request {
-    /// The register that is meant, if it is one.
+    /// The key, if this is a request on a register.
     pub fn key(&self) -> Option<&Key> {
         match self {
             Request::Register(key, _) => Some(key),
@@ -162,7 +162,7 @@ impl Request {
         }
     }
 
-    /// The register, and the ballot that it has promised once this is served.
+    /// The key, and the ballot that its register has promised once the request is served.
     pub fn promise(&self) -> Option<(&Key, Ballot)> {
         match self {
             Request::Register(key, request) => Some((key, request.promise()?)),
@@ -172,8 +172,8 @@ impl Request {
         }
     }
 
-    /// Whether an acceptor that is full refuses it, unless it is part of a delete. The rest
-    /// changes nothing, or is rare and small.
+    /// Whether a full acceptor rejects the request, unless it is part of a delete. Other requests
+    /// change nothing, or are rare and small.
     pub fn needs_space(&self) -> bool {
         match self {
             Request::Register(key, request) => {
@@ -184,12 +184,12 @@ impl Request {
         }
     }
 
-    /// Whether it removes all registers, which stores do in their own way.
+    /// Whether the request removes all registers, which each store implements in its own way.
     pub fn is_wipe(&self) -> bool {
         matches!(self, Request::Membership(MembershipRequest::Wipe))
     }
 
-    /// No less than what it takes in a message, in bytes.
+    /// An upper bound on the request's size in a message, in bytes.
     pub fn size_bytes(&self) -> usize {
         FRAME_BYTES
             + match self {
@@ -217,8 +217,8 @@ impl RegisterRequest {
         }
     }
 
-    /// Whether a proposer can have come to the numbers of a value: it descends from
-    /// no later ballot than its own, and was changed as often as can be.
+    /// Whether an accept's numbers are plausible: the value descends from no ballot later than its
+    /// own, and its index and version are at most `MAX_CHANGES`.
     pub fn is_consistent(&self) -> bool {
         let RegisterRequest::Accept {
             ballot, value: RegisterValue { record, lineage, .. }, ..
@@ -246,7 +246,7 @@ impl MembershipRequest {
     }
 }
 
-/// What an acceptor answers. Every reply is durable before it is sent.
+/// An acceptor's reply. The state that it reports is durable before it is sent.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Reply {
     /// The ballot is promised.
@@ -260,59 +260,56 @@ pub enum Reply {
     Accepted,
     /// The ballot is too low.
     Conflict {
-        /// The highest ballot that the register has met.
+        /// The highest ballot that the register has seen.
         seen: Ballot,
     },
-    /// What a read found.
+    /// The result of a read.
     WasRead {
         /// The ballot of the accepted value; zero when there is none.
         accepted: Ballot,
-        /// What clients see of the accepted value.
+        /// The part of the accepted value that clients see.
         record: Record,
     },
     /// One page of accepted records.
     Listed(ListPage),
-    /// The proposer's epoch or age is lower than what is served.
+    /// The proposer's epoch or age is below the acceptor's fence.
     Fenced(Fence),
     /// The fence is raised.
     FenceRaised {
-        /// Whether the age that was asked for is higher than the one before.
+        /// Whether the request raised the acceptor's age.
         is_aged: bool,
-        /// The fence as it stands.
+        /// The resulting fence.
         fence: Fence,
     },
-    /// The acceptor belongs to no cluster: it lost its memory, or was never
-    /// admitted.
+    /// The acceptor belongs to no cluster: it lost its data, or was never admitted.
     NotAMember,
     /// The acceptor belongs to another cluster.
     OtherCluster {
-        /// To this one.
+        /// The acceptor's cluster.
         held: ClusterId,
     },
-    /// The acceptor was not told of the proposer's epoch by a configuration.
+    /// The acceptor has not received the configuration of the proposer's epoch.
     Behind,
-    /// A number of the request is further above what the acceptor knows than
-    /// any proposer comes by counting.
+    /// A number in the request is implausibly far above the value that the acceptor knows.
     TooHigh,
-    /// Nobody has made sure yet that the acceptor's store is no old copy. With
-    /// its store version.
+    /// The acceptor's store may be a stale copy, and awaits confirmation. It has this version.
     Unconfirmed(StoreClaim),
     /// The newest store version of the other acceptor that this one knows.
     Noted(StoreVersion),
     /// The acceptor serves, with this store version.
     Confirmed(StoreVersion),
-    /// The store version with the next generation.
+    /// The store has begun its next generation, and has this version.
     Marked(StoreVersion),
     /// The acceptor holds registers of an earlier membership.
     NotEmpty,
-    /// What a removal came to.
+    /// The result of a removal.
     Removed {
         /// Whether the acceptor holds no register of the key.
         is_gone: bool,
     },
     /// All registers are removed.
     Wiped,
-    /// How the acceptor stands.
+    /// The acceptor's status.
     Status(AcceptorStatus),
     /// The acceptor has no space for a change; it has made none.
     Full,
@@ -330,7 +327,7 @@ impl Reply {
         }
     }
 
-    /// No less than what it takes in a message, in bytes.
+    /// An upper bound on the reply's size in a message, in bytes.
     pub fn size_bytes(&self) -> usize {
         FRAME_BYTES
             + match self {
@@ -361,22 +358,22 @@ impl Reply {
     }
 }
 
-/// How an acceptor stands.
+/// An acceptor's report about its membership and its store.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct AcceptorStatus {
-    /// Whom it serves.
+    /// Determines which proposers the acceptor serves.
     pub fence: Fence,
-    /// The cluster that it is an acceptor of.
+    /// The acceptor's cluster, if it has one.
     pub cluster: Option<ClusterId>,
-    /// Drawn when its store was created.
+    /// A random number that was generated when the store was created.
     pub nonce: Nonce,
     /// When it was admitted, and the generation of its store.
     pub claim: StoreClaim,
-    /// Whether it is known to be no old copy, so that it serves.
+    /// Whether the store is known not to be a stale copy, so that the acceptor serves.
     pub is_confirmed: bool,
-    /// What it was told of the stores of other acceptors.
+    /// The store versions that it has recorded for the other acceptors.
     pub known: BTreeMap<AcceptorId, StoreVersion>,
-    /// How many registers it holds, roughly where the store cannot tell.
+    /// How many registers it holds. Some stores can only estimate this.
     pub registers: u64,
     /// How many of them hold no live record.
     pub dead: u64,

@@ -11,26 +11,26 @@ use kv::{Key, Record, Weighed};
 /// Asks for one page of registers under a prefix.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListRequest {
-    /// Which of them.
+    /// Which registers to list.
     pub kind: ListKind,
-    /// What the keys begin with; empty for all.
+    /// The prefix of the keys; empty for all keys.
     pub prefix: String,
     /// Only keys greater than this one.
     pub after: Option<Key>,
-    /// The page ends once its entries, with what they take besides keys and
-    /// values, reach this many bytes, or [`ListRequest::MAX_BYTES`].
+    /// The page ends once its entries, including their overhead, reach this many bytes or
+    /// [`ListRequest::MAX_BYTES`].
     pub limit_bytes: u32,
 }
 
-/// From where to where keys are listed, in the order of their bytes.
+/// The bounds of a listing, in the byte order of the keys.
 pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 /// Which registers a listing shows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum ListKind {
-    /// Those with an accepted record, tombstones too.
+    /// Registers with an accepted record, including tombstones.
     Accepted,
-    /// Those without a live record: tombstones, and bare promises.
+    /// Registers without a live record: tombstones and bare promises.
     Dead,
 }
 
@@ -56,21 +56,21 @@ pub struct ListEntry {
 }
 
 impl ListEntry {
-    /// No less than what an entry takes besides its key and value.
+    /// An upper bound on an entry's size, excluding its key and value.
     pub const OVERHEAD_BYTES: usize = 128;
 
-    /// No less than what the entry takes in a page.
+    /// An upper bound on the entry's size in a page.
     pub fn size_bytes(&self) -> usize {
         Self::OVERHEAD_BYTES + self.key.as_str().len() + self.record.size_bytes()
     }
 }
 
 impl ListRequest {
-    /// The most that one page holds, whatever was asked for: a page and the entry
+    /// The maximum size of a page, whatever was requested: a page and the entry
     /// that overflows it must fit into one message between nodes.
     pub const MAX_BYTES: u32 = 256 << 10;
 
-    /// The limit that holds.
+    /// The effective size limit of the page.
     pub fn page_bytes(&self) -> usize {
         self.limit_bytes.min(Self::MAX_BYTES) as usize
     }
@@ -83,9 +83,8 @@ impl ListRequest {
         }
     }
 
-    /// From where to where keys may be listed; `None` when there are none. The end
-    /// matters to a store with tombstones of its own: a scan that ran on would step
-    /// over all of them.
+    /// The range of keys to list, or `None` if it is empty. The upper bound matters for a store
+    /// with its own tombstones, because an unbounded scan would step over all of them.
     pub fn bounds(&self) -> Option<KeyRange> {
         let (least, is_excluded) = self.lower_bound();
         let least = least.as_bytes().to_vec();
@@ -113,13 +112,13 @@ impl PageBuilder {
         PageBuilder { page, annotations: Vec::new(), bytes: 0, limit_bytes, kind: request.kind }
     }
 
-    /// True once no more registers are wanted.
+    /// Whether the page has reached its size limit.
     pub fn is_full(&self) -> bool {
         self.page.more_after.is_some()
     }
 
-    /// Takes in the next register; one of another kind counts for the length
-    /// of the page but is not shown.
+    /// Adds the next register. A register of another kind counts towards the page's size but is
+    /// not listed.
     pub fn push(&mut self, key: &Key, register: &Register) {
         let is_shown = match self.kind {
             ListKind::Accepted => !register.accepted.is_zero(),

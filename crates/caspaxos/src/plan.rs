@@ -1,12 +1,11 @@
-//! Whole changes of the acceptors, as one safe step after the other.
+//! Plans a membership change as a sequence of safe steps.
 //!
-//! [`next`] is a function from the configuration in force to the next step. It
-//! keeps nothing: an operation that was interrupted goes on when it is asked
-//! again, no matter which tool did the steps so far.
+//! [`next`] maps the active configuration to the next step. It keeps no state, so an interrupted
+//! operation continues when it is requested again, whichever tool performed the earlier steps.
 //!
-//! Between two settled configurations stands at most one other shape: an odd
-//! prepare list, and the accept list with one acceptor more. From there the
-//! one more can be taken in or taken out.
+//! Between two settled configurations there is at most one intermediate shape: a prepare list of
+//! odd length, and an accept list with one extra acceptor. From there, the extra acceptor can be
+//! added or removed.
 //!
 //! ```text
 //! odd  -> even   accept list + X, quorum n/2+1; rescan; prepare list + X, same quorum
@@ -15,21 +14,21 @@
 //! even -> odd    prepare list - X, smaller quorum; accept list - X, same quorum; rescan
 //! ```
 //!
-//! A rescan goes before anything else whenever the configuration asks for one.
+//! Whenever the configuration needs a rescan, the rescan comes first.
 
 use crate::{AcceptorId, Epoch, Quorum};
 
-/// The most acceptors of a cluster.
+/// The maximum number of acceptors in a cluster.
 pub const MAX_ACCEPTORS: usize = 7;
 
-/// The configuration in force, as far as a plan depends on it.
+/// The parts of the active configuration that a plan depends on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lists {
     /// Its version.
     pub epoch: Epoch,
-    /// Who promises.
+    /// The acceptors and quorum size for prepares.
     pub prepare: Quorum,
-    /// Who accepts.
+    /// The acceptors and quorum size for accepts.
     pub accept: Quorum,
     /// Whether values may be held by quorums of an earlier configuration only.
     pub rescan_needed: bool,
@@ -42,26 +41,26 @@ impl Lists {
     }
 }
 
-/// What an operator wants.
+/// A membership change that an operator requests.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Operation {
-    /// One acceptor more.
+    /// Adds an acceptor.
     Grow(AcceptorId),
-    /// One acceptor less.
+    /// Removes an acceptor.
     Shrink(AcceptorId),
-    /// Another acceptor in its place.
+    /// Replaces one acceptor with another.
     Replace {
-        /// The one that goes.
+        /// The acceptor to remove.
         old: AcceptorId,
-        /// The one that comes.
+        /// The acceptor to add.
         new: AcceptorId,
     },
 }
 
-/// What is to be done next.
+/// The next action of an operation.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Next {
-    /// Nothing: it is done.
+    /// The operation is complete.
     Done,
     /// Every key is to be rescanned.
     Rescan,
@@ -72,22 +71,22 @@ pub enum Next {
 /// The lists that a step leads to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NextLists {
-    /// Who is to promise.
+    /// The new acceptors and quorum size for prepares.
     pub prepare: Quorum,
-    /// Who is to accept.
+    /// The new acceptors and quorum size for accepts.
     pub accept: Quorum,
 }
 
 /// Why an operation is refused.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum PlanError {
-    /// Another acceptor is in the accept list alone.
+    /// Another acceptor is only in the accept list, so its change is unfinished.
     #[error(
         "a change of {0} is in progress; finish it first, with `gryadkactl acceptors grow` or \
          `shrink` of {0}"
     )]
     UnderWay(AcceptorId),
-    /// The lists are none that this tool makes.
+    /// The lists have a shape that this planner never produces.
     #[error(
         "the prepare list ({prepare}) and the accept list ({accept}) differ by more than one \
          extra accepting acceptor; align them with add-accept, rm-accept, add-prepare or \
@@ -109,36 +108,36 @@ pub enum PlanError {
         phase: &'static str,
         /// The quorum.
         size: usize,
-        /// The acceptors of the list.
+        /// The length of the list.
         count: usize,
-        /// What it should be.
+        /// The required quorum size.
         majority: usize,
     },
-    /// There would be too many.
+    /// The cluster already has the maximum number of acceptors.
     #[error("there are {MAX_ACCEPTORS} acceptors already; more only make it slower; shrink first")]
     TooMany,
-    /// None would be left.
+    /// The operation would remove the last acceptor.
     #[error("{0} is the last acceptor; grow by another one first, or replace it")]
     Last(AcceptorId),
-    /// The one to be replaced is not there.
+    /// The acceptor to replace is not a member.
     #[error("{old} is in neither list, so it cannot be replaced; to add {new}, use grow")]
     NoMember {
-        /// Who is not there.
+        /// The acceptor to replace.
         old: AcceptorId,
-        /// Who was to come.
+        /// Its replacement.
         new: AcceptorId,
     },
-    /// By itself.
+    /// An acceptor cannot replace itself.
     #[error("{0} cannot replace itself; shrink, wipe and grow it instead")]
     ByItself(AcceptorId),
 }
 
-/// A majority of so many.
+/// The size of a majority of `count` acceptors.
 pub fn majority(count: usize) -> usize {
     count / 2 + 1
 }
 
-/// What is to be done next for an operation.
+/// Returns the next action of an operation.
 pub fn next(lists: &Lists, operation: &Operation) -> Result<Next, PlanError> {
     let shape = Shape::of(lists)?;
     let wanted = operation.decide(&shape)?;
@@ -148,7 +147,7 @@ pub fn next(lists: &Lists, operation: &Operation) -> Result<Next, PlanError> {
     Ok(wanted.map_or(Next::Done, |wanted| Next::Step(shape.step(wanted))))
 }
 
-/// How the lists stand to each other.
+/// The relation between the prepare list and the accept list.
 enum Shape<'a> {
     /// Both hold the same acceptors.
     Settled(&'a [AcceptorId]),
@@ -212,14 +211,14 @@ fn majority_of(acceptors: &[AcceptorId]) -> Quorum {
     Quorum { acceptors: acceptors.to_vec(), size: majority(acceptors.len()) }
 }
 
-/// The names of acceptors, as people write them.
+/// Formats the acceptors' names as a comma-separated list.
 pub fn listed(acceptors: &[AcceptorId]) -> String {
     let names: Vec<String> = acceptors.iter().map(ToString::to_string).collect();
     names.join(",")
 }
 
 impl Operation {
-    /// Who comes.
+    /// The acceptor that the operation adds, if any.
     #[doc(hidden)]
     pub fn newcomer(&self) -> Option<&AcceptorId> {
         match self {
@@ -228,7 +227,7 @@ impl Operation {
         }
     }
 
-    /// The change of the shape that is wanted next; `None` when it has come.
+    /// The acceptor to add or remove next, or `None` if the lists are already as requested.
     fn decide(&self, shape: &Shape) -> Result<Option<Wanted>, PlanError> {
         match self {
             Operation::Grow(id) => match shape {
@@ -253,7 +252,7 @@ impl Operation {
     }
 }
 
-/// The new one comes before the old one goes, unless there is no room for it.
+/// Adds the new acceptor before removing the old one, unless the cluster is at its maximum size.
 fn replace(shape: &Shape, old: &AcceptorId, new: &AcceptorId) -> Result<Option<Wanted>, PlanError> {
     let with = || Ok(Some(Wanted::With(new.clone())));
     let without = || Ok(Some(Wanted::Without(old.clone())));
@@ -263,7 +262,7 @@ fn replace(shape: &Shape, old: &AcceptorId, new: &AcceptorId) -> Result<Option<W
             (true, false) if all.len() >= MAX_ACCEPTORS => without(),
             (true, false) => with(),
             (false, true) => Ok(None),
-            // The old one went first, for want of room.
+            // The old acceptor was removed first, because the cluster was at its maximum size.
             (false, false) if all.len() == MAX_ACCEPTORS - 1 => with(),
             (false, false) => Err(PlanError::NoMember { old: old.clone(), new: new.clone() }),
         },

@@ -6,16 +6,14 @@ use super::Lease;
 /// A known way to get a proposer or an acceptor wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
-    /// Against rule 7: a kept ballot is used again after a round that ran out
-    /// of time, for another value.
+    /// Against rule 7: a cached ballot is reused for another value after a round timed out.
     CachedPromiseSurvivesTimeout,
-    /// Against rule 10: the first answer to a read is taken for the newest.
+    /// Against rule 10: the first reply to a read is treated as the newest value.
     ReadsFromOne,
     /// Against rule 8: a command is applied again though an earlier attempt
     /// of it may have taken effect.
     ReappliesUnknown,
-    /// A request that comes again is applied again, though the value remembers
-    /// it.
+    /// A retried request is applied again, although the request table has it.
     ForgetsRequests,
     /// Cached promises survive a change of the configuration.
     CachedPromiseSurvivesConfiguration,
@@ -23,7 +21,7 @@ pub enum Bug {
     CollectsWithoutAges,
     /// Registers are removed whatever they have promised.
     ForgetsPromises,
-    /// Steps are made that hide values.
+    /// Configuration steps that hide chosen values are allowed.
     HidesValues,
     /// Against rule 1: an acceptor grants the ballot that it has promised already.
     GrantsEqual,
@@ -33,7 +31,7 @@ pub enum Bug {
     IgnoresEpochs,
     /// An acceptor serves callers of any cluster.
     IgnoresClusters,
-    /// Callers that are turned away raise the epoch of the acceptor.
+    /// Rejected callers raise the acceptor's epoch.
     StrangersRaiseFence,
     /// An admission names no store, so a late duplicate admits an acceptor that lost its disk.
     AdmitsAnyStore,
@@ -81,13 +79,13 @@ pub enum Bug {
     /// A repair begins while another is unfinished.
     #[cfg(feature = "planted-bugs")]
     RepairsTwoAtOnce,
-    /// A damaged store is wiped although the others are no quorum.
+    /// A corrupt store is wiped although the other acceptors are not a quorum.
     #[cfg(feature = "planted-bugs")]
     DiscardsLastCopy,
     /// A value counts whose tombstone was collected between the copies.
     #[cfg(feature = "planted-bugs")]
     RevivesCollectedKeys,
-    /// An acceptor is confirmed on the word of one that it knows to be an old copy.
+    /// An acceptor is confirmed by a witness that it knows to be a stale copy.
     #[cfg(feature = "planted-bugs")]
     TrustsOldWitness,
     /// The cluster resumes from copies although an acceptor has kept running with newer data.
@@ -104,7 +102,7 @@ pub enum Bug {
     CountsOnSuspects,
 }
 
-/// Whether a bug is planted whose variant exists only with the feature.
+/// Whether a bug is planted. It is for variants that exist only with the `planted-bugs` feature.
 macro_rules! is_planted {
     ($planted:expr, $bug:ident) => {{
         #[cfg(feature = "planted-bugs")]
@@ -124,7 +122,7 @@ pub struct Planted {
 }
 
 impl Planted {
-    /// Whether it is this one.
+    /// Whether this bug is planted.
     pub fn is(self, bug: Bug) -> bool {
         #[cfg(feature = "planted-bugs")]
         return self.bug == Some(bug);

@@ -1,4 +1,4 @@
-//! The proposer: events in, effects out, all keys that it is asked for.
+//! The proposer, a state machine that turns events into effects. Start reading at `round.rs`.
 //!
 //! Per key there is at most one round at a time. Commands that arrive while
 //! it runs wait, and the next round applies all of them in order (rule 9).
@@ -14,20 +14,18 @@
 //! Proposers that keep writing one key take [`turns`]. If its value is large and slow to
 //! send, they let each other finish ([`yielding`]).
 //!
-//! Safety rests on the acceptor's step and on three rules here: a ballot is
-//! used for one value only (the counter never returns, a cached ballot is taken
-//! out before it is used: rules 5 and 7); the value of the highest accepted
-//! ballot of a prepare quorum is what commands are applied to (rule 6); and a
-//! command whose accept may have reached somebody is applied again only to a
+//! Safety rests on the acceptor's step and on three rules here. A ballot is used for only one
+//! value: the counter never decreases, and a cached ballot leaves the cache before it is used
+//! (rules 5 and 7). Commands are applied to the value with the highest accepted ballot in a prepare
+//! quorum (rule 6). A command whose accept may have reached an acceptor is applied again only to a
 //! value that provably does not descend from that attempt (rule 8, see
 //! [`Lineage`](super::Lineage)).
 //!
-//! Beside the rounds there are four tasks that concern the whole cluster
-//! ([`cluster`]): to find out which one it is ([`identification`]), to make sure
-//! that an acceptor's store is no old copy ([`confirmation`]), a step to another
-//! configuration ([`reconfiguration`]) and the removal of deleted registers
-//! ([`collection`], or in bulk [`sweeping`]). An optional fifth expires keys and serves watches
-//! ([`observer`]).
+//! Besides the rounds, there are four cluster-wide tasks ([`cluster`]): discovering or
+//! bootstrapping the cluster ([`identification`]), confirming that an acceptor's store is not a
+//! stale copy ([`confirmation`]), changing the configuration ([`reconfiguration`]), and removing
+//! deleted registers ([`collection`], or in bulk [`sweeping`]). An optional fifth task expires keys
+//! and serves watches ([`observer`]).
 
 mod admission;
 mod backing_off;
@@ -83,15 +81,15 @@ use work::{Phase, Work};
 pub use observer::{Countdown, Notice, ObserverSettings, WatcherId};
 pub use settings::{Counts, Load, Settings};
 
-/// A proposer. See the module's text.
+/// A CASPaxos proposer. It does no I/O: the caller feeds it events and runs its effects.
 #[derive(Clone)]
 pub struct Proposer {
     context: Context,
     works: HashMap<Key, Box<Work>>,
-    /// The cluster that it was of before: it takes no other.
+    /// The cluster that the proposer belonged to before it started. It joins no other.
     previous_cluster: Option<ClusterId>,
     identification: Option<Identification>,
-    /// Acceptors that are to be confirmed, or that others are to be told of.
+    /// The acceptors that await confirmation, or whose store version the others must record.
     confirmations: BTreeMap<AcceptorId, Confirmation>,
     reconfiguration: Option<Reconfiguration>,
     collection: Option<Collection>,
@@ -99,8 +97,8 @@ pub struct Proposer {
     observer: Option<Box<Observer>>,
 }
 
-/// All that decides what it does, but for the jitter; where two show the same,
-/// they do the same.
+/// Prints all state that determines the proposer's behaviour, except for the jitter. Two proposers
+/// with the same output behave the same.
 impl fmt::Debug for Proposer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Context {
@@ -120,9 +118,8 @@ impl fmt::Debug for Proposer {
 }
 
 impl Proposer {
-    /// A proposer that knows nothing yet but, if it was one of it before, its
-    /// `cluster`. `seed` feeds the jitter and, as it must be new at each start,
-    /// the incarnation.
+    /// Creates a proposer. `cluster` is the cluster that it belonged to before, if any. `seed`
+    /// determines the jitter and the incarnation, so it must differ at each start.
     pub fn new(
         id: ProposerId,
         cluster: Option<ClusterId>,
@@ -179,13 +176,13 @@ impl Proposer {
         }
     }
 
-    /// Has acceptors confirm the cluster that it was of before it serves: its
-    /// configuration, or what it cached, may have been exchanged since.
+    /// Makes the proposer verify its recorded cluster with the acceptors before it serves, because
+    /// its configuration or its cached state may have been replaced.
     pub fn confirm_cluster(&mut self) {
         self.context.cluster = None;
     }
 
-    /// While it is halted, it begins no round, and commands wait until their deadlines.
+    /// Halts or resumes the proposer. While halted, it begins no round, so commands time out.
     #[doc(hidden)]
     pub fn set_halted(&mut self, is_halted: bool) {
         self.context.is_halted = is_halted;
@@ -197,40 +194,40 @@ impl Proposer {
         self.context.planted.plant(bug);
     }
 
-    /// As whom it calls acceptors.
+    /// The cluster, epoch and age that the proposer's calls carry.
     pub fn caller(&self) -> Caller {
         self.context.caller()
     }
 
-    /// The call of an operator's request to an acceptor. `None` when that is to be wiped and
-    /// is a member: an acceptor that became one by a step which this proposer has not heard
-    /// of refuses the call, as of an older epoch.
+    /// Wraps an operator's request to an acceptor in a call. Returns `None` for a request to wipe
+    /// a member. If the acceptor joined in a step that this proposer has missed, it rejects the
+    /// call because of its older epoch.
     pub fn call(&self, to: &AcceptorId, request: Request) -> Option<Call> {
         let is_member = self.configuration().acceptors().any(|member| member == to);
         (!(request.is_wipe() && is_member)).then(|| self.caller().call(request))
     }
 
-    /// The cluster that it is of, once it knows.
+    /// The proposer's cluster, once it is known.
     pub fn cluster(&self) -> Option<ClusterId> {
         self.context.cluster
     }
 
-    /// The configuration in force.
+    /// The active configuration.
     pub fn configuration(&self) -> &Configuration {
         &self.context.configuration
     }
 
-    /// Up to where it knows of collected registers.
+    /// The latest garbage collection that the proposer knows of.
     pub fn age(&self) -> Age {
         self.context.age
     }
 
-    /// The last ballot that it made.
+    /// The last ballot that the proposer made.
     pub fn last_ballot(&self) -> Ballot {
         self.context.last
     }
 
-    /// How busy it is. Counts all keys that are worked on.
+    /// The proposer's load metrics. This iterates over all keys with pending commands.
     pub fn load(&self) -> Load {
         let is_backing_off = |work: &Work| matches!(work.phase, Phase::BackingOff);
         Load {
@@ -250,13 +247,13 @@ impl Proposer {
         &self.context.full
     }
 
-    /// Whether it rejects new data because every quorum includes one of those.
+    /// Whether new data is rejected because every quorum includes a full acceptor.
     #[doc(hidden)]
     pub fn is_quorum_full(&self) -> bool {
         self.context.full_quorum().is_some()
     }
 
-    /// Whether the round or task of a token is under way. If not, it never is again, and its
+    /// Whether a token's round or task is still in progress. If not, it never resumes, and its
     /// timers may be dropped.
     pub fn is_under_way(&self, token: &Token) -> bool {
         self.is_round(token) || self.task_of(token).is_some()
@@ -266,8 +263,7 @@ impl Proposer {
         self.works.get(&token.key).is_some_and(|work| work.round == token.round)
     }
 
-    /// Takes one event in and appends what is to be done, in this order. `now`
-    /// never goes back.
+    /// Handles one event and appends its effects, to be run in order. `now` must never decrease.
     pub fn handle(&mut self, now: Instant, event: Event, effects: &mut Vec<Effect>) {
         self.step(now, effects, |proposer| proposer.take(event));
     }
@@ -292,7 +288,7 @@ impl Proposer {
             Event::Started if self.context.configuration.epoch == Epoch::FOUNDING => {
                 self.identify();
             }
-            // It looks which acceptors must be confirmed.
+            // The statuses show which acceptors need confirmation.
             Event::Started => self.context.send_to_all(Request::Status),
             Event::Submitted { id, key, submission, deadline } => {
                 self.submit(key, Pending::new(Asker::Client(id), submission, deadline));
@@ -314,8 +310,8 @@ impl Proposer {
         }
     }
 
-    /// Adds a command to those that wait on a key, and begins a round if none is
-    /// under way. If a client's key is overdue, its expiry goes first.
+    /// Queues a command on a key, and begins a round if none is in flight. If a client's key is
+    /// overdue, its expiry is queued first.
     fn submit(&mut self, key: Key, pending: Pending) {
         let work = self.works.entry(key.clone()).or_default();
         if let (Some(observer), Some(deadline)) = (&mut self.observer, pending.client_deadline())
@@ -333,7 +329,7 @@ impl Proposer {
         }
     }
 
-    /// Has a round do something; nothing when it is over.
+    /// Runs `step` on the token's round, unless that round has ended.
     fn in_round(&mut self, token: &Token, step: impl FnOnce(&mut Round<'_>)) {
         self.at_work(&token.key, |round| {
             if round.work.round == token.round {
@@ -342,7 +338,7 @@ impl Proposer {
         });
     }
 
-    /// Has the work on a key go on. It ends when nothing waits any more.
+    /// Runs `step` on a key's current round, and drops the key's state if no command is left.
     fn at_work(&mut self, key: &Key, step: impl FnOnce(&mut Round<'_>)) {
         let Some(work) = self.works.get_mut(key) else { return };
         step(&mut Round { key, work, context: &mut self.context });
@@ -363,8 +359,8 @@ impl Proposer {
         }
     }
 
-    /// Begins the rounds of all keys anew for which `is_meant` holds, in an order
-    /// that a simulation can repeat.
+    /// Restarts the round of every key whose phase satisfies `is_meant`. The keys are sorted, so
+    /// that simulations are deterministic.
     fn begin_anew(&mut self, is_meant: impl Fn(&Phase) -> bool) {
         let meant = self.works.iter().filter(|(_, work)| is_meant(&work.phase));
         let mut keys: Vec<Key> = meant.map(|(key, _)| key.clone()).collect();

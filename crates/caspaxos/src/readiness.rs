@@ -5,7 +5,7 @@
 //! make up for the loss of another acceptor.
 //!
 //! No broken peer has a veto. A peer that is down or has no quorum does not object. The others'
-//! objections expire, unless those peers are so many that the rest are not a quorum.
+//! objections expire, unless the acceptors that do not object are too few for a quorum.
 
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ impl Reach {
     }
 }
 
-/// The question whether a node can call one store of an acceptor. The host that was replaced may
+/// Asks whether a node can call a specific store of an acceptor. The host that was replaced may
 /// still respond at the previous address, with another store.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReachRequest {

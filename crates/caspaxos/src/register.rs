@@ -6,10 +6,10 @@ use super::{Ballot, Lineage};
 use identity::FeatureLevel;
 use kv::{Record, RequestTable, Weighed};
 
-/// What a register holds: the client's record, and how it came about.
+/// A register's value: the client's record and its recent history.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RegisterValue {
-    /// What clients see.
+    /// The part that clients see.
     pub record: Record,
     /// The changes that led to it.
     pub lineage: Lineage,
@@ -23,16 +23,16 @@ impl RegisterValue {
         self.lineage.annotation().map_or(FeatureLevel::BASE, |_| FeatureLevel::new(2))
     }
 
-    /// What grows with what clients store: the value and the requests, in bytes.
+    /// The size in bytes of the parts that grow with clients' data: the value and the requests.
     pub fn size_bytes(&self) -> usize {
         self.record.size_bytes() + self.requests.size_bytes()
     }
 }
 
-/// What an acceptor keeps per key.
+/// An acceptor's state for one key.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Register {
-    /// No ballot up to this one is prepared again, none below it accepted.
+    /// The promised ballot. A prepare must exceed it, and an accept must not be below it.
     pub promise: Ballot,
     /// The ballot of the value; zero when nothing was accepted.
     pub accepted: Ballot,
@@ -41,7 +41,7 @@ pub struct Register {
 }
 
 impl Register {
-    /// The highest ballot that the register has met.
+    /// The highest ballot that the register has promised or accepted.
     pub fn seen(&self) -> Ballot {
         self.promise.max(self.accepted)
     }
@@ -51,8 +51,7 @@ impl Register {
         self.seen().is_zero()
     }
 
-    /// True when there is something to collect: a tombstone, or a promise
-    /// that nothing came of.
+    /// Whether the register can be garbage-collected: it is a tombstone or a bare promise.
     pub fn is_dead(&self) -> bool {
         !self.is_new() && !self.value.record.is_live()
     }

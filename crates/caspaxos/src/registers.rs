@@ -1,4 +1,4 @@
-//! Where an acceptor keeps its registers.
+//! The storage interface for an acceptor's registers.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -7,17 +7,17 @@ use super::register::Register;
 use super::{Coverage, ListKind, ListPage, ListRequest, Membership, Observed, PageBuilder};
 use kv::Key;
 
-/// What an [`Acceptor`](super::acceptor::Acceptor) must not forget.
+/// The durable storage of an [`Acceptor`](super::acceptor::Acceptor).
 ///
-/// Reads see each change at once. Changes last in their order: whatever a crash leaves,
-/// none is there without the ones before it. Before a reply leaves, all of them must be
-/// durable (rules 3 and 4).
+/// Reads see each change immediately. Changes become durable in order: after a crash, a change is
+/// present only if all earlier ones are. All of them must be durable before a reply is sent
+/// (rules 3 and 4).
 pub trait Registers {
     /// Why the registers cannot be read or written.
     type Error;
 
-    /// Has `step` see the register of a key, and stores what it writes. One that is
-    /// absent is as new, and one that is as new again is to be removed.
+    /// Passes a key's register to `step`, and stores the register that it returns, if any. An
+    /// absent register is passed as the default, and a default register must be removed.
     fn update<T>(
         &mut self,
         key: &Key,
@@ -46,7 +46,7 @@ pub trait Registers {
     /// How many registers there are, and how many of them hold no live record.
     fn count(&mut self) -> Result<(u64, u64), Self::Error>;
 
-    /// Removes all of them.
+    /// Removes all registers.
     fn clear(&mut self) -> Result<(), Self::Error>;
 
     /// Whether there is hardly any space left.
@@ -69,7 +69,7 @@ pub trait Registers {
 pub struct MemoryRegisters(pub BTreeMap<Key, Register>);
 
 impl MemoryRegisters {
-    /// The register of a key; that of an absent one is as new.
+    /// The register of a key, or the default register if the key is absent.
     pub fn get(&self, key: &Key) -> Register {
         self.0.get(key).cloned().unwrap_or_default()
     }

@@ -1,14 +1,14 @@
-//! How an acceptor that has lost its data, or holds an old or damaged copy, returns under its name.
+//! Self-repair: how an acceptor whose data is lost, stale or corrupt returns under its own name.
 //!
 //! Such an acceptor already serves nobody: an empty store belongs to no cluster, an old copy is not
 //! confirmed, and a damaged one is replaced by a [stand-in](stand_in). Its repair is a series of
 //! ordinary steps, so it is as safe as they are, whoever makes them and however many try:
 //!
 //! 1. **Remove** it from both lists, and keep the sizes of the quorums. A quorum of the others
-//!    decides that, and their fences then refuse all that belongs to its former life.
+//!    decides that, and their fences then reject everything from its previous membership.
 //! 2. If it holds anything, **rescan** and only then **wipe** it. So the others hold each value on
 //!    an accept quorum before a copy is given up. A stale store is also [saved](crate::safety_copy).
-//! 3. **Admit** its new store to the accept list, by its nonce. It promises nothing that counts.
+//! 3. **Admit** its new store to the accept list, by its nonce. Its promises do not count yet.
 //! 4. **Rescan** with [`rewrite`], which gives it each value, and return it to the prepare list.
 //!
 //! From the first step to the last the configuration names it as its [`Patient`]. So any proposer
@@ -30,10 +30,10 @@ use kv::{Command, Compare};
 /// The entry of [`Configuration::addresses`] that holds the [`Patient`].
 const ENTRY: &str = "#repair";
 
-/// In [`AcceptorStatus::known`], it says that a scrub has found damage, or may be about to.
+/// A key in [`AcceptorStatus::known`] that means a scrub has found corruption, or may soon.
 pub const SUSPECT: &str = "#suspect";
 
-/// Of the acceptors that have responded.
+/// The statuses of the acceptors that have responded.
 pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
 
 /// The acceptor that is being repaired.
@@ -50,9 +50,9 @@ pub struct Patient {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     Nothing,
-    /// It waits, for this reason.
+    /// The repair must wait, for this reason.
     Wait(String),
-    /// If the step says that all keys are rescanned, that is to be done first.
+    /// Perform this step. If it has `is_rescanned` set, rescan all keys first.
     Step(ConfigurationStep),
     Wipe(Patient),
     /// These acceptors get this fence, so that the cluster resumes from copies.
@@ -62,11 +62,11 @@ pub enum Next {
     Halt(String),
 }
 
-/// Decides from what acceptors say. It remembers their previous statuses, and why it has halted.
+/// Decides the next repair action from the acceptors' statuses, which it compares across surveys.
 #[derive(Default)]
 pub struct Repairer {
     previous: Statuses,
-    /// While it is halted, the acceptor that has kept running, and what that knew at first.
+    /// While halted: the acceptor that kept running, and its status when the halt began.
     witness: Option<(AcceptorId, AcceptorStatus)>,
     pub planted: Planted,
 }
@@ -117,7 +117,7 @@ impl Repairer {
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
-        // One that is just starting, or being admitted, does not say the same twice.
+        // An acceptor that is starting or being admitted does not report the same status twice.
         let is_damaged = |id: &&AcceptorId| {
             let Some((was, is)) = before.get(*id).zip(statuses.get(*id)) else { return false };
             let mut known = before.values().filter(|it| is_intact(it)).map(|it| it.known.get(*id));
@@ -175,7 +175,7 @@ fn is_half(now: &Configuration, acceptors: &[AcceptorId]) -> bool {
     2 * now.acceptors().filter(|id| acceptors.contains(id)).count() >= now.acceptors().count()
 }
 
-/// What follows if at least half of the acceptors are old copies, or while the cluster resumes.
+/// The next action if at least half of the acceptors are stale copies, or during a resumption.
 fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option<Next> {
     let (fence, under_way) = (newest_fence(&copies), now.resumption());
     if !is_half(now, stale) && under_way.is_none() {
@@ -205,7 +205,7 @@ fn resume(now: &Configuration, copies: Statuses, stale: &[AcceptorId]) -> Option
     })
 }
 
-/// The acceptors of which one of these witnesses knows a later store.
+/// The acceptors for which one of these witnesses has recorded a later store version.
 fn refuted_by<'a>(
     witnesses: impl IntoIterator<Item = &'a AcceptorStatus> + Clone,
     statuses: &Statuses,
@@ -255,8 +255,8 @@ pub fn can_spare(
     now.patient().is_none() && now.is_quorum(others.map(|(other, _)| other))
 }
 
-/// The first step, for an acceptor that still serves. Only one such step can follow a
-/// configuration, so it gives the acceptor the turn to leave.
+/// The first step of a repair, for an acceptor that still serves. Only one step can follow a
+/// configuration, so two acceptors cannot leave at the same time.
 pub fn leave(now: &Configuration, id: &AcceptorId) -> ConfigurationStep {
     let lists = (without(&now.prepare, id), without(&now.accept, id));
     Patient::new(now, id).step(now, lists, false, false)
@@ -334,7 +334,7 @@ pub fn rewrite() -> Command {
     Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
 }
 
-/// The reply in place of a store that cannot be opened; `None` if it is to be set aside.
+/// Replies on behalf of a store that cannot be opened. `None` means it is to be set aside.
 ///
 /// It claims a register, so nobody bootstraps a cluster with it or admits it before a wipe.
 /// `held` is the cluster of that store, if that is known.

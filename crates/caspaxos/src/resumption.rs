@@ -6,8 +6,8 @@
 //! 1. Once **all** acceptors respond, a proposer derives a configuration from what they say, and raises
 //!    every fence to it. No quorum could decide it, so its epoch skips far ahead. Its prepare quorum is
 //!    all acceptors, so the newest value of any copy counts. Ballots and indices skip ahead too.
-//! 2. An acceptor saves a [safety copy](crate::safety_copy), and takes that epoch for the one that
-//!    admitted it. Nobody refutes it any more, and it is confirmed as after a restart.
+//! 2. An acceptor saves a [safety copy](crate::safety_copy), and adopts that epoch as its admission
+//!    epoch. Nobody refutes it any more, and it is confirmed as after a restart.
 //! 3. After a rescan, an ordinary step returns to the former prepare quorum.
 //!
 //! Nodes whose volumes were reverted by mistake look the same, except that another acceptor is still
@@ -34,17 +34,17 @@ const ENTRY: &str = "#resume";
 /// The epoch skips between this many and twice as many. Its exact value is a digest, so that proposers
 /// which have seen different copies do not give one epoch to two configurations.
 pub(crate) const SKIPPED_EPOCHS: u64 = 1 << 12;
-/// More than a key's indices, and so its fencing tokens, are taken to have risen since the copies.
+/// Assumed to exceed the growth of any key's indices, and so its fencing tokens, since the copies.
 const SKIPPED_INDICES: u64 = 1 << 32;
-/// More than the ballots in a copy are above the counter that was published last.
+/// Exceeds the gap between any ballot in a copy and the counter that was last published.
 const SKIPPED_BALLOTS: u64 = 1 << 30;
 
-/// What a configuration says while the cluster resumes.
+/// The state of a resumption, which is stored in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resumption {
     /// The epoch in which it began.
     pub epoch: Epoch,
-    /// The size of the prepare quorum before.
+    /// The size of the prepare quorum before the resumption.
     prepare: usize,
     /// The age that each copy had.
     ages: BTreeMap<AcceptorId, Age>,
@@ -87,7 +87,7 @@ impl Resumption {
     }
 }
 
-/// The newest of all that these acceptors know.
+/// Merges these acceptors' fences into the newest one.
 pub(crate) fn newest_fence(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Fence {
     let mut fence = Fence::default();
     copies.values().for_each(|status| fence.raise(&status.fence));
@@ -128,7 +128,7 @@ pub(crate) fn begin(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Result<Fen
         return Err("the indices cannot skip any further");
     }
     floor.counter = floor.counter.saturating_add(SKIPPED_BALLOTS);
-    // Running proposers take over the floor only with a new age.
+    // Running proposers adopt the floor only with a new age.
     Ok(Fence {
         epoch,
         configuration: Some(next),

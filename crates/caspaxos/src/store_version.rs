@@ -1,12 +1,12 @@
-//! Which store an acceptor has, by which an old copy of it is told.
+//! Store versions, which reveal that an acceptor runs on a stale copy of its store.
 
 use serde::{Deserialize, Serialize};
 
 use super::Epoch;
 use identity::generation::{Claim, Generation};
 
-/// Which store of an acceptor it is: several may have come one after the other
-/// under one name, and of each there may be old copies.
+/// Identifies an acceptor's store and its generation. Several stores may use one acceptor name in
+/// succession, and each may have stale copies.
 #[derive(
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize,
 )]
@@ -17,16 +17,16 @@ pub struct StoreVersion {
     pub generation: Generation,
 }
 
-/// What an acceptor's store tells of itself, for others to take note of.
+/// An acceptor's report about its store, for the other acceptors to record.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct StoreClaim {
     /// The epoch in which the acceptor was admitted.
     pub epoch: Epoch,
-    /// What the store tells of its generation.
+    /// The store's report about its generation.
     pub claim: Claim,
 }
 
-/// What one that serves tells: it has not tried other tags.
+/// The claim of a store that is serving, which has no other tried tags.
 impl From<StoreVersion> for StoreClaim {
     fn from(StoreVersion { epoch, generation }: StoreVersion) -> Self {
         StoreClaim { epoch, claim: Claim { generation, tried: Vec::new() } }
@@ -34,24 +34,23 @@ impl From<StoreVersion> for StoreClaim {
 }
 
 impl StoreVersion {
-    /// No less than what it takes in a message.
+    /// An upper bound on its size in a message.
     pub const MAX_BYTES: usize = 32;
 }
 
 impl StoreClaim {
-    /// No less than what the tags take that were tried.
+    /// An upper bound on the encoded size of the tried tags.
     pub fn size_bytes(&self) -> usize {
         self.claim.tried.len() * 10
     }
 
-    /// What others take note of.
+    /// The version that the other acceptors record.
     pub fn store_version(&self) -> StoreVersion {
         StoreVersion { epoch: self.epoch, generation: self.claim.generation }
     }
 
-    /// Whether the store has all that the acceptor had promised and accepted when
-    /// it was `known` so; if not, it is an old copy, or a store from before the
-    /// acceptor was removed and added anew.
+    /// Whether the store has everything that the acceptor had promised and accepted at the version
+    /// `known`. If not, it is a stale copy, or it predates the acceptor's removal and readmission.
     pub fn continues(&self, known: StoreVersion) -> bool {
         let is_same = self.epoch == known.epoch;
         self.epoch > known.epoch || (is_same && self.claim.continues(known.generation))

@@ -1,4 +1,4 @@
-//! Why a configuration, or a step to it, is refused.
+//! The error for an unsafe configuration or configuration step.
 
 use super::{AcceptorId, Epoch, MAX_ACCEPTORS};
 
@@ -26,12 +26,12 @@ pub enum UnsafeConfiguration {
         /// How many acceptors it lists.
         count: usize,
     },
-    /// The step is of another configuration than the one in force.
+    /// The step is based on a configuration other than the active one.
     #[error("the configuration is at version {}, not {}; read it and try again", .found.0, .expected.0)]
     Mismatch {
         /// The version that was read.
         expected: Epoch,
-        /// The version in force.
+        /// The active version.
         found: Epoch,
     },
     /// A prepare quorum could miss values of an earlier configuration.
@@ -45,14 +45,14 @@ pub enum UnsafeConfiguration {
         /// The earlier accept quorum.
         held: usize,
     },
-    /// Who has not heard of the step yet could miss what is accepted by it.
+    /// A proposer that has not learned of the step could miss values that are accepted after it.
     #[error(
         "proposers that still use the old prepare quorum of {prepare} could miss keys written \
          with the new accept quorum of {accept}; change the prepare quorum first, in a separate \
          step"
     )]
     Missed {
-        /// The prepare quorum of now.
+        /// The current prepare quorum.
         prepare: usize,
         /// The next accept quorum.
         accept: usize,

@@ -1,8 +1,8 @@
 //! The cluster-wide numbers of a configuration: its feature level, index floor and restore mark.
 //!
 //! They are entries of [`Configuration::addresses`], under names that no acceptor can have.
-//! So they are decided, fenced and stored with the configuration, whose encoding stays that of
-//! feature level 1.
+//! So they are decided, fenced and stored with the configuration, whose encoding is unchanged
+//! from feature level 1.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ const RESTORE: &str = "#restore";
 
 type Entries = BTreeMap<AcceptorId, AcceptorAddress>;
 
-/// 0 if the entry is absent. One that is not a number is out of every range.
+/// Returns 0 for an absent entry, and `u64::MAX`, which is out of range, for a malformed one.
 fn get(entries: &Entries, name: &str) -> u64 {
     entries.get(&name.into()).map_or(0, |text| text.0.parse().unwrap_or(u64::MAX))
 }
@@ -29,7 +29,7 @@ fn raise(entries: &mut Entries, name: &str, number: u64) {
 
 impl Configuration {
     /// The highest index floor. It is half of [`MAX_LEAP`](crate::MAX_LEAP), since acceptors
-    /// must believe the indices of collected registers.
+    /// must find the indices of collected registers plausible.
     pub const MAX_INDEX_FLOOR: u64 = 1 << 39;
 
     /// The feature level of the cluster.
@@ -73,7 +73,7 @@ impl Configuration {
         raise(&mut self.addresses, RESTORE, wanted.restore_mark().into());
     }
 
-    /// Takes over the numbers that are higher among these entries.
+    /// Raises each number to its value in `from`, if that is higher.
     pub(crate) fn inherit_numbers(&mut self, from: &Entries) {
         for name in [FEATURE_LEVEL, INDEX_FLOOR, RESTORE] {
             raise(&mut self.addresses, name, get(from, name));

@@ -1,4 +1,4 @@
-//! Which configuration may follow another.
+//! The rules for a safe step from one configuration to the next.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,11 @@ use super::{AcceptorAddress, AcceptorId, Configuration, Epoch, Quorum, UnsafeCon
 pub struct ConfigurationStep {
     /// The version of the configuration that was read.
     pub from: Epoch,
-    /// Who is to be asked to promise, and to read.
+    /// The new acceptors and quorum size for prepares and reads.
     pub prepare: Quorum,
-    /// Who is to be asked to accept.
+    /// The new acceptors and quorum size for accepts.
     pub accept: Quorum,
-    /// Where acceptors are that are new.
+    /// The addresses of newly added acceptors.
     pub addresses: BTreeMap<AcceptorId, AcceptorAddress>,
     /// Whether every key was rescanned under the configuration that was read,
     /// so that its accept quorums hold all values.
@@ -21,12 +21,12 @@ pub struct ConfigurationStep {
 }
 
 impl Configuration {
-    /// The configuration that a step leads to. Nothing that was chosen may be
-    /// hidden: the new prepare quorums meet the accept quorums of now, and
-    /// those of earlier steps that no rescan has followed. And a proposer that has not heard
-    /// of the step, and lists keys while others change them by it, meets an acceptor that has
-    /// promised or accepted by it: the prepare quorums of now meet those or the new accept
-    /// quorums.
+    /// Returns the configuration that a step leads to, if the step is safe.
+    ///
+    /// No chosen value may be hidden, so the new prepare quorums must intersect the current accept
+    /// quorums, and the earlier ones that no rescan has followed. A proposer that has missed the
+    /// step and lists keys must also reach an acceptor that promised or accepted after the step.
+    /// So the current prepare quorums must intersect the new prepare or the new accept quorums.
     pub fn after(&self, step: ConfigurationStep) -> Result<Configuration, UnsafeConfiguration> {
         let next = self.unchecked_after(step)?;
         if let Some(held) = next.held.iter().find(|held| !next.prepare.meets(held)) {
@@ -42,7 +42,7 @@ impl Configuration {
         Ok(next)
     }
 
-    /// As [`Configuration::after`], whatever it hides.
+    /// Like [`Configuration::after`], but does not check whether the step hides values.
     pub(crate) fn unchecked_after(
         &self,
         step: ConfigurationStep,

@@ -1,4 +1,4 @@
-//! The encoding of a lineage. Without an annotation it is that of feature level 1.
+//! The encoding of a lineage. Without an annotation, it is the same as at feature level 1.
 //!
 //! In binary formats, the top bit of `forgotten` announces an annotation as a third element.
 

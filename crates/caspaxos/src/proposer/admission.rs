@@ -62,7 +62,7 @@ impl Admission {
             return None;
         }
         self.proposed.iter().find(|next| {
-            // An accept follows a prepare quorum of the next epoch, which the read would have met.
+            // An accept follows a prepare quorum of the next epoch, which the read would have seen.
             let may_have_accepted =
                 next.accept.acceptors.contains(id) && !old.prepare.meets(&next.prepare);
             next.prepare.acceptors.contains(id) || may_have_accepted

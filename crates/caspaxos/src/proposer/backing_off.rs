@@ -1,4 +1,4 @@
-//! How proposers that work on one key leave room for each other.
+//! Back-off, round timeouts and round-trip estimates, which let competing proposers make progress.
 
 use std::time::Duration;
 
@@ -9,21 +9,20 @@ use super::context::Context;
 use super::round::Round;
 use super::work::Phase;
 
-/// How far a ballot leaps over the others, at first; it doubles with each
-/// failure in a row, six times at most.
+/// How far the ballot counter jumps on a contended key. The jump doubles with each consecutive
+/// failure, at most six times.
 const LEAP: u64 = 16;
 
-/// The least time that is worth waiting for an answer.
+/// The minimum time to wait for the remaining replies after a conflict.
 const SHORT: Duration = Duration::from_millis(2);
 
 impl Round<'_> {
-    /// How long to leave a key alone after a round that came to nothing.
+    /// Picks a random back-off after a failed round.
     ///
-    /// The proposer that took the ballot away needs a round trip to make use of it; one
-    /// that comes back sooner takes it away in turn, and nobody gets anywhere. And one
-    /// that has lost often must not wait longer than one that has not, or the winner
-    /// wins for ever. Where nobody else is there, but no quorum either, waiting
-    /// gets longer.
+    /// The proposer that preempted this one needs a round trip to use its ballot. Retrying sooner
+    /// would preempt it in turn, and cause a livelock. Under contention the back-off does not grow
+    /// with failures, or the winner would keep winning. It grows exponentially only if there is no
+    /// rival but no quorum either.
     fn draw_backoff(&mut self) -> Duration {
         let Context { round_trip, random, settings, .. } = self.context;
         let random: f64 = random.random();
@@ -34,24 +33,23 @@ impl Round<'_> {
         round_trip.mul_f64(0.75 + range * random).min(settings.longest_backoff)
     }
 
-    /// Makes the next ballot one that others have not come past when it arrives:
-    /// on a key that somebody else is at work on, they go on meanwhile.
+    /// Advances the counter on a contended key, so that the next ballot is still the highest when
+    /// it arrives, although rivals keep using new ballots meanwhile.
     pub(super) fn leap(&mut self) {
         if self.work.is_contended {
             self.context.last.counter += LEAP << self.work.failures.min(6);
         }
     }
 
-    /// Those that are to answer yet after a conflict may do so soon, or else the round
-    /// is given up: one acceptor that refuses and one that is silent must not cost
-    /// as much time as a silent quorum.
+    /// Shortens the round's timeout after a conflict. One rejection plus one unresponsive acceptor
+    /// must not cost as much time as an unresponsive quorum.
     pub(super) fn wait_for_the_rest(&mut self) {
         let timeout = (self.context.round_trip * 4).max(SHORT);
         self.work.gives_up_at = self.work.gives_up_at.min(self.context.now + timeout);
         self.wait();
     }
 
-    /// Gives the round up: its ballot is burnt, late replies find nothing (rule 7).
+    /// Abandons the round. Its ballot is never reused, and late replies are ignored (rule 7).
     pub(super) fn back_off(&mut self) {
         self.context.counts.given_up += 1;
         if self.work.is_contended {
@@ -70,11 +68,11 @@ impl Round<'_> {
         }
         let mut drawn = self.draw_backoff();
         match self.work.awaits_confirmation && !self.work.is_contended {
-            // Nothing has failed: a read is begun as one again.
+            // This is not a failure, so a read is retried as a read.
             true => drawn = self.context.settings.longest_backoff / 4,
             false => self.work.failures += 1,
         }
-        // Somebody else has changed the key since, but may be through with it long ago.
+        // A rival invalidated the cached promise, but may have finished long ago.
         if self.work.is_on_cached_promise && self.work.is_contended {
             return match self.wait_for_turn() {
                 Some(time) => self.pause(time),
@@ -84,7 +82,7 @@ impl Round<'_> {
         self.pause(drawn);
     }
 
-    /// Leaves the key alone for a while.
+    /// Pauses the work on the key for this long.
     pub(super) fn pause(&mut self, time: Duration) {
         self.allow_for_rivals();
         self.work.phase = Phase::BackingOff;
@@ -95,8 +93,8 @@ impl Round<'_> {
 }
 
 impl Context {
-    /// How long a round with this many bytes of values waits for a quorum, after earlier rounds of
-    /// its key have timed out so many times.
+    /// How long a round with this many bytes of values waits for a quorum, after `timeouts` earlier
+    /// rounds on its key have timed out.
     pub(super) fn round_timeout(&self, value_bytes: usize, timeouts: u32) -> Duration {
         /// From this round trip on, the usual timeout leaves too little room.
         const FAR: Duration = Duration::from_millis(100);
@@ -110,9 +108,9 @@ impl Context {
             + slow_start
     }
 
-    /// Takes a sample of the round trip: the acceptor that completed the quorum was asked at
-    /// `asked_at`. What was waited for others does not count (as in Karn's algorithm, RFC 6298 section
-    /// 3); that an accept waited for other calls does.
+    /// Records a round-trip sample. The acceptor that completed the quorum was asked at `asked_at`.
+    /// Time spent waiting for other acceptors does not count (as in Karn's algorithm, RFC 6298
+    /// section 3), but the time that an accept waited for a batch does.
     pub(super) fn note_round_trip(&mut self, asked_at: Instant) {
         let took = self.now.saturating_sub(asked_at);
         self.fastest_round_trip = Some(self.fastest_round_trip.map_or(took, |it| it.min(took)));

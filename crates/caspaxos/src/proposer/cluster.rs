@@ -1,5 +1,5 @@
-//! What concerns the cluster as a whole: what replies tell beside what they answer,
-//! the fences that a proposer follows, and its four tasks.
+//! The proposer's cluster-wide work: it learns from replies, adopts newer fences, and routes
+//! replies and timers to its background tasks.
 
 use super::super::planted::Bug;
 use super::super::{
@@ -16,10 +16,10 @@ use super::waiting::{Asker, Pending, Waiting};
 use super::work::Phase;
 use kv::{Cache, Key, Outcome};
 
-/// What a reply or a timer belongs to that is of no round.
+/// The owner of a reply or a timer that does not belong to a round.
 pub enum Task {
     Identification,
-    /// Of an acceptor.
+    /// The confirmation of this acceptor.
     Confirmation(AcceptorId),
     Reconfiguration,
     Collection,
@@ -28,7 +28,7 @@ pub enum Task {
 }
 
 impl Proposer {
-    /// The task that `token` names, if it is under way.
+    /// The task that `token` identifies, if it is in progress.
     pub(super) fn task_of(&self, token: &Token) -> Option<Task> {
         let mut confirmations = self.confirmations.iter();
         if self.identification.as_ref().is_some_and(|search| search.is_meant(token)) {
@@ -47,20 +47,20 @@ impl Proposer {
         }
     }
 
-    /// An acceptor has answered; `None` when it is known that it will not.
+    /// Handles an acceptor's reply, which is `None` if no reply will come.
     pub(super) fn on_replied(&mut self, token: &Token, from: AcceptorId, reply: Option<Reply>) {
         self.context.note_answer(&from, reply.is_some());
         let has_followed = reply.as_ref().is_some_and(|reply| self.learn(&from, reply));
         match self.task_of(token) {
             Some(task) => self.on_task_reply(task, token, from, reply),
-            // It has begun anew.
+            // Adopting the fence has restarted the round.
             None if has_followed => {}
             None => self.in_round(token, |round| round.on_reply(from, reply)),
         }
     }
 
-    /// Takes in what a reply tells beside what it answers. True when it told of a newer
-    /// fence.
+    /// Acts on what a reply reveals about the acceptor or the cluster. Returns true if the proposer
+    /// adopted a newer fence.
     pub(super) fn learn(&mut self, from: &AcceptorId, reply: &Reply) -> bool {
         let is_member = matches!(reply, Reply::Fenced(_)) && self.is_member(from);
         let full = &mut self.context.full;
@@ -68,7 +68,7 @@ impl Proposer {
             Reply::Full if !full.contains(from) => full.push(from.clone()),
             Reply::Conflict { seen } => self.context.pass(seen.counter),
             Reply::Fenced(fence) if is_member => return self.follow(fence),
-            // It may be left over from an earlier cluster of this name.
+            // The sender is not a member, and may be left over from an earlier cluster.
             Reply::Fenced(_) => self.context.tell(from, Request::Status),
             Reply::Behind => {
                 let fence = self.context.fence();
@@ -77,7 +77,7 @@ impl Proposer {
             }
             Reply::Unconfirmed(claim) => self.make_sure_of(from, claim.clone(), false),
             Reply::Marked(store_version) => {
-                // It has space again. Other writes do not show that: a full one takes deletes.
+                // Only a mark shows that it has space again, because a full acceptor takes deletes.
                 full.retain(|id| id != from);
                 self.make_sure_of(from, (*store_version).into(), true);
             }
@@ -95,9 +95,9 @@ impl Proposer {
         false
     }
 
-    /// Takes over what is newer in a fence; false when nothing is. Whatever was
-    /// cached may not hold any more, and rounds under way begin anew: what
-    /// became of them is settled as after any round that was lost.
+    /// Adopts the newer parts of a fence, and returns false if there are none. Cached promises may
+    /// no longer hold, so they are dropped. Rounds in flight restart, and their attempts are
+    /// settled as after any lost round.
     pub(super) fn follow(&mut self, fence: &Fence) -> bool {
         self.learn_founding_level(fence);
         let context = &mut self.context;
@@ -107,13 +107,12 @@ impl Proposer {
         if configuration.is_none() && !is_older {
             return false;
         }
-        // The fence may have turned a mark away. And before a sweep removes a tombstone, copies from
+        // The fence may have rejected a mark. And before a sweep removes a tombstone, copies from
         // before the deletion must be known as old, even if the proposer that wrote it has crashed.
         context.has_written |=
             configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {
-            // With the registers that were collected went the lineages by which to settle
-            // what was tried on them.
+            // Collected registers have lost their lineages, so attempts on them cannot be settled.
             let is_next =
                 fence.age.0 == context.age.0 + 1 || fence.collected.are_next_after(context.age);
             let works = self.works.iter_mut();
@@ -137,7 +136,7 @@ impl Proposer {
             context.pass(context.floor.counter);
         }
         if is_older || !context.is_planted(Bug::CachedPromiseSurvivesConfiguration) {
-            // A new one, since clearing would keep the memory of its table.
+            // Replace the cache, since clearing it would keep the memory of its table.
             context.cached = Cache::new(context.settings.cached_bytes);
         }
         if let Some(configuration) = configuration {
@@ -147,7 +146,7 @@ impl Proposer {
             context.index_floor = configuration.index_floor();
             context.resumption = configuration.resumption();
             context.effects.push(Effect::Configured(configuration.clone()));
-            // Who took note of an acceptor may know by now that another one has its name.
+            // The earlier witnesses may since have learned that another store has taken the name.
             self.confirmations.clear();
             self.sweeping.follow_configuration(context);
         }
@@ -155,8 +154,8 @@ impl Proposer {
         true
     }
 
-    /// The founding configuration comes from a deployment file, which names no feature level.
-    /// The acceptors have stored it.
+    /// Learns the feature level that the acceptors have stored. The initial configuration comes
+    /// from a deployment file, which names no level.
     fn learn_founding_level(&mut self, fence: &Fence) {
         let own = &mut self.context.configuration;
         if let Some(told) = &fence.configuration
@@ -245,7 +244,7 @@ impl Proposer {
         }
     }
 
-    /// The command has ended that decides the reconfiguration.
+    /// Handles the result of the command that decides a reconfiguration.
     pub(super) fn on_decided(&mut self, result: Result<Outcome, Failure>) {
         if let Some(step) = &mut self.reconfiguration {
             let progress = step.on_decided(result, &mut self.context);
@@ -278,7 +277,7 @@ impl Proposer {
 
     pub(super) fn collect(&mut self, id: CommandId, mut keys: Vec<(Key, u64)>, deadline: Instant) {
         let all = keys.len();
-        // A key that somebody works on would only be disturbed.
+        // Collecting a key with pending commands would only disturb them.
         keys.retain(|(key, _)| !self.works.contains_key(key) && !key.is_reserved());
         if self.may_collect() && self.collection.is_none() && !keys.is_empty() {
             self.collection = Some(Collection::start(id, keys, deadline, &mut self.context));
@@ -313,7 +312,7 @@ impl Proposer {
         }
     }
 
-    /// Asks all acceptors for the cluster, unless it is asked for already.
+    /// Starts discovering the cluster, unless discovery is already in progress.
     pub(super) fn identify(&mut self) {
         if self.identification.is_none() {
             let previous = self.context.cluster.or(self.previous_cluster);
@@ -359,10 +358,10 @@ impl Proposer {
         self.context.configuration.acceptors().any(|id| id == acceptor)
     }
 
-    /// An acceptor says that it must be confirmed, or that it was marked.
+    /// Starts a confirmation for an acceptor that is unconfirmed, or that has just been marked.
     fn make_sure_of(&mut self, acceptor: &AcceptorId, claim: StoreClaim, is_confirmed: bool) {
         let is_under_way = self.confirmations.get(acceptor).is_some_and(|known| {
-            // One that served may have been raised over a step that it missed.
+            // A confirmed acceptor becomes unconfirmed again if it has missed a step.
             known.claim.store_version() == claim.store_version()
                 && (is_confirmed || !known.is_confirmed)
         });
@@ -373,7 +372,7 @@ impl Proposer {
         }
     }
 
-    /// Has a confirmation take something in, until it is over.
+    /// Passes an input to an acceptor's confirmation, and drops the confirmation if it has ended.
     fn go_on_confirming(
         &mut self,
         acceptor: &AcceptorId,

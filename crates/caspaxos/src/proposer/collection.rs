@@ -1,21 +1,19 @@
-//! One collection: deleted registers are removed from all acceptors
+//! Garbage collection: a batch of deleted registers is removed from all acceptors
 //! (CASPaxos §3.1), driven by one proposer.
 //!
 //! 1. **Replicate**: each tombstone is accepted by *all* acceptors under a
-//!    ballot of this collection, so no older value is left anywhere. What turns out
-//!    to live, or to have lived lately, goes no further.
-//! 2. **Age**: all acceptors raise the least age that they serve, and the
-//!    floor above everything in the collection. From then on no message of an
-//!    earlier time is served, and every proposer, on its next call, learns the
-//!    floor, counts above it and drops what it kept.
+//!    ballot of this collection, so no older value is left anywhere. A key that turns out to be
+//!    live, or to have been re-created since, is dropped from the batch.
+//! 2. **Age**: all acceptors raise the minimum age that they serve, and raise the floor above
+//!    everything in the batch. From then on, no earlier message is served. On its next call, every
+//!    proposer learns the floor, moves its counter above it and drops its cached promises.
 //! 3. **Remove**: each acceptor removes the register if it still holds that
 //!    tombstone and promised nothing above the floor.
 //!
-//! Why each step waits for all acceptors: one that was left out of the first
-//! could bring an older value back, one left out of the second could serve a
-//! late message to a register that others have forgotten. So a collection comes to
-//! nothing while an acceptor is down, and the tombstones stay. The third may
-//! fail anywhere: a tombstone and an absent register say the same.
+//! The first two steps wait for all acceptors. An acceptor that missed the first could bring back
+//! an older value. An acceptor that missed the second could serve a late message for a register
+//! that the others have removed. So collection fails while an acceptor is down, and the tombstones
+//! stay. The third step may fail anywhere, because a tombstone is equivalent to an absent register.
 
 use std::collections::BTreeMap;
 
@@ -40,18 +38,17 @@ struct Item {
     /// The modified index of the deletion that is to be forgotten.
     deleted: u64,
     ballot: Ballot,
-    /// The highest ballot that was found, and its value; where there is none,
-    /// that of an absent register.
+    /// The highest accepted ballot found, and its value. It starts as an absent register.
     found: (Ballot, RegisterValue),
     promised: Vec<AcceptorId>,
     accepted: Vec<AcceptorId>,
     removed: Vec<AcceptorId>,
-    /// How many have answered the last question.
+    /// How many acceptors have replied to the removal.
     answers: usize,
 }
 
 impl Item {
-    /// Whether the key lives, or has lived since the deletion that is to be forgotten.
+    /// Whether the key is live, or was re-created after the deletion that is being collected.
     fn has_lived_since(&self) -> bool {
         let (accepted, RegisterValue { record, .. }) = &self.found;
         let is_there = *accepted > Ballot::ZERO;
@@ -59,7 +56,7 @@ impl Item {
     }
 }
 
-/// A collection under way.
+/// A collection in progress.
 #[derive(Clone, Debug)]
 pub struct Collection {
     id: CommandId,
@@ -73,12 +70,12 @@ pub struct Collection {
 
 /// What a collection needs next.
 pub enum CollectionProgress {
-    /// More replies.
+    /// It needs more replies.
     Waits,
-    /// All acceptors have this fence: the proposer itself must follow, before
+    /// All acceptors have this fence. The proposer must adopt it too, and then call
     /// [`Collection::remove`].
     Aged(Fence),
-    /// Nothing.
+    /// The collection has ended.
     Ended(Collected),
 }
 
@@ -121,17 +118,17 @@ impl Collection {
         collection
     }
 
-    /// Names the collection to its caller.
+    /// The caller's ID for the collection.
     pub fn id(&self) -> CommandId {
         self.id
     }
 
-    /// True for the replies and timers of this.
+    /// Whether a reply or a timer belongs to this collection.
     pub fn is_meant(&self, token: &Token) -> bool {
         self.round == token.round
     }
 
-    /// Takes a reply in.
+    /// Handles a reply.
     pub fn on_reply(
         &mut self,
         key: &Key,
@@ -158,9 +155,9 @@ impl Collection {
                 }
                 return CollectionProgress::Waits;
             }
-            // It comes late, of a key that was left.
+            // This is a late reply for a key that was dropped from the batch.
             (Stage::Aging { .. }, _) if !key.is_reserved() => return CollectionProgress::Waits,
-            // Somebody else collects, or is down: try again later.
+            // Another proposer is collecting, or an acceptor is down. Try again later.
             (Stage::Aging { .. }, _) => return self.give_up(),
             (Stage::Removing { .. }, reply) => {
                 if let Some(item) = self.items.get_mut(key) {
@@ -198,7 +195,7 @@ impl Collection {
         self.ask(key, RegisterRequest::Accept { ballot, value, next: ballot }, context);
     }
 
-    /// Goes on once every key is held by all acceptors or left.
+    /// Raises the age once all acceptors have accepted every key that is still in the batch.
     fn after_replication(&mut self, context: &mut Context) -> CollectionProgress {
         let all = self.acceptors.len();
         if self.items.is_empty() {
@@ -258,7 +255,7 @@ impl Collection {
         }
     }
 
-    /// Ends it as far as it has come; late replies find nothing.
+    /// Ends the collection with its results so far. Late replies are ignored.
     pub fn give_up(&self) -> CollectionProgress {
         let all = self.acceptors.len();
         let removed = self.items.values().filter(|item| item.removed.len() == all).count();
@@ -270,7 +267,7 @@ impl Collection {
         self.left += usize::from(self.items.remove(key).is_some());
     }
 
-    /// Asks all acceptors something of a key.
+    /// Sends a request on a key's register to all acceptors.
     fn ask(&self, key: &Key, request: RegisterRequest, context: &mut Context) {
         self.ask_all(key, Request::Register(key.clone(), request), context);
     }

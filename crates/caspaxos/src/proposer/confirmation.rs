@@ -1,25 +1,22 @@
-//! How proposers make sure that an acceptor whose store was opened is no old
-//! copy of itself.
+//! How proposers confirm that an acceptor has not restarted on a stale copy of its store.
 //!
 //! An acceptor that comes back with an older copy of its store has forgotten
 //! what it promised and accepted since, as one that answers before its writes
 //! are durable would (rule 3). So each store has a
-//! [generation](identity::generation) of which the other acceptors take note, and
-//! by which they refute a copy.
+//! [generation](identity::generation), which the other acceptors record and use to detect a copy.
 //!
-//! Until it is confirmed the acceptor serves nobody. The proposer that it tells so asks all
-//! others to take note of its store version, and confirms it when all of them have.
-//! Those that are silent for a while, or cannot be reached twice, are left out, as
-//! long as a majority of the acceptors, with the one itself, has taken note; they
-//! are told later, for as long as it takes. So an old copy is found out if one of
-//! those that answer was told since it was copied: an acceptor that was away ever
-//! since knows nothing. Neither does one that is an old copy itself, so none that the acceptor
-//! knows to be one counts towards that majority. A store that has served needs that majority even if
-//! all respond, because the old copies would otherwise overwrite its newer data.
+//! An acceptor serves nobody until it is confirmed. A proposer that learns of this asks all other
+//! acceptors to record its store version, and confirms it once they all have. Acceptors that stay
+//! unresponsive for a while, or are unreachable twice, are skipped if a majority has recorded the
+//! version, counting the acceptor itself. The proposer keeps trying to inform the skipped ones.
 //!
-//! Proposers also mark the acceptors they write to: the generation rises while
-//! they serve, so that a copy of a store that was in use is told too, if it is
-//! older than the last mark.
+//! So a stale copy is detected if a responding acceptor has recorded a version since the copy was
+//! made. An acceptor that has been down ever since knows nothing. Neither does a stale copy, so
+//! known stale copies do not count towards the majority. A store that has served needs that
+//! majority even if all respond, because stale copies would otherwise overwrite its newer data.
+//!
+//! Proposers also mark the acceptors that they write to, which advances the generation while they
+//! serve. So a copy of a running store is detected too, if it is older than the last mark.
 
 use std::collections::BTreeMap;
 
@@ -33,43 +30,43 @@ use super::super::{
 use super::context::Context;
 use kv::Key;
 
-/// What a proposer does about one acceptor.
+/// The task that confirms one acceptor and announces its store version to the others.
 #[derive(Clone, Debug)]
 pub struct Confirmation {
     token: Token,
     acceptor: AcceptorId,
     pub claim: StoreClaim,
-    /// For the generation in which the acceptor will serve.
+    /// The tag of the generation in which the acceptor will serve.
     tag: u64,
-    /// The others that have taken note of it.
+    /// The other acceptors that have recorded the store version.
     noted: Vec<AcceptorId>,
-    /// Those that no request reaches.
+    /// The other acceptors that are unreachable.
     lost: Vec<AcceptorId>,
-    /// Those that were told of the configuration, and asked again after that.
+    /// The other acceptors that were sent the configuration and then asked again.
     taught: Vec<AcceptorId>,
-    /// One that knows a newer store version, and which that is.
+    /// An acceptor that has recorded a newer store version, and that version.
     refuted: Option<(AcceptorId, StoreVersion)>,
-    /// The token of the request with which the acceptor was asked again after that.
+    /// The token of the status request that rechecks the acceptor after it was refuted.
     recheck: Option<Token>,
-    /// What the acceptor knows of the others, and what those say of themselves. Both are asked for
-    /// only if some are silent, or if the store has served.
+    /// The versions that the acceptor has recorded for the others, and their own claims. Both are
+    /// requested only if some acceptors are unresponsive, or if the store has served.
     known: Option<BTreeMap<AcceptorId, StoreVersion>>,
     claims: BTreeMap<AcceptorId, StoreClaim>,
     /// Whether the acceptor serves.
     pub is_confirmed: bool,
-    /// How often the silent were asked again.
+    /// How often the unresponsive acceptors were asked again.
     retries: u32,
 }
 
 impl Confirmation {
-    /// After so many retries the silent are left out.
+    /// After this many retries, unresponsive acceptors are skipped.
     const RETRIES_BEFORE_LEAVING_OUT: u32 = 4;
-    /// After so many retries an acceptor that does not answer itself is left alone
-    /// until it is called again.
+    /// After this many retries, the task gives up on an acceptor that is still unconfirmed. The
+    /// next call to that acceptor starts it again.
     const MOST_RETRIES: u32 = 12;
 
-    /// Begins to make sure of an acceptor that has told its store version. One that was
-    /// marked serves already: only the others are told.
+    /// Starts confirming an acceptor that has reported its store version. An acceptor that was
+    /// marked already serves, so its version is only announced to the others.
     pub fn start(
         acceptor: AcceptorId,
         claim: StoreClaim,
@@ -82,7 +79,7 @@ impl Confirmation {
             acceptor,
             claim,
             tag: context.random.random(),
-            // Those without space are told when it is to serve, and not of each mark.
+            // Full acceptors record confirmations, but not every mark.
             noted: if is_confirmed { context.full.clone() } else { Vec::new() },
             lost: Vec::new(),
             taught: Vec::new(),
@@ -97,13 +94,13 @@ impl Confirmation {
         confirmation
     }
 
-    /// True for the replies and timers of this.
+    /// Whether a reply or a timer belongs to this task.
     pub fn is_meant(&self, token: &Token) -> bool {
         self.token == *token || self.recheck.as_ref() == Some(token)
     }
 
-    /// Asks the others that have not taken note, and confirms the acceptor if that
-    /// is due; then sets the timer.
+    /// Asks the acceptors that have not recorded the version yet, confirms the acceptor if enough
+    /// have, and sets the retry timer.
     fn ask(&self, context: &mut Context) {
         let mut silent = self.others(&context.configuration);
         silent.retain(|id| !self.noted.contains(id));
@@ -122,7 +119,7 @@ impl Confirmation {
         context.set_timer(self.token.clone(), step * (1 << doublings));
     }
 
-    /// Takes a reply in. True when this is over.
+    /// Handles a reply. Returns true if the task has ended.
     pub fn on_reply(
         &mut self,
         token: &Token,
@@ -137,7 +134,7 @@ impl Confirmation {
                     self.noted.push(from);
                     self.confirm(context);
                 } else if self.refuted.is_none() && !self.claim.continues(known) {
-                    // What it has told may be old by now: it is asked once more.
+                    // The acceptor's claim may be out of date, so ask for it again.
                     self.refuted = Some((from, known));
                     let round = context.next_round();
                     let token = self.recheck.insert(Token { round, ..self.token.clone() });
@@ -148,13 +145,13 @@ impl Confirmation {
                     ));
                 }
             }
-            // The proposer has told it the configuration, in front of this.
+            // The proposer has just sent it the configuration, so a retry can succeed.
             Some(Reply::Behind) if !is_itself && !self.taught.contains(&from) => {
                 self.note(std::slice::from_ref(&from), context);
                 self.taught.push(from);
             }
             Some(Reply::Confirmed(serving)) if is_itself && !self.is_confirmed => {
-                // It serves in the next generation, of which the others are told.
+                // The acceptor serves in its next generation, which the others must record.
                 (self.claim, self.is_confirmed) = (serving.into(), true);
                 (self.noted, self.refuted) = (Vec::new(), None);
                 self.note(&self.others(&context.configuration), context);
@@ -178,14 +175,14 @@ impl Confirmation {
                 self.lost.push(from);
                 self.confirm(context);
             }
-            // The silent are asked again.
+            // The timer retries all other cases.
             _ => {}
         }
         self.is_over(&context.configuration)
     }
 
-    /// Asks again. True when this is over, also because nothing came of it; then
-    /// it begins anew when the acceptor is called.
+    /// Retries. Returns true if the task has ended, successfully or not. After a failure, the next
+    /// call to the acceptor starts it again.
     pub fn on_timer(&mut self, context: &mut Context) -> bool {
         self.retries += 1;
         self.lost.clear();
@@ -213,7 +210,7 @@ impl Confirmation {
         !is_member || (self.is_confirmed && has_all)
     }
 
-    /// Confirms the acceptor, if enough others have taken note.
+    /// Confirms the acceptor if enough others have recorded its store version.
     fn confirm(&self, context: &mut Context) {
         let others = self.others(&context.configuration);
         let count = |list: &[AcceptorId]| others.iter().filter(|id| list.contains(id)).count();
@@ -226,7 +223,7 @@ impl Confirmation {
         let witnesses =
             others.iter().filter(|id| self.noted.contains(id)).filter(is_witness).count();
         let is_majority = (witnesses + 1) * 2 > all + 1;
-        // A connection may be lost once to one that is well.
+        // Even a healthy acceptor may lose one connection.
         let is_known = self.retries > 0 && count(&[&self.noted[..], &self.lost].concat()) == all;
         let waits_for_silent = self.retries < Self::RETRIES_BEFORE_LEAVING_OUT && !is_known;
         let is_enough = match noted == all {
@@ -240,7 +237,7 @@ impl Confirmation {
         }
     }
 
-    /// Asks others to take note of the acceptor.
+    /// Asks other acceptors to record the store version.
     fn note(&self, others: &[AcceptorId], context: &mut Context) {
         let (of, claim) = (self.acceptor.clone(), self.claim.clone());
         let note = Request::Membership(MembershipRequest::Note { of, claim });
@@ -253,10 +250,10 @@ impl Confirmation {
 }
 
 impl Context {
-    /// Marks all acceptors, if something was written since the last time, or would have
-    /// been had they space: the answers tell when they do.
+    /// Marks all acceptors if anything was written since the last mark, or if an acceptor is full.
+    /// The replies then show when it has space again.
     pub(super) fn mark(&mut self) {
-        // An acceptor that is alone has nobody who could take note.
+        // A sole acceptor has no peer that could record its generation.
         let is_alone = self.configuration.acceptors().count() == 1;
         let configuration = &self.configuration;
         self.full.retain(|id| configuration.acceptors().any(|acceptor| acceptor == id));

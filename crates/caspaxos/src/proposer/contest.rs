@@ -1,15 +1,15 @@
-//! What a proposer remembers of a key that it takes turns on.
+//! A proposer's record of a key that it competes for with other proposers.
 
 use super::super::Instant;
 use kv::Weighed;
 
-/// The memory for contested keys.
+/// The memory limit for the records of contested keys.
 pub const CONTESTS_BYTES: usize = 1 << 20;
 
 /// A key on which this proposer has lost a round to a rival.
 #[derive(Clone, Copy, Debug)]
 pub struct Contest {
-    /// When a rival was last at work on it. One lost round alone makes nobody wait.
+    /// When a rival last used the key. It is `None` after a single lost round, so nobody waits.
     pub heard_at: Option<Instant>,
     pub ends_at: Instant,
 }

@@ -31,20 +31,20 @@ pub enum Report {
     Ended(u64, Option<bool>),
 }
 
-/// What all that a proposer does has in common.
+/// The state that all rounds and tasks of a proposer share.
 #[derive(Clone)]
 pub struct Context {
     /// The time of the event that is handled.
     pub now: Instant,
-    /// What it leads to, in this order.
+    /// The effects of that event, in order.
     pub effects: Vec<Effect>,
-    /// How the command has ended by which a reconfiguration is decided.
+    /// The result of the command that decides a reconfiguration.
     pub decision: Option<Result<Outcome, Failure>>,
     /// The leases of answered commands, until their caller takes them.
     pub leases: BTreeMap<CommandId, Leases>,
-    /// Those that the current step of a round added, still without their remaining times.
+    /// The leases that the current step of a round added, still without their remaining times.
     pub answered_leases: Vec<(CommandId, Leases)>,
-    /// What the observer has yet to take in.
+    /// The reports that the observer has yet to process.
     pub reports: Vec<Report>,
     /// Whether there is an observer.
     pub is_observed: bool,
@@ -52,22 +52,22 @@ pub struct Context {
     pub reports_all: bool,
     /// The last ballot that was made.
     pub last: Ballot,
-    /// The cluster that it is of, once it knows.
+    /// The proposer's cluster, once it is known.
     pub cluster: Option<ClusterId>,
     /// See [`Next::Halt`](crate::repair::Next::Halt).
     pub is_halted: bool,
     pub configuration: Configuration,
-    /// That of the configuration, which is slow to look up.
+    /// Cached from the configuration, where it is slow to look up.
     pub restore_mark: RestoreMark,
-    /// Likewise.
+    /// Cached from the configuration.
     pub index_floor: u64,
-    /// Likewise.
+    /// Cached from the configuration.
     pub resumption: Option<Resumption>,
-    /// Up to where it knows of collected registers.
+    /// The latest garbage collection that the proposer knows of.
     pub age: Age,
     /// All ages after this one, up to `age`, were watermarks.
     pub watermarks_since: Age,
-    /// Where absent registers stand.
+    /// The ballot counter and index of absent registers.
     pub floor: TombstoneFloor,
     /// Whether a value was sent since the acceptors were marked.
     pub has_written: bool,
@@ -76,17 +76,17 @@ pub struct Context {
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contest>,
     pub large_keys: LargeKeys,
-    /// The last round that was named.
+    /// The last round number that was assigned.
     pub rounds: u64,
-    /// For people alone: nothing is decided by it.
+    /// Metrics only: no decision depends on them.
     pub counts: Counts,
     /// How long a quorum takes to answer, smoothed.
     pub round_trip: Duration,
     /// The fastest response of a quorum, which unlike `round_trip` does not grow with load.
     pub fastest_round_trip: Option<Duration>,
-    /// Acceptors that were asked, and since when they owe an answer.
+    /// The acceptors with an outstanding request, and since when.
     pub awaited: Vec<(AcceptorId, Instant)>,
-    /// Acceptors that refused the last change for want of space.
+    /// The acceptors that rejected the last change for lack of space.
     pub full: Vec<AcceptorId>,
     pub settings: Settings,
     pub random: SmallRng,
@@ -116,34 +116,34 @@ impl Context {
         Caller { cluster: self.cluster, epoch: self.configuration.epoch, age: self.age }
     }
 
-    /// What this proposer knows, as a fence.
+    /// The proposer's configuration, age and floor, as a fence.
     pub fn fence(&self) -> Fence {
         let configuration = Some(self.configuration.clone());
         let (epoch, age, floor) = (self.configuration.epoch, self.age, self.floor);
         Fence { epoch, configuration, age, floor, ..Fence::default() }
     }
 
-    /// A new name for a round of a key or, under that of the configuration, a task.
+    /// Assigns a new round number. Tasks use such numbers too, under the configuration key.
     pub fn next_round(&mut self) -> u64 {
         self.rounds += 1;
         self.rounds
     }
 
-    /// A ballot above all that this proposer has made and met (rule 5).
+    /// A ballot above all that this proposer has made or seen (rule 5).
     pub fn next_ballot(&mut self) -> Ballot {
         self.last.counter += 1;
         self.last
     }
 
-    /// The next ballot will count higher than this.
+    /// Makes the next ballot's counter exceed `counter`.
     pub fn pass(&mut self, counter: u64) {
-        // Beyond what can be reached honestly nobody is followed.
+        // Ignore a counter that no correct proposer can have reached.
         if counter < MAX_COUNTER {
             self.last.counter = self.last.counter.max(counter);
         }
     }
 
-    /// Somebody else is at work on a key: what is cached of it would be refused.
+    /// Records a rival's ballot on a key, and drops the cached promise unless that is higher.
     pub fn on_preempted(&mut self, key: Key, by: Ballot) {
         self.pass(by.counter);
         self.note_rival(&key);
@@ -152,14 +152,14 @@ impl Context {
         }
     }
 
-    /// The acceptors without which there is no quorum for a change, and that are full.
+    /// The full acceptors, if a change cannot reach a quorum without them.
     pub fn full_quorum(&self) -> Option<&[AcceptorId]> {
         let (full, Configuration { prepare, accept, .. }) = (&self.full[..], &self.configuration);
         let is_missed = |quorum: &Quorum| quorum.is_out_of_reach_without(full);
         (!full.is_empty() && (is_missed(prepare) || is_missed(accept))).then_some(full)
     }
 
-    /// Whether a command expires the overdue key that it meets. During a restore or on full disks
+    /// Whether a command expires an overdue key on access. During a restore or on full disks
     /// the delete may be rejected, and reads must not wait for that.
     pub fn expires_on_access(&self) -> bool {
         self.restore_mark.admits(None) && self.full_quorum().is_none()
@@ -182,7 +182,7 @@ impl Context {
         self.effects.push(Effect::SetTimer { token, after });
     }
 
-    /// Asks an acceptor something that no round waits for.
+    /// Sends an acceptor a request whose reply no round waits for.
     pub fn tell(&mut self, to: &AcceptorId, request: Request) {
         let token = Token { key: Key::configuration(), round: 0 };
         self.effects.push(self.caller().send(to, &token, request));

@@ -124,7 +124,7 @@ impl Proposer {
         self.observer.as_ref().map(|it| it.expiry.countdowns(after, now)).unwrap_or_default()
     }
 
-    /// Takes over the countdowns of another proposer, however long ago it reported them.
+    /// Adopts the countdowns of another proposer, however long ago it reported them.
     #[doc(hidden)]
     pub fn learn_countdowns(
         &mut self,
@@ -139,8 +139,8 @@ impl Proposer {
         });
     }
 
-    /// Takes a lower bound of the time since 1970 on each acceptor's wall clock, as far as one is
-    /// known. Returns the time that a majority has reached, which ends absolute deadlines.
+    /// Takes a lower bound on each acceptor's wall clock as a Unix time, if it is known. Returns
+    /// the time that a majority has reached, which decides when absolute deadlines pass.
     #[doc(hidden)]
     pub fn read_clocks(
         &mut self,
@@ -161,7 +161,7 @@ impl Proposer {
         Some(time)
     }
 
-    /// The leases that an answered command found and left.
+    /// Removes and returns the key's leases from before and after an answered command.
     pub fn take_leases(&mut self, id: CommandId) -> Leases {
         self.context.leases.remove(&id).unwrap_or_default()
     }

@@ -1,39 +1,38 @@
-//! What the answers of acceptors say of the cluster that they are of.
+//! Deduces from the acceptors' statuses which cluster they belong to.
 
 use std::collections::BTreeMap;
 
 use super::super::{AcceptorId, AcceptorStatus, Configuration, Epoch, Fence, Quorum, Unidentified};
 use identity::{ClusterId, Founding};
 
-/// What acceptors have told a proposer that looks for its cluster.
+/// The statuses that a proposer has collected while discovering its cluster.
 #[derive(Clone, Debug)]
 pub struct Answers {
     /// The configuration that the proposer was given.
     pub given: Configuration,
-    /// The cluster that it was of before, if it was of one.
+    /// The cluster that the proposer belonged to before, if any.
     previous: Option<ClusterId>,
     pub by_acceptor: BTreeMap<AcceptorId, AcceptorStatus>,
 }
 
-/// What the answers say.
+/// The conclusion from the statuses.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Finding {
-    /// All are empty: the cluster is to be founded under this id.
+    /// The cluster is to be bootstrapped with this ID.
     Founds(ClusterId),
-    /// The proposer belongs to this cluster. Some of its founders may not have
-    /// been admitted yet.
+    /// The proposer belongs to this cluster. The listed initial members are not admitted yet.
     Belongs(ClusterId, Vec<AcceptorId>),
 }
 
 impl Answers {
-    /// None yet.
+    /// Starts with no statuses.
     pub fn new(given: Configuration, previous: Option<ClusterId>) -> Self {
         Answers { given, previous, by_acceptor: BTreeMap::new() }
     }
 
-    /// The configuration that counts: the newest that is told by those of the cluster
-    /// that was `previous`, or, if none was, when all that answer are of one; else the one
-    /// that was given.
+    /// The configuration to go by: the newest that members of the `previous` cluster report.
+    /// Without a previous cluster, all reports count, unless they come from different clusters.
+    /// The fallback is the given configuration.
     pub fn newest(&self) -> &Configuration {
         let (all, previous) = (self.by_acceptor.values(), self.previous);
         let mut clusters = all.clone().filter_map(|status| status.cluster);
@@ -53,7 +52,7 @@ impl Answers {
         self.newest().acceptors().filter(is_silent).cloned().collect()
     }
 
-    /// What the acceptors of a cluster told of it.
+    /// The newest fence that the cluster's acceptors have reported.
     pub fn fence_of(&self, cluster: ClusterId) -> Fence {
         let mut newest = Fence::default();
         self.of(cluster).for_each(|(_, status)| newest.raise(&status.fence));
@@ -65,12 +64,12 @@ impl Answers {
         self.by_acceptor.iter().filter(move |(_, status)| status.cluster == Some(cluster))
     }
 
-    /// Those of the configuration that have answered.
+    /// The configuration's acceptors that have responded, with their statuses.
     fn asked(&self) -> impl Iterator<Item = (&AcceptorId, &AcceptorStatus)> {
         self.newest().acceptors().filter_map(|id| Some((id, self.by_acceptor.get(id)?)))
     }
 
-    /// What acceptors say of their cluster, or why they do not tell it.
+    /// Determines the cluster, or explains why the statuses do not identify one.
     pub fn find(&self) -> Result<Finding, Unidentified> {
         self.check_stores()?;
         let configuration = self.newest();
@@ -97,7 +96,7 @@ impl Answers {
         }
     }
 
-    /// None that has answered belongs to a cluster.
+    /// Handles the case where no responding acceptor belongs to a cluster.
     fn find_among_empty(&self) -> Result<Finding, Unidentified> {
         if let Some((id, _)) = self.asked().find(|(_, status)| status.registers > 0) {
             return Err(Unidentified::NotEmpty(id.clone()));
@@ -112,7 +111,7 @@ impl Answers {
         }
     }
 
-    /// Some belong to one cluster, and they are no quorum.
+    /// Handles the case where some acceptors belong to one cluster but are not a quorum.
     fn find_without_quorum(
         &self,
         holder: AcceptorId,
@@ -124,7 +123,7 @@ impl Answers {
         }
         self.check_silent()?;
         is_previous?;
-        // Another proposer may be founding it at the moment.
+        // Another proposer may be bootstrapping the cluster right now.
         if self.newest().epoch == Epoch::FOUNDING && cluster == self.founding_id() {
             return Ok(Finding::Founds(cluster));
         }
@@ -138,7 +137,7 @@ impl Answers {
         if silent.is_empty() { Ok(()) } else { Err(Unidentified::Silent(silent)) }
     }
 
-    /// Two acceptors must not have one store.
+    /// Checks that no two acceptors share a store.
     fn check_stores(&self) -> Result<(), Unidentified> {
         for (index, (one, status)) in self.asked().enumerate() {
             let mut before = self.asked().take(index);
@@ -149,7 +148,7 @@ impl Answers {
         Ok(())
     }
 
-    /// The proposer takes no other cluster than it was of.
+    /// Checks that the proposer would not switch to another cluster.
     fn check_previous(&self, held: ClusterId, holder: &AcceptorId) -> Result<(), Unidentified> {
         match self.previous {
             Some(previous) if previous != held => {
@@ -159,7 +158,7 @@ impl Answers {
         }
     }
 
-    /// The cluster was founded with the configuration that was given.
+    /// Checks that the acceptors and the proposer agree on the configuration of their epoch.
     fn check_configuration(&self, cluster: ClusterId) -> Result<(), Unidentified> {
         let known = self.newest();
         let told = self.of(cluster).filter_map(|(id, status)| {
@@ -176,8 +175,8 @@ impl Answers {
         }
     }
 
-    /// The founders of a cluster that are still to be admitted; those that lost their
-    /// data are not, and as long as one is silent nobody can tell.
+    /// The initial members that still need to be admitted. It is empty if one of them has lost its
+    /// data, or while one is unresponsive, because a loss cannot be ruled out then.
     fn missing_founders(&self, cluster: ClusterId) -> Vec<AcceptorId> {
         let is_known = self.newest().epoch == Epoch::FOUNDING
             && self.silent().is_empty()
@@ -186,7 +185,7 @@ impl Answers {
         missing.map(|(id, _)| id.clone()).collect()
     }
 
-    /// The id that the founders of the configuration give their cluster.
+    /// The cluster ID that follows from the configuration and its acceptors' nonces.
     fn founding_id(&self) -> ClusterId {
         let mut founders: Vec<_> = self.asked().collect();
         founders.sort_unstable_by_key(|(id, _)| *id);

@@ -1,32 +1,29 @@
-//! How a proposer finds out which cluster it is of, and how one is founded.
+//! How a proposer discovers its cluster, or bootstraps a new one.
 //!
-//! A proposer that knows no cluster asks every acceptor of its configuration how
-//! it stands. Where a quorum of them belongs to one cluster, the proposer does
-//! too. Where all are empty it founds one with them: the id is that of their
-//! nonces ([`identity`]), so that all proposers which do so
-//! together come to the same, and each acceptor is admitted, by as many of them
-//! as like. All acceptors must answer: one that is silent may hold the data of a
-//! cluster that was founded before.
+//! A proposer that knows no cluster asks every acceptor in its configuration for its status. If a
+//! quorum belongs to one cluster, the proposer joins that cluster. If all are empty, it bootstraps
+//! a cluster with them. The ID is derived from their nonces ([`identity`]), so concurrent proposers
+//! arrive at the same ID, and any number of them may admit each acceptor. All acceptors must
+//! respond, because an unresponsive one may hold the data of an existing cluster.
 //!
-//! All must also answer twice, with the same nonces, which shows that their stores were empty at
-//! one moment. Between two answers of a single survey, another proposer may have founded the cluster,
-//! and the acceptor that answers last may have lost its data since.
+//! All must also respond twice with the same nonces, which proves that their stores were empty at
+//! the same moment. Between two replies in a single survey, another proposer may have bootstrapped
+//! the cluster, and the last acceptor to reply may have lost its data since.
 //!
-//! What contradicts itself is refused, and asked again until an operator has
-//! mended it: acceptors of two clusters, acceptors that were founded with
-//! another configuration, a founded cluster most of whose acceptors are empty.
+//! Contradictions are errors, and discovery is retried until an operator fixes them: acceptors from
+//! two clusters, acceptors that were bootstrapped with another configuration, or an existing
+//! cluster in which most acceptors are empty.
 //!
-//! The configuration may have changed since the cluster was founded. Where all
-//! who answer are of one cluster, the newest that one of them tells counts, and a
-//! quorum of that must belong to the cluster.
+//! The configuration may have changed since bootstrap. If all responding acceptors belong to one
+//! cluster, the newest configuration that any of them reports applies, and a quorum of that
+//! configuration must belong to the cluster.
 //!
-//! A proposer that was of a cluster before keeps its id. It takes no other one and
-//! founds none, whatever its acceptors say: it may have been given another list
-//! of acceptors, or another data directory, by mistake.
+//! A proposer that has belonged to a cluster keeps that cluster's ID. It never joins or bootstraps
+//! another, whatever its acceptors report, because it may have been given the wrong list of
+//! acceptors or the wrong data directory.
 //!
-//! Until the cluster is known commands wait. A proposer that begins looks in any case,
-//! as long as the founding configuration is in force: a founder may not have been
-//! admitted yet.
+//! Commands wait until the cluster is known. While the initial configuration is active, a starting
+//! proposer runs discovery even if it knows its cluster: an initial member may not be admitted yet.
 
 use std::time::Duration;
 
@@ -38,29 +35,28 @@ use super::finding::{Answers, Finding};
 use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use kv::Key;
 
-/// The search of a proposer for its cluster, which goes on until each founder was
-/// seen to be admitted.
+/// The task that discovers the cluster. It runs until every initial member has been admitted.
 #[derive(Clone, Debug)]
 pub struct Identification {
     token: Token,
     pub answers: Answers,
     /// The id that the stores of the previous survey would give their cluster, if all were empty.
     candidate: Option<ClusterId>,
-    /// The cluster that is being founded, and the founders' stores that are to be admitted.
+    /// The cluster that is being bootstrapped, and the stores that still need to be admitted.
     founded: Option<(ClusterId, Vec<(AcceptorId, Nonce)>)>,
-    /// How often those that are silent were asked again.
+    /// How often the unresponsive acceptors were asked again.
     retries: u32,
 }
 
 impl Identification {
-    /// After so long acceptors that are silent are asked again.
+    /// The delay before unresponsive acceptors are asked again.
     const RETRY_AFTER: Duration = Duration::from_millis(200);
-    /// How often the silent are asked again before all are. That discards the replies in flight, so it
-    /// must leave time for a new connection with TLS across a distant proxy.
+    /// The number of retries before discovery restarts. A restart discards the replies in flight,
+    /// so this must leave time for a new TLS connection through a distant proxy.
     const MAX_RETRIES: u32 = 20;
 
-    /// Asks the acceptors of the configuration; `previous` is the cluster that the
-    /// proposer was of before.
+    /// Asks the configuration's acceptors for their status. `previous` is the cluster that the
+    /// proposer belonged to before.
     pub fn start(previous: Option<ClusterId>, context: &mut Context) -> Self {
         let token = Token { key: Key::configuration(), round: context.next_round() };
         let answers = Answers::new(context.configuration.clone(), previous);
@@ -70,23 +66,21 @@ impl Identification {
         search
     }
 
-    /// True for the replies and timers of this.
+    /// Whether a reply or a timer belongs to this task.
     pub fn is_meant(&self, token: &Token) -> bool {
         self.token == *token
     }
 
-    /// True when a proposer that knows its cluster has nothing to look for any
-    /// more: all founders have answered, and those of them that were not admitted
-    /// are, or have lost their data.
+    /// Whether a proposer that knows its cluster can stop: the epoch has advanced, or all initial
+    /// members have responded and each has been admitted or has lost its data.
     pub fn is_over(&self) -> bool {
         let has_moved_on = self.answers.newest().epoch > Epoch::FOUNDING;
         let is_admitted = self.founded.as_ref().is_none_or(|(_, missing)| missing.is_empty());
         has_moved_on || (self.answers.silent().is_empty() && is_admitted)
     }
 
-    /// Asks the acceptors that have not answered, and admits those that have not said
-    /// that they are. False when all should be asked anew, since what they said may be
-    /// old: an operator may have mended something.
+    /// Repeats the unanswered status requests and admissions. Returns false if discovery should
+    /// restart because the statuses may be out of date: an operator may have fixed something.
     pub fn retry(&mut self, context: &mut Context) -> bool {
         self.retries += 1;
         let is_contradiction =
@@ -109,7 +103,7 @@ impl Identification {
         context.effects.extend(asked);
     }
 
-    /// Takes a reply in; gives the cluster when it is known.
+    /// Handles a reply. Returns the cluster once it is known.
     pub fn on_reply(
         &mut self,
         from: AcceptorId,
@@ -148,7 +142,7 @@ impl Identification {
                 missing.retain(|(id, _)| *id != from);
                 missing.is_empty().then_some(*cluster)
             }
-            // It is asked again.
+            // The timer retries all other cases.
             _ => None,
         }
     }
@@ -158,7 +152,7 @@ impl Identification {
         self.candidate == Some(cluster) || self.answers.of(cluster).next().is_some()
     }
 
-    /// Admits founders in the cluster that is being founded.
+    /// Admits the initial members to the cluster that is being bootstrapped.
     fn admit(&self, context: &mut Context) {
         let Some((cluster, missing)) = &self.founded else { return };
         // An earlier release may have begun to bootstrap the cluster.

@@ -1,4 +1,4 @@
-//! What a proposer remembers of keys with large values.
+//! A proposer's records of keys with large values.
 
 use std::time::Duration;
 
@@ -7,19 +7,19 @@ use kv::{Cache, Key, Weighed};
 
 /// A value of this size occupies a link of 1 Mbit/s for an eighth of a second.
 const LARGE_BYTES: usize = 16 << 10;
-/// The memory for such keys.
+/// The memory limit for these records.
 const MEMORY_BYTES: usize = 4 << 20;
 /// A lost phase that is shorter than this costs little, and the ordinary back-off covers it.
 const SLOW_PHASE: Duration = Duration::from_millis(50);
 
-/// The latest that is known of a key with a large value.
+/// The latest observations about a key with a large value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LargeKey {
     /// How long this proposer's latest phase took.
     pub phase_time: Duration,
     /// The highest ballot that is known to be promised.
     pub promise: Ballot,
-    /// Since when a rival has been at work under that ballot, unless its accept has arrived.
+    /// When a rival began working under that ballot; `None` once its accept has arrived.
     pub rival_since: Option<Instant>,
     /// How many prepares have failed without a conflict since a quorum last sent the value.
     pub failed_prepares: u32,
@@ -82,7 +82,7 @@ impl LargeKeys {
         !self.0.is_empty() && self.0.get(key).is_some_and(|it| it.failed_prepares >= 2)
     }
 
-    /// Some acceptor has a value of this size, or is about to get one.
+    /// Records that an acceptor has, or is about to get, a value of this size.
     pub fn note_value(&mut self, key: &Key, bytes: usize) {
         // Several tasks at a time make their calls under a reserved key.
         if bytes >= LARGE_BYTES && !key.is_reserved() && !self.contains(key) {
@@ -90,7 +90,7 @@ impl LargeKeys {
         }
     }
 
-    /// The key's newest value has this size.
+    /// Records the size of the key's newest value, and forgets the key if that is small.
     pub fn note_newest(&mut self, key: &Key, bytes: usize) {
         self.note_value(key, bytes);
         if bytes < LARGE_BYTES && self.contains(key) {

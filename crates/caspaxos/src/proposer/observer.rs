@@ -8,6 +8,7 @@
 //! Every chosen value is in the feed or the registers of some acceptor of each prepare quorum,
 //! so following a prepare quorum misses none. Hints only cause work: keys are deleted by
 //! ordinary rounds, and watchers see only values that a round found chosen.
+//! Start reading at `observer/following.rs`.
 
 mod bookmarks;
 mod commands;
@@ -113,8 +114,8 @@ impl Observer {
         }
     }
 
-    /// Takes in the reports of rounds and starts everything that is due. The proposer works on
-    /// `works` keys.
+    /// Processes the rounds' reports and starts everything that is due. `works` is the number of
+    /// keys that the proposer is working on.
     pub fn advance(&mut self, works: usize, context: &mut Context) -> Commands {
         let mut commands = Commands::new();
         for report in std::mem::take(&mut context.reports) {

@@ -1,7 +1,7 @@
-//! More time for a round whose messages are still crossing a slow link.
+//! Extends the timeout of a round whose messages are still crossing a slow link.
 //!
-//! Starting again would send the value a second time, beside the copy that is advancing. Only the
-//! caller sees the links, so it says when that is the case. No safety rule depends on it.
+//! A restart would send the value a second time, alongside the copy that is in transit. Only the
+//! caller sees the links, so it reports such transfers. No safety rule depends on this.
 
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ const PHASES: u32 = 3;
 const READ_TIME_PER_BYTE: Duration = Duration::from_micros(20);
 
 impl Proposer {
-    /// Tells that a round's timer is about to fire, and that large transfers to or from these
-    /// acceptors are advancing. If the round would end while it waits for one of them, it and its
-    /// commands go on for a little longer.
+    /// Reports that a round's timer is about to fire while large transfers to or from these
+    /// acceptors are advancing. If the round would time out waiting for one of them, the round and
+    /// its commands get more time.
     #[doc(hidden)]
     pub fn prolong(&mut self, now: Instant, token: &Token, transferring: &[AcceptorId]) {
         self.context.now = self.context.now.max(now);
@@ -69,8 +69,8 @@ impl Round<'_> {
         }
     }
 
-    /// Lets the commands outlast a transfer that goes on until then. Returns false if the work has
-    /// been prolonged for too long.
+    /// Extends the commands' deadlines beyond a transfer that lasts until `until`. Returns false if
+    /// the work has been prolonged for too long.
     pub(super) fn postpone_deadlines(&mut self, until: Instant) -> bool {
         let Round { work, context, .. } = self;
         let limit = *work.prolonged_since.get_or_insert(context.now) + MAX_PROLONGATION;

@@ -1,20 +1,19 @@
 //! One step from a configuration to the next, driven by one proposer.
 //!
-//! 1. **Admit**: acceptors that are new must answer, and be empty. Nothing is
-//!    changed before all of them have answered, and a quorum of the next
-//!    configuration is of the cluster: founders may not have been admitted yet, and
-//!    nobody could do so later. [`admission`](super::admission) says which stores qualify.
-//! 2. **Decide**: the next configuration is written into a register of the
-//!    cluster's own, under the configuration of now, if that still holds the
-//!    configuration of now. Two operators cannot decide two steps.
-//! 3. **Fence**: the acceptors of the old configuration raise their epoch,
-//!    until none of its quorums can be had any more. What they hand out from
-//!    then on brings every other proposer up to date, also one that slept.
-//! 4. The step is **in force**.
+//! 1. **Admit**: new acceptors must respond and be empty. Nothing changes until all of them have
+//!    responded and a quorum of the next configuration belongs to the cluster. Initial members may
+//!    not have been admitted yet, and nobody could admit them later.
+//!    [`admission`](super::admission) says which stores qualify.
+//! 2. **Decide**: a compare-and-swap under the current configuration replaces it with the next one
+//!    in a reserved register. So two operators cannot decide two different steps.
+//! 3. **Fence**: the acceptors of the old configuration raise their epoch, until it can no longer
+//!    reach any quorum. From then on, their rejections bring every other proposer up to date, even
+//!    one that was paused.
+//! 4. The new configuration is **active**.
 //!
-//! A proposer that finds another step decided finishes that one first, from its
-//! beginning: a step whose proposer crashed is not lost, and one whose configuration could
-//! not serve is not put in force.
+//! A proposer that finds a different step already decided finishes that step first, from its
+//! beginning. So a step whose proposer crashed is not lost, and a configuration that could not
+//! serve is not activated.
 
 use std::time::Duration;
 
@@ -38,41 +37,41 @@ enum Stage {
     Fencing,
 }
 
-/// A step under way.
+/// A configuration step in progress.
 #[derive(Clone, Debug)]
 pub struct Reconfiguration {
-    /// Names it to the operator, until it is answered.
+    /// The ID of the operator's request, until it is answered.
     id: Option<CommandId>,
-    /// Comes back with the replies.
+    /// Identifies the replies to the current requests.
     token: Token,
     cluster: ClusterId,
     old: Configuration,
     wanted: Configuration,
     stage: Stage,
-    /// Who has done what the stage asks for.
+    /// The acceptors that have completed the current stage.
     done: Vec<AcceptorId>,
     /// Newcomers that know a newer configuration.
     fenced: Vec<AcceptorId>,
     fence: Fence,
     deadline: Instant,
-    /// The configuration that was wanted was not the one that was decided.
+    /// The epoch of a different step that was found and is being finished instead.
     found: Option<Epoch>,
     /// An earlier attempt proposed this step, and admitted its newcomers before that.
     is_inherited: bool,
     admission: Admission,
-    /// What the register is expected to hold.
+    /// The expected value of the configuration register.
     expected: Option<Bytes>,
 }
 
 /// What a step needs next.
 pub enum Progress {
-    /// More replies.
+    /// It needs more replies.
     Waits,
-    /// The outcome of this command on [`Key::configuration`], by then.
+    /// It needs the outcome of this command on [`Key::configuration`], by this deadline.
     Decides(Command, Instant),
-    /// To be taken into force.
+    /// The proposer must adopt this fence, which activates the configuration.
     InForce(Fence),
-    /// Nothing: it has failed, and was answered.
+    /// The step has ended early, and the operator has been answered.
     Ended,
 }
 
@@ -81,10 +80,10 @@ fn text(configuration: &Configuration) -> Bytes {
 }
 
 impl Reconfiguration {
-    /// After so long those that did not answer are asked again.
+    /// The delay before unresponsive acceptors are asked again.
     const RETRY_AFTER: Duration = Duration::from_millis(200);
 
-    /// A step from the configuration in force to `wanted`.
+    /// Creates a step from the active configuration to `wanted`.
     pub fn new(
         id: CommandId,
         deadline: Instant,
@@ -106,18 +105,18 @@ impl Reconfiguration {
             found: None,
             is_inherited: false,
             admission: Admission::default(),
-            // Nobody has written the founding configuration down.
+            // The initial configuration is never written to the register.
             expected: (context.configuration.epoch != Epoch::FOUNDING)
                 .then(|| text(&context.configuration)),
         }
     }
 
-    /// How it ends if the configuration in force has come as far by itself.
+    /// The step's result, if the active configuration has already reached the wanted epoch.
     pub fn superseded_by(
         &self,
         configuration: &Configuration,
     ) -> Option<Result<Epoch, ReconfigurationError>> {
-        // While it is decided, the answer to that command says how it ends.
+        // In the deciding stage, the command's outcome determines the result.
         let is_superseded =
             configuration.epoch >= self.wanted.epoch && !matches!(self.stage, Stage::Deciding);
         is_superseded.then(|| match *configuration == self.wanted {
@@ -130,12 +129,12 @@ impl Reconfiguration {
         UnsafeConfiguration::Mismatch { expected: self.old.epoch, found }.into()
     }
 
-    /// True for the replies and timers of this.
+    /// Whether a reply or a timer belongs to this step.
     pub fn is_meant(&self, token: &Token) -> bool {
         self.token == *token
     }
 
-    /// Asks everybody who is still to answer.
+    /// Sends the current stage's request to every acceptor that has not completed it.
     pub fn ask(&mut self, context: &mut Context) -> Progress {
         if matches!(self.stage, Stage::Admitting) {
             let known = &context.configuration;
@@ -193,8 +192,8 @@ impl Reconfiguration {
         self.ask(context)
     }
 
-    /// Finishes the step of an earlier attempt. It may have acceptors that were never asked
-    /// from here, and may have been left long ago: whether it can serve is to be seen.
+    /// Takes over the step of an earlier attempt. It restarts at admission, because that step may
+    /// be old and may name acceptors that this proposer has never contacted.
     fn inherit(&mut self, proposed: Configuration, context: &mut Context) -> Progress {
         if proposed != self.wanted {
             context.effects.push(Effect::Seeks(proposed.clone()));
@@ -204,7 +203,7 @@ impl Reconfiguration {
         self.ask_again(context)
     }
 
-    /// An acceptor that serves the old configuration has shown its configuration register.
+    /// Handles a read of the configuration register from an acceptor of the old configuration.
     fn on_read(&mut self, from: AcceptorId, record: &Record, context: &mut Context) -> Progress {
         let was_current = self.is_current();
         note(&mut self.done, from);
@@ -222,7 +221,7 @@ impl Reconfiguration {
         }
     }
 
-    /// Takes a reply in.
+    /// Handles a reply.
     pub fn on_reply(
         &mut self,
         from: AcceptorId,
@@ -244,7 +243,7 @@ impl Reconfiguration {
                 }
             }
             (Stage::Admitting, Some(Reply::Status(status))) => {
-                // One with an older copy of its store will never serve.
+                // An acceptor with a stale copy of its store will never serve.
                 if status.cluster == Some(self.cluster) && status.is_confirmed {
                     note(&mut self.done, from);
                 }
@@ -257,7 +256,7 @@ impl Reconfiguration {
                 self.admission.forget(&from);
                 Progress::Waits
             }
-            // Who was to come with a step that is found is not needed.
+            // An inherited step does not need all of its newcomers.
             (Stage::Admitting, Some(Reply::NotEmpty | Reply::OtherCluster { .. }))
                 if self.is_inherited =>
             {
@@ -283,12 +282,12 @@ impl Reconfiguration {
                 self.fence.raise(&fence);
                 self.ask(context)
             }
-            // Those that are silent or refuse are asked again.
+            // The timer retries the acceptors that are unresponsive or reject the request.
             (Stage::Admitting | Stage::Deciding | Stage::Fencing, _) => Progress::Waits,
         }
     }
 
-    /// Asks again, or gives up what can be given up.
+    /// Retries. At the deadline, it abandons the step unless that may have been decided.
     pub fn on_timer(&mut self, context: &mut Context) -> Progress {
         if context.now < self.deadline {
             return self.ask(context);
@@ -316,7 +315,7 @@ impl Reconfiguration {
                 Progress::Ended
             }
             Stage::Deciding => Progress::Waits,
-            // It is decided: a proposer that gives it up leaves it to others.
+            // The step is decided, so keep going: abandoning it would only leave it to others.
             Stage::Fencing => {
                 self.answer(Err(ReconfigurationError::Unknown), context);
                 self.ask(context)
@@ -324,7 +323,7 @@ impl Reconfiguration {
         }
     }
 
-    /// Takes the outcome of [`Progress::Decides`] in.
+    /// Handles the outcome of [`Progress::Decides`].
     pub fn on_decided(
         &mut self,
         result: Result<Outcome, Failure>,
@@ -343,7 +342,7 @@ impl Reconfiguration {
                     });
                     return self.ask(context);
                 }
-                // No quorum has decided a resumption, so the register holds what came before it.
+                // No quorum decides a resumption, so the register still holds an earlier value.
                 None if self.old.resumption().is_some()
                     && self.expected != outcome.before.value =>
                 {
@@ -373,11 +372,10 @@ impl Reconfiguration {
         (found.epoch > self.old.epoch && found.is_usable()).then_some(found)
     }
 
-    /// What follows from what was done so far.
+    /// Moves on to the next stage if enough acceptors have completed this one.
     fn progress(&mut self) -> Progress {
         match self.stage {
-            // A step that is found needs no more than its quorums: who was to come with it
-            // may be gone for good.
+            // An inherited step needs only its quorums, since its newcomers may be gone forever.
             Stage::Admitting
                 if (self.is_inherited || self.newcomers().all(|id| self.done.contains(id)))
                     && self.wanted.prepare.is_met_by(&self.done)
@@ -396,7 +394,7 @@ impl Reconfiguration {
         }
     }
 
-    /// Turns the register from the old configuration to the wanted one.
+    /// The command that changes the register from the old configuration to the wanted one.
     fn command(&self) -> Command {
         match self.expected.clone() {
             None => Command::Create(text(&self.wanted)),
@@ -404,7 +402,7 @@ impl Reconfiguration {
         }
     }
 
-    /// Whether those whom a newer step would have fenced off have told of none.
+    /// Whether a prepare quorum has served the old epoch, so that no newer step is active.
     fn is_current(&self) -> bool {
         self.old.prepare.is_met_by(&self.done)
     }
@@ -418,7 +416,7 @@ impl Reconfiguration {
         self.wanted.acceptors().filter(|id| self.old.acceptors().any(|old| old == *id))
     }
 
-    /// Says how it ended, once.
+    /// Reports the result to the operator, at most once.
     pub fn answer(&mut self, result: Result<Epoch, ReconfigurationError>, context: &mut Context) {
         let Some(id) = self.id.take() else { return };
         let result = match self.found {

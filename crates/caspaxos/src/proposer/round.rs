@@ -1,5 +1,4 @@
-//! The steps of a round: how it begins, what the acceptors' answers do to it, and
-//! how it ends.
+//! One round on a key: how it begins, how it handles the acceptors' replies, and how it ends.
 
 use std::time::Duration;
 
@@ -12,11 +11,10 @@ use super::context::{CachedPromise, Context};
 use super::work::{Phase, Reading, Work, note};
 use kv::{Key, Outcome, Verdict, Weighed};
 
-/// How often a command looks whether the cluster is known.
+/// How often waiting commands check whether the cluster is known and the proposer is not halted.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The round of a key, for the code that takes its next step: what is known of it, and what
-/// the proposer has for all keys.
+/// A key's round, borrowed together with the proposer's shared state to take its next step.
 pub struct Round<'a> {
     pub(super) key: &'a Key,
     pub(super) work: &'a mut Work,
@@ -110,7 +108,7 @@ impl Round<'_> {
         self.start(RegisterRequest::Accept { ballot, value, next });
     }
 
-    /// Asks the acceptors; a value goes to all of them.
+    /// Sends a phase's request. An accept goes to all acceptors, even in a thrifty round.
     fn start(&mut self, request: RegisterRequest) {
         let Round { key, work, context } = self;
         let accepts = matches!(request, RegisterRequest::Accept { .. });
@@ -120,8 +118,8 @@ impl Round<'_> {
         let asks_all =
             context.is_contested(key) || (!is_read && context.large_keys.slow(key).is_some());
         let (asked, left_out) = context.ask_first(accepts, asks_all);
-        // What a prepare brings back is mostly as large as what will replace it, and
-        // waits behind other such values.
+        // A prepare's reply is usually as large as the value that will replace it, and queues
+        // behind other such values.
         let value_bytes = match &request {
             RegisterRequest::Accept { value, .. } => value.size_bytes(),
             RegisterRequest::Prepare { .. }
@@ -155,8 +153,8 @@ impl Round<'_> {
         }
     }
 
-    /// Sets a timer for the first thing that can happen without a message: a
-    /// command expires, the round asks those that it has left out, or is given up.
+    /// Sets a timer for the earliest of three events: a command's deadline, the time to ask the
+    /// acceptors that were left out, and the round's timeout.
     pub(super) fn wait(&mut self) {
         let Round { work, context, .. } = self;
         let now = context.now;
@@ -201,7 +199,7 @@ impl Round<'_> {
         }
     }
 
-    /// An acceptor has answered, or it is known that none will come.
+    /// Handles an acceptor's reply, which is `None` if no reply will come.
     pub fn on_reply(&mut self, from: AcceptorId, reply: Option<Reply>) {
         match reply {
             Some(Reply::Prepared { accepted, value }) => self.on_prepared(from, accepted, value),
@@ -226,7 +224,7 @@ impl Round<'_> {
                 self.work.awaits_confirmation = true;
                 self.on_lost(from);
             }
-            // Any other is a refusal, or no answer to what a round asks.
+            // Any other reply is a rejection, or does not match the round's request.
             Some(_) | None => self.on_lost(from),
         }
     }
@@ -386,7 +384,7 @@ impl Round<'_> {
         self.begin();
     }
 
-    /// `from` will not agree in this round.
+    /// Records that `from` will not agree in this round, and backs off if no quorum is left.
     fn on_lost(&mut self, from: AcceptorId) {
         note(&mut self.work.lost, from);
         self.ask_the_rest();

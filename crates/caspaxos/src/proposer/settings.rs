@@ -1,32 +1,29 @@
-//! What bounds a proposer, and how busy it is.
+//! A proposer's settings and metrics.
 
 use std::time::Duration;
 
 use super::super::AcceptorId;
 
-/// The proposer's times and bounds.
+/// The proposer's timeouts and limits.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// How long a round waits for a quorum before it is given up. It doubles,
-    /// twice at most, with each round of a key that runs out of time: what is
-    /// slow gets no faster by being sent again.
+    /// How long a round waits for a quorum. It doubles, at most twice, with each round on the key
+    /// that times out, because resending does not speed up a slow link.
     pub round_timeout: Duration,
-    /// What a byte of the value that is sent, or waits to be, adds to that.
+    /// The time added to the round timeout per byte of the values that are sent or queued.
     pub time_per_byte: Duration,
-    /// How long a read waits for the rest once a quorum has answered
-    /// differently.
+    /// How long a read waits for the other acceptors after a quorum has returned different values.
     pub read_timeout: Duration,
-    /// What a round trip takes at least. Back-offs are multiples of what it
-    /// takes.
+    /// The lower bound of the round-trip estimate. Back-offs are multiples of that estimate.
     pub round_trip: Duration,
-    /// The longest back-off where nobody else is at work on the key.
+    /// The longest back-off on a key without contention.
     pub longest_backoff: Duration,
     /// How many commands one round applies at most.
     pub commands_per_round: usize,
     /// How many bytes of values are cached for the one-round-trip rule.
     pub cached_bytes: usize,
-    /// Whom rounds ask first, and then the next ones of the list, as many as
-    /// are needed; without it they ask all at once.
+    /// The acceptor that thrifty rounds ask first, followed by as many of the next ones in the list
+    /// as they need. With `None`, rounds ask all acceptors.
     pub nearest: Option<AcceptorId>,
 }
 
@@ -45,38 +42,37 @@ impl Default for Settings {
     }
 }
 
-/// How busy a proposer is.
+/// A proposer's current load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Load {
-    /// Keys whose values are cached for the one-round-trip rule.
+    /// The number of keys whose values are cached for the one-round-trip rule.
     pub cached: usize,
-    /// What they take, roughly, in bytes.
+    /// The approximate size of that cache, in bytes.
     pub cached_bytes: usize,
-    /// Keys that are worked on.
+    /// The number of keys with pending commands.
     pub keys: usize,
-    /// Commands that wait for an answer.
+    /// The number of pending commands.
     pub commands: usize,
-    /// Keys that are left to others for a while.
+    /// The number of keys that are backing off.
     pub backing_off: usize,
-    /// How long a quorum takes to answer.
+    /// The smoothed latency of a quorum.
     pub round_trip: Duration,
-    /// What it has done since it started.
+    /// The counters since the proposer started.
     pub counts: Counts,
 }
 
-/// What a proposer has done since it started.
+/// A proposer's counters since it started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Counts {
-    /// Reads, prepares and accepts that acceptors were asked for, each once however many
-    /// were asked.
+    /// Read, prepare and accept phases, each counted once however many acceptors were asked.
     pub phases: u64,
-    /// Reads of keys that a quorum answered alike, so that nothing was written.
+    /// Reads on which a quorum agreed, so that nothing was written.
     pub reads: u64,
     /// Values that a quorum accepted.
     pub accepts: u64,
-    /// Those of them that took one round trip, on a cached promise (CASPaxos §2.2.1).
+    /// The accepts that took one round trip, using a cached promise (CASPaxos §2.2.1).
     pub one_round_accepts: u64,
-    /// Refusals because of a higher ballot of another proposer.
+    /// Rejections because of another proposer's higher ballot.
     pub conflicts: u64,
     /// Rounds that were given up.
     pub given_up: u64,

@@ -20,7 +20,7 @@ pub const WATERMARK_LEAP: u64 = 1 << 22;
 const SKIPPED_BALLOTS: u64 = 4 * WATERMARK_LEAP;
 
 impl Proposer {
-    /// Has it skip ballots once it knows its cluster.
+    /// Makes the proposer skip ballots once it knows its cluster.
     #[doc(hidden)]
     pub fn skip_ballots(&mut self) {
         self.context.skips_ballots = true;
@@ -28,7 +28,7 @@ impl Proposer {
 }
 
 impl Context {
-    /// `known` is what the acceptors have reported.
+    /// Skips past the counter in `known`, the newest fence that the acceptors have reported.
     pub(super) fn skip_ballots(&mut self, known: &Fence) {
         if self.skips_ballots {
             self.pass(known.floor.counter.saturating_add(SKIPPED_BALLOTS));
@@ -41,7 +41,7 @@ impl Context {
             let floor = TombstoneFloor { counter: self.last.counter, index: 0 };
             let fence = Fence { epoch: self.configuration.epoch, floor, ..Fence::default() };
             let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
-            // A full acceptor would take it from its reserve.
+            // A full acceptor would have to use its reserved space for this write.
             let with_space = self.configuration.acceptors().filter(|id| !self.full.contains(id));
             Vec::from_iter(with_space.cloned()).iter().for_each(|id| self.tell(id, raise.clone()));
         }

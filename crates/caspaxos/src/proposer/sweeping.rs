@@ -102,7 +102,7 @@ pub struct Sweeping {
     watermarks: VecDeque<(Instant, u64)>,
     /// The counter of the newest watermark that is due, with the index of the latest one.
     due: Option<TombstoneFloor>,
-    /// By round.
+    /// The sweeps in progress, by round number.
     sweeps: BTreeMap<u64, Sweep>,
     /// When a sweep last got a reply.
     replied_at: Instant,
@@ -114,7 +114,7 @@ impl Sweeping {
             || self.raising.as_ref().is_some_and(|raising| raising.round == token.round)
     }
 
-    /// Ends everything if the configuration has changed: the acceptors may be others.
+    /// Ends all work if the configuration has changed, because the acceptors may differ.
     pub fn follow_configuration(&mut self, context: &mut Context) {
         if self.epoch != context.configuration.epoch {
             self.end_raising(false, context);

@@ -1,11 +1,11 @@
 //! Thrifty rounds, which ask no more acceptors than they need, as in
 //! EPaxos (Moraru et al., SOSP 2013).
 //!
-//! A quorum is enough. An acceptor that is left out does less, and does it in larger
-//! batches: a value that is accepted goes to all acceptors, but to those whose answer
-//! is not needed with [`may_wait`](super::super::Effect::Send::may_wait); a promise or
-//! a read is asked of them only when another acceptor fails or takes long. One that
-//! does not answer is left out until it does. None of it bears on safety: any quorum will do.
+//! A quorum is enough, and an acceptor that is left out does less work, in larger batches. Accepts
+//! go to all acceptors, but with [`may_wait`](super::super::Effect::Send::may_wait) to those whose
+//! reply is not needed. These get a prepare or a read only if another acceptor fails or is slow.
+//! An unresponsive acceptor is left out until it responds. None of this affects safety, because any
+//! quorum will do.
 
 use std::time::Duration;
 
@@ -14,15 +14,15 @@ use super::context::Context;
 use super::round::Round;
 use super::work::{Acceptors, Phase};
 
-/// An answer within this time does not take long.
+/// The minimum wait before the acceptors that were left out are asked.
 const PROMPT: Duration = Duration::from_millis(2);
-/// How long an acceptor is left out that does not answer; then it is tried again.
+/// How long an unresponsive acceptor is left out before it is tried again.
 const AVOIDED_FOR: Duration = Duration::from_secs(1);
 /// From this round trip on, all acceptors are asked at once, so that the nearest quorum decides.
 const DISTANT: Duration = Duration::from_millis(10);
 
 impl Context {
-    /// An acceptor has answered, or it is known that it will not.
+    /// Records that an acceptor has replied, or that no reply will come.
     pub(super) fn note_answer(&mut self, from: &AcceptorId, has_come: bool) {
         self.awaited.retain(|(id, _)| id != from);
         if !has_come {
@@ -30,12 +30,12 @@ impl Context {
         }
     }
 
-    /// Splits the acceptors of a phase into those to ask now, which owe an answer from now
-    /// on, and the others.
+    /// Splits a phase's acceptors into those to ask now and those to leave out, and starts timing
+    /// the first group's replies.
     pub(super) fn ask_first(&mut self, accepts: bool, asks_all: bool) -> (Acceptors, Acceptors) {
         let (prepare, accept) = (&self.configuration.prepare, &self.configuration.accept);
         let mut all = Acceptors::from(&if accepts { accept } else { prepare }.acceptors[..]);
-        // While they change, all of them are asked.
+        // During a membership change, all acceptors are asked.
         let is_settled = prepare.acceptors == accept.acceptors;
         let is_near = self.fastest_round_trip.is_none_or(|fastest| fastest < DISTANT);
         let Some(nearest) =
@@ -63,7 +63,7 @@ impl Context {
         (all, spare)
     }
 
-    /// When a round asks those that it has left out, unless it is over.
+    /// How long a round waits before it asks the acceptors that it has left out.
     ///
     /// A slow acceptor in the first quorum raises the measured round trip. Without an upper bound, it
     /// would always seem to be on time, and a faster acceptor would never be asked in its place.
@@ -73,7 +73,7 @@ impl Context {
 }
 
 impl Round<'_> {
-    /// Asks those that the round has left out.
+    /// Asks the acceptors that the round has left out.
     pub(super) fn ask_the_rest(&mut self) {
         if !self.work.is_thrifty() {
             return;
@@ -81,7 +81,7 @@ impl Round<'_> {
         let request = match &self.work.phase {
             Phase::Reading(_) => RegisterRequest::Read,
             Phase::Preparing { ballot, .. } => RegisterRequest::Prepare { ballot: *ballot },
-            // It was sent to them.
+            // An accept was already sent to all acceptors.
             Phase::Accepting { .. } | Phase::BackingOff | Phase::Idle => return,
         };
         self.work.asked_rest_at = Some(self.context.now);

@@ -19,7 +19,7 @@ use kv::Key;
 const CONTESTED_FOR: Duration = Duration::from_millis(200);
 /// A rival that was not heard for this many round trips has finished.
 const QUIET_ROUND_TRIPS: u32 = 3;
-/// About how many round trips a proposer waits for a rival that goes on.
+/// About how many round trips a proposer waits for a rival that keeps writing.
 const PATIENCE_ROUND_TRIPS: u32 = 16;
 /// Bounds that wait on slow links and disks.
 const MAX_PATIENCE: Duration = Duration::from_millis(30);
@@ -42,13 +42,13 @@ impl Context {
         self.contest(key).is_some()
     }
 
-    /// A rival and this proposer want the key at the same time.
+    /// Records that a rival and this proposer want the key at the same time.
     pub(super) fn note_contest(&mut self, key: &Key) {
         let heard_at = self.contest(key).map(|_| self.now);
         self.contests.insert(key.clone(), Contest { heard_at, ends_at: self.now + CONTESTED_FOR });
     }
 
-    /// Another proposer is at work on the key.
+    /// Records that another proposer is working on the key, if it is contested.
     pub(super) fn note_rival(&mut self, key: &Key) {
         if let Some(contest) = self.contest(key) {
             self.contests.insert(key.clone(), Contest { heard_at: Some(self.now), ..contest });
@@ -71,7 +71,7 @@ impl Round<'_> {
         }
         // The next ballot must pass those that the rival uses meanwhile.
         work.is_contended = true;
-        // The jitter keeps two that wait from starting together.
+        // The jitter keeps two waiting proposers from starting together.
         let jitter: f64 = context.random.random();
         let patience = (context.round_trip * PATIENCE_ROUND_TRIPS).min(MAX_PATIENCE);
         let turn_at = *work.turn_at.get_or_insert(now + patience.mul_f64(0.5 + jitter));

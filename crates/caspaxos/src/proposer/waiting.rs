@@ -1,5 +1,4 @@
-//! Commands that wait for a round, and how they settle what became of their
-//! earlier attempts.
+//! The commands that wait for a round, and how they learn the fate of their earlier attempts.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,14 +15,14 @@ use identity::RestoreMark;
 use kv::v2::Action;
 use kv::{Command, Outcome, Record, Submission, apply};
 
-/// To whom the answer to a command belongs.
+/// The recipient of a command's result.
 #[derive(Clone, Copy, Debug)]
 pub enum Asker {
-    /// A client, which has named it so.
+    /// A client, with its ID for the command.
     Client(CommandId),
-    /// The reconfiguration that it decides.
+    /// The reconfiguration that the command decides.
     Reconfiguration,
-    /// The observer, under this number.
+    /// The observer, with its ID for the command.
     Observer(u64),
     /// Nobody waits for the result.
     Nobody,
@@ -38,11 +37,11 @@ pub enum Intent {
     Timed(Lifetime),
     /// Like `Timed`, with the command and lifetime that the function returns.
     Computed(ChangeFunction),
-    /// It deletes the key if that still has the countdown of this lease.
+    /// The command deletes the key if the key still has this lease's countdown.
     Expire(Box<Lease>),
 }
 
-/// A change that a command made in a value that was sent to acceptors, and what it found there.
+/// A command's change in a value that was sent to the acceptors, with the command's outcome.
 #[derive(Clone, Debug)]
 struct Attempt {
     change: Change,
@@ -56,20 +55,18 @@ pub struct Pending {
     asker: Asker,
     submission: Submission,
     intent: Intent,
-    /// The restore that it belongs to, if any.
+    /// The restore that the command belongs to, if any.
     run: Option<RestoreMark>,
-    /// As of its last application, if there were any.
+    /// The key's leases when the command was last applied, if it had any.
     leases: Option<Box<Leases>>,
     deadline: Instant,
-    /// Those that are not settled.
+    /// The attempts whose fate is unknown.
     attempts: SmallVec<[Attempt; 1]>,
-    /// A value was met that remembers the request: an earlier try of it took
-    /// effect, or may do so.
+    /// Whether a value's request table had this request, so an earlier try may have taken effect.
     is_remembered: bool,
     /// How many watermarks were raised since it was first tried.
     watermarks: u64,
-    /// It was answered while a round had it in hand; its place is kept until
-    /// the round is over.
+    /// Whether the command was answered during a round. It keeps its position until the round ends.
     is_answered: bool,
 }
 
@@ -106,7 +103,7 @@ impl Pending {
         matches!(self.asker, Asker::Client(_)).then_some(self.deadline)
     }
 
-    /// The size of the values that it brings.
+    /// The size of the command's values and request ID.
     pub fn size_bytes(&self) -> usize {
         self.submission.size_bytes()
     }
@@ -203,12 +200,12 @@ impl Pending {
         }
     }
 
-    /// Whether nobody can have made its change.
+    /// Whether the command's change certainly has not been made.
     fn is_untried(&self) -> bool {
         self.attempts.is_empty() && !self.is_remembered
     }
 
-    /// What to say when it is given up.
+    /// The error to report if the command is abandoned.
     fn failure(&self, context: &Context) -> Failure {
         match context.full_quorum() {
             _ if !self.is_untried() => Failure::Unknown,
@@ -217,8 +214,8 @@ impl Pending {
         }
     }
 
-    /// What became of its attempts, as far as `base` descends from them: its
-    /// outcome, `Unknown`, or `None` when it is to be applied to `base`.
+    /// Looks up the command's attempts in `base`. Returns the outcome of an included attempt,
+    /// `Unknown` if the lineage cannot tell, or `None` if the command must be applied.
     fn settle(&mut self, base: &Lineage, context: &Context) -> Option<Result<Outcome, Failure>> {
         let with_fate = |fate| self.attempts.iter().find(|it| base.fate_of(it.change) == fate);
         if let Some(included) = with_fate(Fate::Included) {
@@ -240,31 +237,31 @@ impl Pending {
 pub struct Waiting(VecDeque<Pending>);
 
 impl Waiting {
-    /// Adds a command behind the others.
+    /// Appends a command to the queue.
     pub fn push(&mut self, pending: Pending) {
         if self.0.is_empty() {
-            // Mostly it stays alone.
+            // Most queues never hold a second command.
             self.0.reserve_exact(1);
         }
         self.0.push_back(pending);
     }
 
-    /// How many wait.
+    /// The number of waiting commands.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// True when none waits.
+    /// Whether no command is waiting.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// What the values take that they bring.
+    /// The total size of the commands' values and request IDs.
     pub fn size_bytes(&self) -> usize {
         self.0.iter().map(Pending::size_bytes).sum()
     }
 
-    /// True when none of them may change the record.
+    /// Whether all commands are reads.
     pub fn are_reads(&self) -> bool {
         self.0.iter().all(|pending| pending.submission.is_read())
     }
@@ -279,7 +276,7 @@ impl Waiting {
         })
     }
 
-    /// Answers the first ones if none of them changes a key that has no register.
+    /// Answers the first `count` commands if none of them would change an absent key.
     pub fn answer_for_absent_key(&mut self, count: usize, context: &mut Context) -> bool {
         self.check_restore_mark(context);
         let mut absent = Version::new(context.floor.record(), None);
@@ -301,20 +298,20 @@ impl Waiting {
         })
     }
 
-    /// The time until the first of them expires; `None` when none is left to.
+    /// The time until the earliest deadline of an unanswered command, if there is one.
     pub fn until_first_deadline(&self, now: Instant) -> Option<Duration> {
         let deadlines = self.0.iter().filter(|pending| !pending.is_answered);
         deadlines.map(|pending| pending.deadline.saturating_sub(now)).min()
     }
 
-    /// Lets the commands wait until then at least. A reconfiguration keeps its own deadline.
+    /// Extends the commands' deadlines to at least `until`, except for a reconfiguration's.
     pub fn postpone_deadlines(&mut self, until: Instant) {
         let commands = self.0.iter_mut().filter(|it| !matches!(it.asker, Asker::Reconfiguration));
         commands.for_each(|pending| pending.deadline = pending.deadline.max(until));
     }
 
-    /// Answers those for which `is_meant` holds with what `failure` says, and leaves
-    /// them in place: a round may have them in hand.
+    /// Fails the commands for which `is_meant` holds. They stay in the queue, because a round may
+    /// be using them.
     fn fail(&mut self, is_meant: impl Fn(&Pending) -> bool, context: &mut Context) {
         let meant = self.0.iter_mut().filter(|pending| !pending.is_answered && is_meant(pending));
         for pending in meant {
@@ -332,13 +329,13 @@ impl Waiting {
         self.fail(is_meant, context);
     }
 
-    /// Answers the ones whose deadline has passed.
+    /// Fails the commands whose deadline has passed.
     pub fn expire(&mut self, context: &mut Context) {
         let now = context.now;
         self.fail(|pending| pending.deadline <= now, context);
     }
 
-    /// Answers the clients for whose change there is no space, unless it was tried already.
+    /// Fails the clients' changes for which there is no space, unless they were already tried.
     /// Deletes and refreshes go on until their deadline: they may have to wait for cleaning.
     ///
     /// A function is judged by what it does to an absent key, whose prepare would be rejected.
@@ -361,30 +358,30 @@ impl Waiting {
         self.fail(is_rejected, context);
     }
 
-    /// Answers those that were tried already: their outcome is unknown.
+    /// Fails the commands that were already tried, with an unknown outcome.
     pub fn give_up_tried(&mut self, context: &mut Context) {
         self.fail(|pending| !pending.is_untried(), context);
     }
 
-    /// This many watermarks were raised.
+    /// Records that this many watermarks were raised.
     pub fn note_watermarks(&mut self, count: u64) {
         let tried = self.0.iter_mut().filter(|pending| !pending.is_untried());
         tried.for_each(|pending| pending.watermarks = pending.watermarks.saturating_add(count));
     }
 
-    /// Expires, and takes out all that are answered; only between rounds.
+    /// Fails overdue commands and removes all answered ones. Call it only between rounds.
     pub fn sweep(&mut self, context: &mut Context) {
         self.expire(context);
         self.0.retain(|pending| !pending.is_answered);
     }
 
-    /// A read without a write found this lease.
+    /// Records the lease that a read without a write has found.
     pub fn found(&mut self, lease: Option<Lease>) {
         let reads = self.0.iter_mut().filter(|pending| pending.submission.is_read());
         reads.for_each(|pending| pending.note_leases(lease, lease));
     }
 
-    /// Answers and takes out the first ones, one outcome each.
+    /// Answers and removes the first commands, one for each outcome.
     pub fn answer_first(
         &mut self,
         outcomes: impl ExactSizeIterator<Item = Outcome>,
@@ -397,18 +394,17 @@ impl Waiting {
         }
     }
 
-    /// Applies them in order to `base` (rule 9), as many as a round takes. Returns
-    /// the new value and an outcome for each of the first ones. Those whose fate
-    /// nobody can tell any more are answered as unknown and taken out.
+    /// Applies up to one round's worth of commands to `base`, in order (rule 9). Returns the new
+    /// value and an outcome for each applied command. A command whose fate can no longer be
+    /// determined fails as unknown and is removed.
     ///
-    /// The lineage tells of attempts that were made here, with all that they
-    /// found; the request table tells of tries through other proposers too.
+    /// The lineage identifies this proposer's attempts, whose full outcomes are kept here. The
+    /// request table also covers tries through other proposers.
     ///
-    /// Commands with attempts always stand before those without, and as many are
-    /// taken each time, so a command that was tried before is tried again: a value
-    /// that builds on an attempt of theirs names the newer attempt for them too,
-    /// which is what lets a [`Lineage`] keep the last change
-    /// of a run only.
+    /// Commands with attempts always precede those without, and the limit is the same in every
+    /// round, so a command that was tried before is tried again. A value that builds on its attempt
+    /// therefore gives it a newer attempt too. This is why a [`Lineage`] needs only the last change
+    /// of each proposer.
     pub fn apply(
         &mut self,
         mut base: RegisterValue,

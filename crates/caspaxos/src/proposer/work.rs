@@ -12,7 +12,7 @@ pub type Acceptors = SmallVec<[AcceptorId; 3]>;
 /// What a round is doing.
 #[derive(Clone, Debug, Default)]
 pub enum Phase {
-    /// There is no round: nothing waits.
+    /// No round is running, because no command is waiting.
     #[default]
     Idle,
     /// A read without a write (rule 10).
@@ -40,34 +40,33 @@ pub enum Phase {
 /// The work on one key.
 #[derive(Clone, Debug, Default)]
 pub struct Work {
-    /// Names the round; late replies carry another name.
+    /// Identifies the current phase of the round. Late replies carry an earlier number.
     pub round: u64,
     /// When the round began.
     pub began_at: Instant,
-    /// When it is given up if it has not come to an end, or the back-off is
-    /// over.
+    /// When the round times out, or when the back-off ends.
     pub gives_up_at: Instant,
     pub phase: Phase,
     /// Acceptors that will not agree in this round.
     pub lost: Vec<AcceptorId>,
-    /// Acceptors whose answer is not needed unless another's fails.
+    /// The acceptors whose replies are needed only if another acceptor fails.
     pub left_out: Acceptors,
-    /// When they were asked after all.
+    /// When the acceptors in `left_out` were asked after all.
     pub asked_rest_at: Option<Instant>,
-    /// In this round, or in the last one while it backs off, an acceptor told
-    /// of a higher ballot: somebody else is at work on the key.
+    /// Whether an acceptor reported a rival's higher ballot in this round, or during a back-off in
+    /// the previous round.
     pub is_contended: bool,
-    /// When it stops leaving the key to a rival, once it has begun to.
+    /// When the proposer stops waiting for its turn, if it is waiting for a rival.
     pub turn_at: Option<Instant>,
     /// Since when it has been [yielding](super::yielding) instead of preparing.
     pub yielding_since: Option<Instant>,
-    /// An acceptor waits to be confirmed.
+    /// Whether an acceptor rejected this round because it awaits confirmation.
     pub awaits_confirmation: bool,
-    /// The round began with a cached promise.
+    /// Whether the round began with a cached promise.
     pub is_on_cached_promise: bool,
-    /// The commands, those of the round first.
+    /// The queued commands, starting with those in the current round.
     pub waiting: Waiting,
-    /// Rounds in a row that came to nothing.
+    /// The number of consecutive failed rounds.
     pub failures: u32,
     /// How many of them ran out of time.
     pub timeouts: u32,
@@ -87,35 +86,35 @@ impl Work {
         matches!(self.phase, Phase::Accepting { .. }) && !self.is_on_cached_promise
     }
 
-    /// Whether it has left somebody out until now.
+    /// Whether some acceptors have been left out so far.
     pub fn is_thrifty(&self) -> bool {
         !self.left_out.is_empty() && self.asked_rest_at.is_none()
     }
 }
 
-/// A record that a read found, and who reported it.
+/// The state of a read: the newest record found, and the acceptors that reported it.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
     /// How many of the waiting commands the read will answer.
     pub asking: usize,
     /// Whether those are changes, which it can answer only if the key has no register.
     pub needs_absence: bool,
-    /// Who has answered.
+    /// The acceptors that have replied.
     pub answered: Acceptors,
     /// The highest ballot that was reported.
     pub highest: Ballot,
-    /// The version under it.
+    /// The version that was accepted under that ballot.
     pub version: Version,
-    /// Who reported it.
+    /// The acceptors that reported the highest ballot.
     pub holders: Acceptors,
-    /// Who reported a lower ballot, and which.
+    /// The acceptors that reported a lower ballot, each with that ballot.
     pub outdated: Vec<(Ballot, AcceptorId)>,
-    /// A quorum has answered differently; it waits until then for the rest.
+    /// When the read stops waiting for further replies, after a quorum has disagreed.
     pub read_deadline: Option<Instant>,
 }
 
 impl Reading {
-    /// Takes an answer in.
+    /// Records an acceptor's reply.
     pub fn note(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
         if self.answered.contains(&from) {
             return;

@@ -31,8 +31,8 @@ impl Proposer {
         self.context.large_keys.contains(key)
     }
 
-    /// Tells that a round's timer is about to fire, and that a quorum is responsive. Commands that
-    /// wait for a rival then go on for a little longer.
+    /// Reports that a round's timer is about to fire while a quorum is responsive. Commands that
+    /// are waiting for a rival then get more time.
     #[doc(hidden)]
     pub fn prolong_wait(&mut self, now: Instant, token: &Token) {
         self.context.now = self.context.now.max(now);
@@ -74,7 +74,7 @@ impl Proposer {
 }
 
 impl Round<'_> {
-    /// The commands' time does not allow for lost transfers, or for those of rivals.
+    /// Extends the commands' deadlines, which do not allow for lost transfers or those of rivals.
     pub(super) fn allow_for_rivals(&mut self) {
         if self.work.is_contended && self.context.large_keys.slow(self.key).is_some() {
             self.postpone_deadlines(self.context.now);
@@ -108,14 +108,14 @@ impl Round<'_> {
         if left.is_zero() {
             return false;
         }
-        // The jitter keeps two that wait in vain from starting together.
+        // The jitter keeps two proposers that time out from starting together.
         let time = left + known.phase_time.mul_f64(context.random.random());
         work.is_contended = true;
         self.pause(time);
         true
     }
 
-    /// The rival's value has reached the local acceptor.
+    /// Ends the pause early, because the rival's value has reached the local acceptor.
     fn stop_yielding(&mut self, phase_time: Duration) {
         if matches!(self.work.phase, Phase::BackingOff) {
             // Unless this acceptor and the rival's are a quorum, the value is still on its way.

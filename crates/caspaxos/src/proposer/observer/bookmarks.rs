@@ -108,7 +108,7 @@ impl Bookmarks {
         bookmark
     }
 
-    /// Adds a meaning of an index, for which this many clients are expected.
+    /// Records a state that an index stands for, from which this many clients may resume.
     pub fn claim(&mut self, name: &str, bookmark: &Bookmark, clients: usize, now: Instant) {
         let (key, state) = ((name.into(), bookmark.index), bookmark.state.clone());
         let mut claims = self.by_index.remove(&key).unwrap_or_default();

@@ -67,14 +67,14 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Makes it overdue at this time, unless it is so earlier.
+    /// Makes the lease overdue at `overdue_at`, unless it is already overdue earlier.
     fn shorten_to(&mut self, overdue_at: Instant) {
         let gain = self.overdue_at.saturating_sub(overdue_at);
         self.overdue_at -= gain;
         self.due = self.due.map(|due| due.saturating_sub(gain));
     }
 
-    /// Its deadline passes at this time on the proposer's clock.
+    /// Applies the lease's absolute deadline, which passes at `at` on the proposer's clock.
     fn time_deadline(&mut self, at: Instant) {
         self.deadline = None;
         self.shorten_to(at);
@@ -143,7 +143,7 @@ impl Tracked {
 pub struct Expiry {
     settings: ObserverSettings,
     keys: BTreeMap<Key, Tracked>,
-    /// Those for the leases of other proposers, and those for its own.
+    /// Two queues: timers for other proposers' leases, then timers for this proposer's leases.
     timers: [BTreeSet<(Instant, Key)>; 2],
     deadlines: Deadlines,
     running: BTreeMap<u64, (Key, Lease)>,
@@ -302,7 +302,7 @@ impl Expiry {
     }
 
     /// Starts the deletes that are due, while the proposer works on `works` keys. Returns when the
-    /// next one is.
+    /// next delete is due.
     pub fn start_due(
         &mut self,
         works: usize,

@@ -127,7 +127,7 @@ impl Following {
         complete.count() >= quorum.size
     }
 
-    /// Sends the polls and scans that are due. Returns when more will be.
+    /// Sends the polls and scans that are due. Returns when the next one is due.
     pub fn send_due(
         &mut self,
         lease_interval: Duration,

@@ -109,7 +109,7 @@ impl Learning {
         }
     }
 
-    /// Starts the reads that are due. Returns when the next one is.
+    /// Starts the reads that are due. Returns when the next read is due.
     pub fn start_due(&mut self, commands: &mut Commands, context: &mut Context) -> Option<Instant> {
         while self.running.len() < MAX_RUNNING {
             let due = self.queue.first()?.0;

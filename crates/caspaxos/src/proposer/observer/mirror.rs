@@ -172,7 +172,7 @@ impl Mirror {
         self.bytes -= self.keys.remove(key).map_or(0, |change| change.size_bytes());
     }
 
-    /// Takes in the newest chosen version of a covered key. Returns the scopes that changed.
+    /// Stores the newest chosen version of a covered key. Returns the scopes that changed.
     pub fn update(&mut self, key: Key, after: Version) -> Vec<Scope> {
         let known = self.keys.get(&key).cloned();
         let Some(change) = change_from(known.as_deref(), key.clone(), after).map(Arc::new) else {

@@ -13,7 +13,7 @@ use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 /// What a watcher has seen.
 #[derive(Clone)]
 pub enum Position {
-    /// The written index of its key; `None` if the current version is news.
+    /// The written index that it has seen of its key; `None` if the current version is new to it.
     Key(Option<u64>),
     /// The client may not have seen this written index. Unless the key changes soon after the
     /// given time, its current version is reported. The delay keeps clients from spinning.

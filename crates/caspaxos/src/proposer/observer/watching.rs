@@ -24,9 +24,9 @@ const MAX_LINGERING: usize = 16_384;
 pub enum Notice {
     /// The watch is established and may have events, or it is rejected and gone.
     Started(WatcherId, Box<Result<Indexed<()>, Failure>>),
-    /// It may have events.
+    /// The watcher may have new events.
     Changed(WatcherId),
-    /// It fell too far behind, or its keys cannot be read or no longer fit in memory. It is gone.
+    /// The watcher was dropped: it fell behind, or its keys are unreadable or exceed the memory.
     Dropped(WatcherId),
 }
 

@@ -16,8 +16,8 @@ use kv::Key;
 const MAX_WORKS: usize = 4096;
 
 impl Proposer {
-    /// Raises a watermark to at least `floor`, which makes those due that are `retain` old. It ends
-    /// with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
+    /// Raises a watermark to at least `floor`. Earlier watermarks that are `retain` old may become
+    /// due. It ends with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
     #[doc(hidden)]
     pub fn raise_watermark(
         &mut self,
@@ -63,7 +63,7 @@ impl Proposer {
         self.sweeping.due
     }
 
-    /// Removes the registers of these keys from all acceptors, as far as they are dead and due.
+    /// Removes the registers of these keys from all acceptors, if they are dead and due.
     /// It ends with an [`Effect::Collected`]. Several sweeps may run concurrently.
     #[doc(hidden)]
     pub fn sweep(

@@ -16,7 +16,7 @@ use crate::{Instant, Lease};
 use kv::Key;
 
 const PAGE_BYTES: usize = 256 << 10;
-/// At least what a countdown takes besides its key.
+/// An upper bound on a countdown's size, excluding its key.
 const COUNTDOWN_BYTES: usize = 128;
 
 /// A running countdown.

@@ -11,7 +11,7 @@ use crate::Instant;
 use crate::proposer::observer::settings::ObserverSettings;
 use kv::Key;
 
-/// A deadline is near within this time. The clocks must be read more often than that.
+/// A deadline counts as near within this time. The clocks must be read more often than this.
 const NEAR: Duration = Duration::from_secs(2);
 /// The most keys whose timers are set at once, since many keys may share a deadline.
 const MAX_KEYS_PER_READING: usize = 8192;
