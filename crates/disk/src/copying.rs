@@ -11,12 +11,12 @@ use super::files::create_directory;
 use super::snapshot_file::check_space;
 use super::writes::{STATES, Space};
 
-/// How much is copied with one commit. Even the segments of simulations hold this much.
+/// The bytes copied per commit. Even the small segments of simulations hold this much.
 const PAGE_BYTES: usize = 4 << 10;
 
 impl Disk {
     /// Creates a store in a new directory, with the present contents of this one. Fails early if
-    /// that would not leave this store its reserve.
+    /// the copy would use up this store's reserved disk space.
     #[doc(hidden)]
     pub fn copy_to_directory(&self, path: &Path) -> Result<(), Box<dyn std::error::Error>> {
         create_directory(path)?;
@@ -26,8 +26,8 @@ impl Disk {
         Ok(self.copy_to_log(target)?)
     }
 
-    /// Writes the present contents into an empty store, durably. That must be opened again before
-    /// any other use.
+    /// Durably writes the present contents into an empty store, which must be reopened before any
+    /// other use.
     #[doc(hidden)]
     pub fn copy_to(&self, target: &Disk) -> Result<(), StoreError> {
         self.copy_to_log(target.log().clone()).map_err(broken)

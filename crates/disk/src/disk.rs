@@ -1,13 +1,12 @@
-//! The disk under an acceptor or a Raft replica.
+//! `Disk`, the store of an acceptor or a Raft replica.
 //!
-//! Both keep ordered maps that change together: one commit may append to
-//! the log, store a vote and change the state, and a crash leaves all of it or
-//! none. Commits survive in order, so that waiting for one means that every
-//! earlier one is durable too; this is what lets a replica apply entries
-//! without a sync of its own.
+//! Both keep ordered maps that change atomically: one commit may append to the Raft log, store a
+//! vote and change the state, and a crash leaves all of it or none. Commits become durable in
+//! order, so syncing one also syncs every earlier one. This lets a replica apply entries without a
+//! separate sync.
 //!
-//! A disk may hold several states. A snapshot is installed by filling a new one,
-//! committing the fact that it is the current one, and dropping the old one.
+//! A disk may hold several *states*, which are copies of the state machine's data. A snapshot is
+//! installed by filling a new state, committing it as the current one, and dropping the old one.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -29,20 +28,19 @@ use super::ledger::Ledger;
 use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::writes::{STATES, Space, Writes};
 
-/// The size of the files of a log. A node reads the newest one when it starts.
+/// The size of the store's segment files. A node reads the newest segment when it starts.
 pub(super) const SEGMENT_BYTES: u32 = 64 << 20;
-/// How much may wait in memory for a later write, if the memory limit is high.
+/// The most unwritten bytes that are buffered in memory. A low memory limit reduces it.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 
 /// A key and its value.
 pub type Pair = (Bytes, Bytes);
 
-/// Where an acceptor keeps its registers, and a replica its log and its state: one log.
-/// Clones share it.
+/// A log-structured store for an acceptor's registers, or for a replica's Raft log and state.
+/// Clones share the same store.
 ///
-/// One thread writes to a space, any number may read. After a write that failed every
-/// call fails, also those of views: nobody knows then what is on the disk, and
-/// the process must end.
+/// Each space has one writing thread and any number of readers. After a failed write, every call
+/// fails, including calls on views. The disk's contents are then unknown, so the process must exit.
 #[derive(Clone)]
 pub struct Disk(Log, Arc<Ledger>);
 
@@ -75,24 +73,24 @@ impl Disk {
         Ok(Disk(log, Arc::default()))
     }
 
-    /// Calls `handler` within a second after a real disk has failed or a read has found damage,
+    /// Calls `handler` within a second after a real disk has failed or a read has found corruption,
     /// whether or not anything is written. Only the first handler is kept.
     pub fn on_failure(&self, handler: impl Fn(StoreError) + Send + Sync + 'static) {
         self.0.on_failure(move |error| handler(broken(error)));
     }
 
-    /// Opens what was stored in a simulated directory, whose files lose what was not synced
-    /// when their power is cut. New ones have `segment_bytes`; no commit can be larger.
+    /// Opens the store in a simulated directory, whose files lose unsynced data in a power cut.
+    /// New segments have `segment_bytes`, which also limits the size of a commit.
     ///
     /// # Panics
     ///
-    /// When that is damaged, which no power cut does.
+    /// If the store is corrupt, which a power cut cannot cause.
     pub fn simulated(directory: &SimulatedDirectory, segment_bytes: u32) -> Disk {
         let opened = Log::open(directory.clone(), segment_bytes, 1);
         opened.and_then(|(log, _)| Disk::of(log)).unwrap_or_else(|error| panic!("{error}"))
     }
 
-    /// Does what the thread of a real disk does beside reads and writes.
+    /// Runs the background maintenance that a real disk runs on its own thread.
     pub fn tidy(&self) -> Result<(), StoreError> {
         let tidy = || {
             self.0.mark()?;
@@ -102,13 +100,13 @@ impl Disk {
         tidy().map_err(broken)
     }
 
-    /// All that is committed, durable or not. Who reads while states are
-    /// dropped takes a view and asks it for the current one too.
+    /// A snapshot of everything committed, whether durable or not. A reader that may race with a
+    /// dropped state must also look up the current state in the view.
     pub fn view(&self) -> DiskView {
         DiskView(self.0.view())
     }
 
-    /// The value of a key now, as a [view](Disk::view) would give it.
+    /// The current value of a key, as a new [view](Disk::view) would return it.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let value = self.0.get(space.number(), key).map_err(broken)?;
         if value.is_none() {
@@ -117,7 +115,7 @@ impl Disk {
         Ok(value.map(Bytes::from))
     }
 
-    /// Has the disk begin to read the values of keys that will be asked for next.
+    /// Starts reading ahead the values of keys that will be needed next.
     pub fn prefetch<'a>(&self, space: Space, keys: impl Iterator<Item = &'a Key>) {
         self.0.prefetch(space.number(), keys.map(|key| key.as_str().as_bytes()));
     }
@@ -126,9 +124,8 @@ impl Disk {
         check_state(space, |state| self.0.contains(STATES, state));
     }
 
-    /// Writes all of it or none, behind the earlier commits: when this one
-    /// survives a crash, so do they. [`Durability::Now`] makes them durable
-    /// even when there is nothing to write.
+    /// Commits the writes atomically, after all earlier commits: if this one survives a crash, so
+    /// do they. [`Durability::Now`] makes them durable even when there is nothing to write.
     ///
     /// # Panics
     ///
@@ -161,52 +158,52 @@ impl Disk {
         self.0.commit(&[change], Durability::Later).map_err(broken)
     }
 
-    /// Whether there is hardly any space left: what a client can be refused is to be
-    /// refused, since after a write that finds none every call fails.
+    /// Whether the disk is almost out of space. Callers must then reject the clients' writes that
+    /// they can, because every call fails after a write has run out of space.
     pub fn is_full(&self) -> bool {
         self.0.is_full()
     }
 
-    /// Gives the store the account of its node.
+    /// Attaches the node's ledger of memory and disk usage.
     #[doc(hidden)]
     pub fn with_ledger(self, ledger: Arc<Ledger>) -> Disk {
         Disk(self.0, ledger)
     }
 
-    /// Where the account of its node is kept.
+    /// The node's ledger of memory and disk usage.
     #[doc(hidden)]
     pub fn ledger(&self) -> &Ledger {
         &self.1
     }
 
-    /// Its log, for upkeep that does not concern the contents.
+    /// The underlying storage engine, for maintenance that does not change the contents.
     #[doc(hidden)]
     pub fn log(&self) -> &Log {
         &self.0
     }
 
-    /// Whether files in another directory take the same space.
+    /// Whether another directory uses the same disk space as the store.
     pub fn shares_disk_with(&self, other: &Path) -> bool {
         self.0.shares_disk_with(other)
     }
 
-    /// The space that is kept beside the reserve, to empty a segment.
+    /// The space that is kept free, in addition to the reserve, for compacting a segment.
     pub fn cleaning_bytes(&self) -> u64 {
         self.0.cleaning_bytes()
     }
 
-    /// Whether there is space for so many bytes, and for what must be written although the
-    /// disk is full.
+    /// Whether there is space for this many bytes, in addition to the reserve for writes that must
+    /// succeed on a full disk.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         self.0.has_space_for(bytes)
     }
 
-    /// Whether deletes may write so many bytes, even if the disk [is full](Disk::is_full).
+    /// Whether deletes may write this many bytes, even if the disk [is full](Disk::is_full).
     pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
         self.0.has_space_for_deletes(bytes)
     }
 
-    /// What deleting every key would write.
+    /// The bytes that deleting every key would write.
     pub fn deletion_bytes(&self) -> u64 {
         self.0.deletion_bytes()
     }
@@ -216,17 +213,17 @@ impl Disk {
         self.0.key_count(space.number())
     }
 
-    /// What it takes of the file system.
+    /// The store's usage of the file system.
     pub fn usage(&self) -> Usage {
         self.0.usage()
     }
 
-    /// Tells `observer` from now on how long each piece of work took.
+    /// From now on, reports the duration of each storage operation to `observer`.
     pub fn observe(&self, observer: impl Fn(Work, Duration) + Send + Sync + 'static) {
         self.0.observe(observer);
     }
 
-    /// What all pairs take, in bytes.
+    /// The size of all live pairs, in bytes.
     pub fn size_bytes(&self) -> u64 {
         self.0.live_bytes()
     }
@@ -236,7 +233,7 @@ impl Disk {
     ///
     /// # Panics
     ///
-    /// When it exists.
+    /// If the state already exists.
     pub fn create_state(&self, state_number: u32) -> Result<(), StoreError> {
         let key = state_number.to_be_bytes();
         assert!(!self.0.contains(STATES, &key), "state {state_number} exists");
@@ -244,9 +241,8 @@ impl Disk {
         self.0.commit(&[change], Durability::Now).map_err(broken)
     }
 
-    /// Drops a state with all that it holds, where it exists; views that
-    /// know it keep it, and its space on the disk. It is durable on return, and
-    /// so are all commits before it.
+    /// Drops a state and its contents, if it exists. Earlier views keep the state and its disk
+    /// space. The change is durable on return, and so are all earlier commits.
     pub fn drop_state(&self, state_number: u32) -> Result<(), StoreError> {
         let key = state_number.to_be_bytes();
         let changes = [
@@ -265,7 +261,7 @@ impl Disk {
 
 /// What a [`Disk`] held at one moment. Later commits don't show in it.
 ///
-/// A view keeps what it shows, on the disk: drop it soon.
+/// A view keeps the disk space of its data from being reclaimed, so drop it soon.
 ///
 /// All of its methods fail when the disk failed before, and panic when asked
 /// for a state that did not exist.
@@ -292,9 +288,9 @@ impl DiskView {
         self.0.get_many(space.number(), keys).map_err(broken)
     }
 
-    /// The pairs from one key to before another, or to the end, in their order. It
-    /// ends early when the next pair would make it larger than `limit_bytes`; the
-    /// first is given however large it is. [`Pairs`] goes on from there.
+    /// The pairs in key order, from `from` up to but excluding `to`, or to the end. The result
+    /// stops before it would exceed `limit_bytes`, but always includes the first pair.
+    /// [`Pairs`] iterates over a whole range.
     pub fn scan(
         &self,
         space: Space,
@@ -308,13 +304,13 @@ impl DiskView {
         Ok(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
     }
 
-    /// The first `limit` keys from one key to before another, without reading their values.
+    /// The first `limit` keys from `from` up to but excluding `to`, without reading their values.
     pub fn keys(&self, space: Space, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
         self.check_state(space);
         bounds(from, Some(to)).map_or_else(Vec::new, |it| self.0.keys(space.number(), it, limit))
     }
 
-    /// Gives `visit` the keys from `from` on, with the lengths of their values, which are not read.
+    /// Calls `visit` with each key from `from` on and its value's length, without reading values.
     #[doc(hidden)]
     pub fn sizes(&self, space: Space, from: &[u8], visit: impl FnMut(&[u8], usize)) {
         self.0.sizes(space.number(), from, visit);
@@ -341,7 +337,7 @@ pub struct Pairs<'a> {
 impl<'a> Pairs<'a> {
     const PAGE_BYTES: usize = 256 << 10;
 
-    /// The pairs from one key to before another, or to the end.
+    /// Iterates from `from` up to but excluding `to`, or to the end.
     pub fn new(view: &'a DiskView, space: Space, from: Vec<u8>, to: Option<Vec<u8>>) -> Self {
         Pairs { view, space, from, to, page: Vec::new().into_iter() }
     }
@@ -356,7 +352,7 @@ impl Iterator for Pairs<'_> {
             let page = match self.view.scan(self.space, &self.from, to, Self::PAGE_BYTES) {
                 Ok(page) => page,
                 Err(error) => {
-                    // Nothing follows.
+                    // End the iteration after an error.
                     self.to = Some(Vec::new());
                     return Some(Err(error));
                 }
@@ -368,26 +364,26 @@ impl Iterator for Pairs<'_> {
     }
 }
 
-/// The least key that is greater than another one.
+/// The smallest key that is greater than `key`.
 pub fn behind(key: &[u8]) -> Vec<u8> {
     [key, b"\0"].concat()
 }
 
 type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
-/// The bounds of a scan; `None` where no key can lie, for which ordered maps panic.
+/// The bounds of a scan, or `None` for an empty range, on which ordered maps would panic.
 fn bounds<'a>(from: &'a [u8], to: Option<&'a [u8]>) -> Option<Bounds<'a>> {
     let is_empty = to.is_some_and(|to| to <= from);
     (!is_empty).then(|| (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded)))
 }
 
-/// Panics when it is a state that does not exist; `contains` tells the states.
+/// Panics if the space is a state that does not exist. `contains` looks up a state's key.
 fn check_state(space: Space, contains: impl FnOnce(&[u8]) -> bool) {
     let Space::State(number) = space else { return };
     assert!(contains(&number.to_be_bytes()), "{space:?} does not exist");
 }
 
-/// Keeps other processes away from a directory.
+/// Locks a directory against other processes.
 pub(super) fn lock_directory(path: &Path) -> Result<RealDirectory, OpenError> {
     let locked = File::open(path).and_then(|handle| Ok((lock_file(&handle)?, handle)));
     match locked.map_err(|error| failed(path, "opening it", &error))? {
@@ -396,7 +392,7 @@ pub(super) fn lock_directory(path: &Path) -> Result<RealDirectory, OpenError> {
     }
 }
 
-/// Before format 5 a store was no log.
+/// Rejects a store from before format 5, which used a different storage engine.
 pub(super) fn refuse_former_store(path: &Path) -> Result<(), OpenError> {
     if !path.join("keyspaces").exists() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Bytes at rest: a version byte, then postcard.
+//! The encoding of stored values: a version byte, then postcard.
 
 use postcard::ser_flavors::Size;
 use serde::Serialize;
@@ -31,8 +31,8 @@ pub fn encoded_level(bytes: &[u8]) -> Result<FeatureLevel, String> {
     })
 }
 
-/// A version byte and the postcard of a value, with room for `more_bytes` behind them. The
-/// value is measured first: a buffer that grows copies large values several times.
+/// Encodes a value after a version byte, with spare capacity for `more_bytes`. The value is
+/// measured first, because a growing buffer would copy large values several times.
 pub fn encode_behind<T: Serialize + ?Sized>(version: u8, value: &T, more_bytes: usize) -> Vec<u8> {
     let encoded =
         postcard::serialize_with_flavor(value, Size::default()).and_then(|size: usize| {

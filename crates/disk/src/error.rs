@@ -1,10 +1,10 @@
-//! How an open store fails.
+//! The errors of an open store.
 
-/// Why a store gave no replies. The calls may have been served or not.
+/// Why a store operation failed. It may or may not have taken effect.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
-    /// The disk failed or its content is damaged. Nothing may be answered any
-    /// more: the process must end, since a failed fsync cannot be retried.
+    /// The disk failed or its content is corrupt. The process must stop responding and exit,
+    /// because a failed fsync cannot be retried.
     #[error("{path}: {why}")]
     Broken {
         /// The file or directory.

@@ -10,7 +10,7 @@ use durable_log::{create_private, inherit_owner};
 use serde::Serialize;
 
 /// Creates a directory with mode 0700 so that it is still there after a power failure: an
-/// acceptor that lost its directory would start anew without its promises.
+/// acceptor that lost its directory would restart without its promises.
 pub fn create_directory(directory: &Path) -> io::Result<()> {
     let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
     let missing: Vec<&Path> = directory.ancestors().take_while(is_missing).collect();
@@ -29,8 +29,8 @@ pub fn sync_directory(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Takes the lock of a file until it is closed. False when another process, or
-/// another part of this one, has it and is not about to end.
+/// Locks a file until it is closed. Returns false if another process or handle still holds the
+/// lock after a few retries, which give an exiting process time to release it.
 pub fn lock_file(file: &File) -> io::Result<bool> {
     const TRIES: usize = 3;
     const BETWEEN: Duration = Duration::from_millis(100);
@@ -44,9 +44,8 @@ pub fn lock_file(file: &File) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Replaces a file by the JSON of a value, whole or not at all, also when the
-/// power fails. The file is called `NAME.json`, and `NAME.json.new` until it is
-/// whole.
+/// Atomically and durably replaces the file `NAME.json` with a value's JSON. The content is first
+/// written to `NAME.json.new`.
 pub fn replace_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let new = path.with_extension("json.new");
     let mut file = create_private(&new)?;

@@ -1,4 +1,4 @@
-//! A node's account of room, as all of its threads share it.
+//! A node's account of memory and disk usage, which all of its threads share.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -9,11 +9,11 @@ use room::{Account, Stage};
 /// Listings of this size are served however full the memory is.
 const MIN_LISTING_BYTES: usize = 4 << 20;
 
-/// Holds the latest account. Until somebody fills that in, there are no limits.
+/// Holds the latest account. There are no limits until it is first updated.
 #[derive(Default)]
 pub struct Ledger {
     account: Mutex<Account>,
-    /// Copies for the sizes of buffers, which each commit asks for. 0 stands for no limit.
+    /// Lock-free copies for sizing buffers, which every commit does. 0 means no limit.
     available_bytes: AtomicU64,
     is_low: AtomicBool,
 }
@@ -41,7 +41,7 @@ impl Ledger {
         *account
     }
 
-    /// The size of the largest listing of a directory that the pool holds.
+    /// The size of the largest directory listing that fits in the memory pool.
     pub fn largest_listing_bytes(&self) -> usize {
         let pool_bytes = self.account().memory.idle_pool_bytes();
         let bytes = (pool_bytes / Self::LISTING_COPIES as u64).min(kv::MAX_LISTING_BYTES as u64);
@@ -62,13 +62,13 @@ impl Ledger {
         }
     }
 
-    /// The same under this limit.
+    /// Like `cache_bytes`, for a given memory limit.
     pub fn cache_bytes_within(limit_bytes: u64, wanted_bytes: usize) -> usize {
         (limit_bytes / 64).min(wanted_bytes as u64) as usize
     }
 
-    /// The same for data in passing, of which there may be several copies. Those must fit between two
-    /// stages, or a leader that sends a snapshot would count as full.
+    /// The size for a transient buffer, of which there may be several copies. They must fit between
+    /// two stages of memory pressure, or a leader that sends a snapshot would count as full.
     pub fn buffer_bytes(&self, usual_bytes: usize) -> usize {
         (self.cache_bytes(4 * usual_bytes) / 4).max(usual_bytes.min(256 << 10))
     }

@@ -1,9 +1,9 @@
 //! A node's durable storage, independent of the replication protocol.
 //!
-//! Acceptors and replicas of a node share its [`Disk`]: ordered maps that change
-//! together. It is one log ([`durable_log`]); in simulations its files are simulated
-//! ([`Disk::simulated`]). A snapshot is streamed from one disk into another, in the format of
-//! the files of [`SnapshotWriter`], [`SnapshotReceiver`] and [`SnapshotReader`].
+//! A node's acceptors and replicas share its [`Disk`], a set of ordered maps that change
+//! atomically. It is built on one log ([`durable_log`]), whose files are simulated in simulations
+//! ([`Disk::simulated`]). A snapshot is streamed from one disk into another, in the file format of
+//! [`SnapshotWriter`], [`SnapshotReceiver`] and [`SnapshotReader`]. Start reading at `disk.rs`.
 
 mod copying;
 mod disk;

@@ -1,4 +1,4 @@
-//! What a store takes of its disk and of the memory, and whether either is full.
+//! A store's disk and memory usage, and whether either is full.
 
 use durable_log::{IndexMemory, RESERVE_BYTES};
 use room::{Account, Shortage};
@@ -8,7 +8,7 @@ use super::writes::Space;
 
 #[doc(hidden)]
 impl Disk {
-    /// The account of its node, with the present state of the disk.
+    /// The node's account, updated with whether the disk is full now.
     pub fn account(&self) -> Account {
         Account { is_disk_full: self.is_full(), ..self.ledger().account() }
     }
@@ -26,7 +26,7 @@ impl Disk {
         }
     }
 
-    /// For a disk that was just found full: whether it only holds too much garbage.
+    /// For a disk that was just found full: whether compaction will free enough space.
     pub fn frees_enough(&self) -> bool {
         self.log().frees_enough()
     }
@@ -36,7 +36,7 @@ impl Disk {
         RESERVE_BYTES + self.cleaning_bytes() + self.deletion_bytes()
     }
 
-    /// What the store can take until the disk counts as full, if the file system has a size.
+    /// The bytes that can be added until the disk counts as full, if the file system has a size.
     pub fn room_bytes(&self) -> Option<u64> {
         let free_bytes = Some(self.log().free_bytes()).filter(|bytes| *bytes < u64::MAX)?;
         Some(free_bytes.saturating_sub(self.reserve_bytes()))
@@ -57,7 +57,7 @@ impl Disk {
         }
     }
 
-    /// What its index has allocated, with the details of one space.
+    /// The memory that the store's index has allocated, with the details of one space.
     pub fn index_memory(&self, space: Space) -> IndexMemory {
         self.log().index_memory(space.number())
     }

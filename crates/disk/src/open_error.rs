@@ -1,4 +1,4 @@
-//! Why what a node has stored cannot be opened, and what helps.
+//! The errors from opening a data directory, with their remedies.
 
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -6,14 +6,14 @@ use std::path::Path;
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Another process works on it.
+    /// Another process has locked the directory.
     #[error("{directory} is in use by another process; stop it first")]
     InUse {
         /// The data directory.
         directory: String,
     },
-    /// It belongs to another acceptor or replica. Serving from it would let
-    /// the promises or votes of one stand for another's.
+    /// The directory belongs to another acceptor or replica. Serving from it would pass off one
+    /// member's promises or votes as another's.
     #[error(
         "{directory} holds {held}, not {wanted}; give each {role} a data directory of its own, or \
          empty this one if its data is no longer needed"
@@ -21,14 +21,14 @@ pub enum OpenError {
     Foreign {
         /// The data directory.
         directory: String,
-        /// Whose data is in it, as text.
+        /// The owner of the data, as text.
         held: String,
-        /// Who wanted to use it, as text.
+        /// The member that tried to open it, as text.
         wanted: String,
-        /// What it wanted to be, such as `acceptor`.
+        /// That member's role, such as `acceptor`.
         role: String,
     },
-    /// It was written by a program of another format.
+    /// The store has a format that this release cannot read.
     #[error(
         "{directory} is in format {found}, and this release reads formats 5 to {STORE_FORMAT}; {}",
         format_remedy(.directory, .found)
@@ -39,7 +39,7 @@ pub enum OpenError {
         /// The format that it is in.
         found: String,
     },
-    /// The system does not let it be used, which says nothing of its data.
+    /// The operating system denies access, which does not mean that the data is corrupt.
     #[error("{directory}: {what} failed: {error}; {remedy}")]
     Unusable {
         /// The data directory.
@@ -48,10 +48,10 @@ pub enum OpenError {
         what: String,
         /// How it failed, as text.
         error: String,
-        /// What helps.
+        /// Advice for the operator.
         remedy: &'static str,
     },
-    /// It cannot be read or written, or is damaged.
+    /// The store cannot be read or written, or is corrupt.
     #[error(
         "{directory}: {why}; if its data is damaged, replace the acceptor (gryadkactl acceptors \
          replace) or the replica (raftkvd --rebuild; or curl -X DELETE http://ANOTHER-MEMBER/ID, \
@@ -70,7 +70,7 @@ pub enum OpenError {
 /// an older one until the feature level of its cluster is raised.
 pub const STORE_FORMAT: &str = "10";
 
-/// Names the operation and the directory of an error.
+/// Wraps an I/O error with the operation and the directory.
 pub fn failed(directory: &Path, what: &str, error: &io::Error) -> OpenError {
     match remedy(error) {
         Some(_) => unusable(directory, what, error),
@@ -96,7 +96,7 @@ fn format_remedy(directory: &str, found: &str) -> String {
     )
 }
 
-/// The error of an operation that has nothing to do with data.
+/// Wraps an I/O error that does not indicate corrupt data.
 pub fn unusable(directory: &Path, what: &str, error: &io::Error) -> OpenError {
     OpenError::Unusable {
         directory: directory.display().to_string(),
@@ -106,8 +106,7 @@ pub fn unusable(directory: &Path, what: &str, error: &io::Error) -> OpenError {
     }
 }
 
-/// What helps where the system refuses; `None` where the disk or what is on it may be
-/// damaged.
+/// The advice for an error in the environment; `None` if the disk or its data may be corrupt.
 fn remedy(error: &io::Error) -> Option<&'static str> {
     match error.kind() {
         ErrorKind::PermissionDenied => Some(

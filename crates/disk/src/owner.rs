@@ -1,4 +1,4 @@
-//! Whose data a disk holds.
+//! Records and checks which acceptor or replica owns a store.
 
 use std::fmt;
 use std::path::Path;
@@ -12,7 +12,7 @@ use super::open_error::OpenError;
 use super::writes::{Space, Writes};
 use identity::FeatureLevel;
 
-/// Whose log and state a directory holds.
+/// The replica whose Raft log and state a directory holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaIdentity {
     /// The cluster.
@@ -26,9 +26,9 @@ pub struct ReplicaIdentity {
 pub struct Owner {
     /// The cluster.
     cluster: String,
-    /// What it is within the cluster, such as `acceptor`.
+    /// The member's role, such as `acceptor`.
     role: String,
-    /// Which of them.
+    /// The member's ID.
     id: String,
 }
 
@@ -52,8 +52,8 @@ impl fmt::Display for Owner {
     }
 }
 
-/// Checks that what a disk holds of this role belongs to `wanted`, and gives it to it
-/// where there is nothing yet. `directory` is where the disk is, for messages.
+/// Checks that the disk's data for this role belongs to `wanted`, or records `wanted` as the owner
+/// if there is none yet. `directory` is only used in messages.
 pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenError> {
     let directory = || directory.display().to_string();
     let failed = |why: String| OpenError::Failed { directory: directory(), why };

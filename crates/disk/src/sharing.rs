@@ -19,7 +19,7 @@ pub fn large_strings(value: &impl Serialize, encoded: &Bytes) -> Vec<Bytes> {
     found.expect("it was encoded before").into_iter().map(|range| encoded.slice(range)).collect()
 }
 
-/// Follows an encoding without storing it.
+/// A postcard flavor that tracks positions in an encoding without storing its bytes.
 struct Locator {
     position: usize,
     found: Vec<Range<usize>>,

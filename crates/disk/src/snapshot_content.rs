@@ -1,13 +1,12 @@
-//! What is in the file of a snapshot.
+//! The format of a Raft snapshot file.
 //!
 //! A file is `gryasnp`, the version (one byte), and frames: first the header, then
 //! blocks of records, and an empty one at the end. A frame is the length of its
-//! content (`u32`), a checksum (`u64`, both little-endian), and the content; that of
-//! a block is its records in postcard.
+//! content (`u32`), a checksum (`u64`, both little-endian), and the content. A block's content is
+//! its records in postcard.
 //!
-//! The checksum is the XXH3 of the content, seeded with the checksum before it. So
-//! it also finds what is missing, doubled or out of place. It guards against
-//! accidents, not against forgers.
+//! The checksum is the XXH3 of the content, seeded with the previous checksum. So it also detects
+//! missing, duplicated and reordered frames. It guards against accidents, not against forgery.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -22,12 +21,12 @@ use super::snapshot_file::{
 };
 use super::writes::Writes;
 
-/// What stands before the content of a frame, in bytes.
+/// The size of a frame's length and checksum, in bytes.
 pub(super) const HEAD_BYTES: usize = 4 + 8;
 /// A block is written before it would become larger than this, in bytes.
 pub(super) const BLOCK_BYTES: usize = 64 << 10;
-/// The most that is believed of a length in the file, in bytes: a block has one record
-/// at least, with a value of up to 10 MiB.
+/// The largest frame length that a reader accepts, in bytes. A block has at least one record,
+/// whose value may have up to 10 MiB.
 const MAX_FRAME_BYTES: usize = 11 << 20;
 
 /// The checksum of the latest frame.
@@ -39,7 +38,7 @@ impl Chain {
     ///
     /// # Panics
     ///
-    /// When no reader would believe the length.
+    /// If the content exceeds `MAX_FRAME_BYTES`.
     pub fn write(&mut self, to: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
         let begin = to.len();
         to.resize(begin + HEAD_BYTES, 0);
@@ -60,7 +59,7 @@ impl Chain {
     }
 }
 
-/// The length of the content behind a head. It may be damaged, so it is bounded.
+/// The content length in a frame's header. It may be corrupt, so it is checked against the limit.
 pub(super) fn content_bytes(head: &[u8]) -> Result<usize, String> {
     let length = u32::from_le_bytes(head[..4].try_into().expect("four bytes")) as usize;
     (length <= MAX_FRAME_BYTES)
@@ -80,7 +79,7 @@ pub(super) fn write_block(to: &mut Vec<u8>, block: &[Pair]) {
     postcard::to_io(block, to).expect("encoding into memory cannot fail");
 }
 
-/// The records of a block, which a peer may have made up. They share its memory.
+/// Parses and validates a block, which may come from a peer. The records share its memory.
 pub(super) fn read_block(block: &Bytes) -> Result<Vec<Pair>, String> {
     let pairs: Option<Vec<(&[u8], &[u8])>> = postcard::from_bytes(block).ok();
     let is_key = |(key, _): &(&[u8], &[u8])| (1..=Writes::MAX_KEY_BYTES).contains(&key.len());
@@ -89,7 +88,7 @@ pub(super) fn read_block(block: &Bytes) -> Result<Vec<Pair>, String> {
     Ok(pairs.map(|(key, value)| (block.slice_ref(key), block.slice_ref(value))).collect())
 }
 
-/// Writes a snapshot. What was not finished is removed when this is dropped.
+/// Writes a snapshot file. Dropping the writer removes an unfinished file.
 pub struct SnapshotWriter {
     file: File,
     path: PathBuf,
@@ -101,13 +100,13 @@ pub struct SnapshotWriter {
 
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
-        // One that was finished has another name.
+        // A finished file has been renamed, so this does not remove it.
         let _ = fs::remove_file(&self.temporary);
     }
 }
 
 impl SnapshotWriter {
-    /// Begins a file. The header is what [`SnapshotReader::header`] gives back.
+    /// Creates a file. [`SnapshotReader::header`] later returns the header.
     pub fn create(directory: &Path, name: &str, header: &[u8]) -> Result<Self, SnapshotError> {
         let path = path_of(directory, name)?;
         let temporary = directory.join(format!("{name}.{TEMPORARY}"));
@@ -131,7 +130,7 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Ends the file, waits until it is on the disk, and names it.
+    /// Ends the file, syncs it, and renames it to its final name.
     pub fn finish(mut self) -> Result<SnapshotFile, SnapshotError> {
         self.write_block()?;
         self.write_frame(|_| ())?;
@@ -158,9 +157,9 @@ impl SnapshotWriter {
     }
 }
 
-/// Reads a snapshot from its beginning, and takes no more memory than a block.
+/// Reads a snapshot from its beginning, holding only one block in memory.
 ///
-/// What was read counts only when the end was reached: the file may lack its end.
+/// The records can be trusted only once the end is reached, because the file may be truncated.
 pub struct SnapshotReader {
     file: SnapshotFile,
     /// Where the next byte is read.
@@ -185,13 +184,13 @@ impl SnapshotReader {
         Ok(reader)
     }
 
-    /// What the writer gave to [`SnapshotWriter::create`].
+    /// The header that was passed to [`SnapshotWriter::create`].
     pub fn header(&self) -> &Bytes {
         &self.header
     }
 
-    /// The next records, in the order in which they were written. `None` when
-    /// the file is at its end and all of it was right.
+    /// The next records, in the order in which they were written. Returns `None` at the end of a
+    /// valid file.
     pub fn next_block(&mut self) -> Result<Option<Vec<Pair>>, SnapshotError> {
         if self.is_at_end {
             return Ok(None);
@@ -210,7 +209,7 @@ impl SnapshotReader {
         Ok(None)
     }
 
-    /// Reads what is left, to check it.
+    /// Reads the rest of the file to verify it.
     pub fn verify(mut self) -> Result<(), SnapshotError> {
         while self.next_block()?.is_some() {}
         Ok(())

@@ -1,8 +1,7 @@
-//! Snapshots as files in a directory of their replica.
+//! Snapshot files in a replica's snapshot directory.
 //!
-//! A file gets its name when all of it is on the disk; until then it is called
-//! `NAME.tmp`. Beside the snapshots of a replica is the empty file `LOCK`, which
-//! keeps other replicas out.
+//! A file is called `NAME.tmp` until it is complete and synced. The directory also holds the empty
+//! file `LOCK`, which keeps other replicas out.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,7 +16,7 @@ use durable_log::{Directory, RESERVE_BYTES, RealDirectory, create_private};
 use super::files::{create_directory, lock_file, sync_directory};
 use super::staged::Staged;
 
-/// What the name of a file ends with that is being written.
+/// The extension of a file that is still being written.
 pub const TEMPORARY: &str = "tmp";
 /// The snapshot that is being received.
 pub const INCOMING: &str = ".incoming.tmp";
@@ -27,7 +26,7 @@ const LOCK: &str = "LOCK";
 /// Why a snapshot was not written, read or received.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// The file is not what was written once.
+    /// The file is corrupt.
     #[error("{path}: damaged at byte {offset}: {why}; remove it, the next snapshot replaces it")]
     Damaged {
         /// The file.
@@ -37,7 +36,7 @@ pub enum SnapshotError {
         /// What is wrong there.
         why: String,
     },
-    /// The system failed.
+    /// An I/O operation failed.
     #[error("{path}: {what} failed: {error}; check the disk, its space and its permissions")]
     Failed {
         /// The file or directory.
@@ -47,7 +46,7 @@ pub enum SnapshotError {
         /// How it failed.
         error: io::Error,
     },
-    /// Another replica has its snapshots there, in this process or another one.
+    /// Another replica, in this process or another, has locked the directory.
     #[error(
         "{directory} is in use by another replica; give each replica a snapshot directory of its \
          own, or stop the other one first"
@@ -56,7 +55,7 @@ pub enum SnapshotError {
         /// The directory.
         directory: String,
     },
-    /// What a peer sends cannot be a snapshot.
+    /// The data from a peer is not a valid snapshot.
     #[error("snapshot {name:?} is refused: {why}")]
     Refused {
         /// Its name.
@@ -66,19 +65,18 @@ pub enum SnapshotError {
     },
 }
 
-/// Names the operation and the file of an error.
+/// Wraps an I/O error with the operation and the file.
 pub fn failed(path: &Path, what: &'static str) -> impl Fn(io::Error) -> SnapshotError + use<> {
     let path = path.display().to_string();
     move |error| SnapshotError::Failed { path: path.clone(), what, error }
 }
 
-/// The right to use a directory of snapshots, until it is dropped.
+/// The lock on a snapshot directory, which is held until this is dropped.
 #[derive(Debug)]
 pub struct SnapshotLock(#[expect(dead_code, reason = "closing the file gives it up")] File);
 
-/// Creates the directory of snapshots where there is none, keeps other replicas
-/// out of it, and removes files from it that were never finished. Gives what else is
-/// there, in the order of the names. For the start, before anything is written.
+/// Creates the snapshot directory if needed, locks it, and removes unfinished files. Returns the
+/// lock and the remaining files, sorted by name. Call it at startup, before anything is written.
 pub fn prepare_snapshots(directory: &Path) -> Result<(SnapshotLock, Vec<PathBuf>), SnapshotError> {
     create_directory(directory).map_err(failed(directory, "creating it"))?;
     let path = directory.join(LOCK);
@@ -99,8 +97,7 @@ pub fn prepare_snapshots(directory: &Path) -> Result<(SnapshotLock, Vec<PathBuf>
     Ok((SnapshotLock(file), finished))
 }
 
-/// Refuses a file of so many bytes when it would leave the disk with less than a log keeps
-/// free.
+/// Fails if a file of this size would use up the free space that the store reserves.
 pub fn check_space(directory: &Path, bytes: u64) -> Result<(), SnapshotError> {
     let free = File::open(directory).and_then(|it| RealDirectory::new(directory, it).free_bytes());
     let free = free.map_err(failed(directory, "reading its free space"))?;
@@ -147,7 +144,7 @@ pub fn path_of(directory: &Path, name: &str) -> Result<PathBuf, SnapshotError> {
     }
 }
 
-/// Gives a file that is whole its name, so that it is there after a crash.
+/// Syncs a complete file and durably renames it.
 pub fn publish(file: &File, temporary: &Path, path: &Path) -> Result<SnapshotFile, SnapshotError> {
     file.sync_all().map_err(failed(temporary, "fsync"))?;
     fs::rename(temporary, path).map_err(failed(temporary, "renaming it"))?;
@@ -160,9 +157,9 @@ pub fn publish(file: &File, temporary: &Path, path: &Path) -> Result<SnapshotFil
 /// when the file is removed meanwhile.
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
-    /// Where it is.
+    /// The file's path.
     pub path: PathBuf,
-    /// How long it is, in bytes.
+    /// The file's size, in bytes.
     pub size_bytes: u64,
     content: Arc<Content>,
 }
@@ -170,12 +167,12 @@ pub struct SnapshotFile {
 #[derive(Debug)]
 enum Content {
     File(File),
-    /// It went straight into a state, and has no bytes. Nothing reads the state after a panic.
+    /// A snapshot received straight into a state, with no file. It is never read after a panic.
     Staged(AssertUnwindSafe<Staged>),
 }
 
 impl SnapshotFile {
-    /// Opens a file without looking at what is in it.
+    /// Opens a file without checking its content.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = File::open(path).map_err(failed(path, "opening it"))?;
         let metadata = file.metadata().map_err(failed(path, "reading its size"))?;

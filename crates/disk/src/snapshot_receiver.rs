@@ -1,4 +1,4 @@
-//! Receiving the file of a snapshot piece by piece.
+//! Receives a snapshot file in chunks.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -10,8 +10,8 @@ use super::snapshot_file::{
     INCOMING, SnapshotError, SnapshotFile, check_space, failed, path_of, publish,
 };
 
-/// Takes the pieces of one file at a time. It gets its name when it is whole
-/// and was verified; a piece that begins a file gives up the one before.
+/// Receives the chunks of one file at a time. The file gets its final name once it is complete and
+/// verified. The first chunk of a new file discards the previous one.
 pub struct SnapshotReceiver {
     directory: PathBuf,
     incoming: Option<Incoming>,
@@ -19,25 +19,25 @@ pub struct SnapshotReceiver {
 
 struct Incoming {
     name: String,
-    /// When its last piece came.
+    /// When the latest chunk arrived.
     last: Instant,
     file: File,
     received_bytes: u64,
     total_bytes: u64,
 }
 
-/// The answer to a piece.
+/// The result of receiving a chunk.
 #[derive(Debug)]
 pub enum Received {
-    /// The file is not whole yet. It goes on at this offset, in bytes, whatever
-    /// the offset of the piece was.
+    /// The file is incomplete. The next chunk must start at this byte offset, whatever the offset
+    /// of the last chunk was.
     Next(u64),
-    /// It is whole, right, and on the disk.
+    /// The file is complete, verified and synced.
     Whole(SnapshotFile),
 }
 
 impl SnapshotReceiver {
-    /// The longest file that is taken.
+    /// The size of the largest file that is accepted.
     pub const MAX_TOTAL_BYTES: u64 = 64 << 30;
 
     /// A receiver that puts files into a directory, which must exist. No other
@@ -46,12 +46,11 @@ impl SnapshotReceiver {
         SnapshotReceiver { directory: directory.into(), incoming: None }
     }
 
-    /// Takes the piece that begins at `offset` of the file `name`, which is
-    /// `total_bytes` long. A piece that is not the next one is left alone, and
-    /// the answer says which would be. After an error the file must be sent
-    /// from its beginning.
+    /// Receives the chunk at `offset` of the file `name`, which is `total_bytes` long. An
+    /// out-of-order chunk is ignored, and the result gives the expected offset. After an error,
+    /// the file must be sent again from its beginning.
     ///
-    /// The last piece waits until the file is on the disk and was read again.
+    /// The call for the last chunk blocks until the file has been verified and synced.
     pub fn take(
         &mut self,
         name: &str,
@@ -60,7 +59,7 @@ impl SnapshotReceiver {
         total_bytes: u64,
     ) -> Result<Received, SnapshotError> {
         if offset == 0 && self.incoming.take().is_some() {
-            // Its space may be needed.
+            // The new file may need the abandoned file's space.
             let _ = fs::remove_file(self.temporary());
         }
         let incoming = match self.incoming.take() {
@@ -75,7 +74,7 @@ impl SnapshotReceiver {
         };
         let result = self.append(incoming, offset, piece);
         if result.is_err() {
-            // What remains is replaced by the next file, or goes at the start.
+            // If this fails, the next file overwrites it, or the next startup removes it.
             let _ = fs::remove_file(self.temporary());
         }
         result
@@ -99,8 +98,8 @@ impl SnapshotReceiver {
         })
     }
 
-    /// Gives back the space of a file of which no piece came for so long: whoever sent it
-    /// has ended, or leads no more.
+    /// Discards an incomplete file if no chunk has arrived for this long, because its sender has
+    /// stopped or is no longer the leader.
     pub fn give_up_after(&mut self, silence: Duration) {
         if self.incoming.take_if(|incoming| incoming.last.elapsed() > silence).is_some() {
             let _ = fs::remove_file(self.temporary());
@@ -134,7 +133,7 @@ impl SnapshotReceiver {
         publish(&incoming.file, &self.temporary(), &path).map(Received::Whole)
     }
 
-    /// Snapshots don't begin with a dot: this is none that is being written.
+    /// Snapshot names never begin with a dot, so this cannot collide with a writer's file.
     fn temporary(&self) -> PathBuf {
         self.directory.join(INCOMING)
     }

@@ -11,9 +11,9 @@ use super::snapshot_file::{MAGIC, SnapshotError, SnapshotFile};
 use super::staged::Staged;
 use super::writes::{Space, Writes};
 
-/// What the log adds to a row.
+/// The store's overhead per row.
 const ROW_BYTES: u64 = 15;
-/// How much is made durable at once. The votes and entries of the same disk wait for that.
+/// The bytes per sync. Votes and Raft entries on the same disk have to wait for each sync.
 const SYNC_BYTES: u64 = 4 << 20;
 
 /// Takes the bytes of one snapshot, in order. After an error it must be dropped.
@@ -21,7 +21,7 @@ pub struct SnapshotSink {
     staged: Staged,
     total_bytes: u64,
     received_bytes: u64,
-    /// What the rows take in the log.
+    /// The size of the rows in the store, including their overhead.
     stored_bytes: u64,
     blocks: u64,
     /// An incomplete frame.
@@ -55,18 +55,18 @@ impl SnapshotSink {
         Ok(sink)
     }
 
-    /// How many bytes it has taken.
+    /// The number of bytes received so far.
     pub fn received_bytes(&self) -> u64 {
         self.received_bytes
     }
 
-    /// Takes the next bytes.
+    /// Writes the next bytes of the snapshot.
     pub fn write(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
         let left_bytes = self.total_bytes - self.received_bytes;
         if piece.len() as u64 > left_bytes {
             return Err(refused(format!("more than its {} bytes were sent", self.total_bytes)));
         }
-        // Small rows take more in the log than in a snapshot.
+        // Small rows take more space in the store than in a snapshot.
         let growth = (self.stored_bytes as f64 / (self.received_bytes + 1) as f64).max(1.0);
         let needed_bytes = (left_bytes as f64 * growth) as u64;
         check_space(&self.staged.disk, needed_bytes.saturating_add(self.unpacking_bytes()))?;
@@ -82,7 +82,7 @@ impl SnapshotSink {
         self.commit(Writes::default(), if is_due { Durability::Now } else { Durability::Later })
     }
 
-    /// The state, if the snapshot was whole.
+    /// Returns the new state, if the snapshot is complete.
     pub fn finish(self) -> Result<SnapshotFile, SnapshotError> {
         match self.has_ended && self.received_bytes == self.total_bytes {
             true => Ok(SnapshotFile::of_staged(self.staged)),
@@ -90,7 +90,7 @@ impl SnapshotSink {
         }
     }
 
-    /// The space that unpacking adds. The blocks return theirs only in whole segments.
+    /// The extra space that unpacking needs. The blocks' space is freed only in whole segments.
     fn unpacking_bytes(&self) -> u64 {
         let growth_bytes = self.stored_bytes.saturating_sub(self.received_bytes);
         let overlap_bytes = self.total_bytes.min(2 * u64::from(SEGMENT_BYTES));

@@ -11,7 +11,7 @@ use super::writes::Space;
 
 /// How much is read from the view at once.
 const PAGE_BYTES: usize = 256 << 10;
-/// The distance between the positions from which it can start again.
+/// The distance between the saved positions from which reading can restart.
 const MARK_BYTES: u64 = 1 << 20;
 
 /// The bytes of a snapshot. It holds a view, so drop it soon.
@@ -21,12 +21,12 @@ pub struct SnapshotSource {
     total_bytes: u64,
     /// The magic and the header.
     start: Vec<u8>,
-    /// Ascending. The first one follows the header.
+    /// The saved positions, in ascending order. The first one follows the header.
     marks: Vec<Cursor>,
     cursor: Cursor,
     /// The rows that were read, from the cursor on.
     rows: Vec<Pair>,
-    /// The bytes before the cursor that nobody has taken.
+    /// The bytes before the cursor that have not been returned yet.
     buffer: Vec<u8>,
 }
 
@@ -55,7 +55,7 @@ impl Block {
         fits
     }
 
-    /// What its frame takes besides the rows.
+    /// The size of the block's frame, excluding the rows.
     fn overhead_bytes(&self) -> usize {
         if self.rows == 0 { 0 } else { HEAD_BYTES + varint_bytes(self.rows) }
     }
@@ -146,7 +146,7 @@ impl SnapshotSource {
         Ok(())
     }
 
-    /// The size of the row that is this many behind the cursor, if there is one.
+    /// The size of the row that is `number` rows after the cursor, if there is one.
     fn row_bytes(&mut self, number: usize) -> Result<Option<usize>, StoreError> {
         if number == self.rows.len() {
             let from = self.rows.last().map_or(self.cursor.next_key.clone(), |row| behind(&row.0));

@@ -1,4 +1,4 @@
-//! A state that is being filled beside the current one.
+//! A state that is being filled alongside the current one.
 //!
 //! Each row takes memory in the index. A *packed* state takes almost none, because each of its rows
 //! is a whole block of a snapshot. It is unpacked once the current state has been dropped.
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use super::disk::Disk;
 use super::error::StoreError;
 
-/// A new state. It is dropped with this, unless it was [kept](Staged::keep).
+/// A new state. Dropping this value drops the state, unless it was [kept](Staged::keep).
 pub struct Staged {
     pub(super) disk: Disk,
     pub(super) number: u32,
@@ -25,7 +25,7 @@ pub struct Staged {
 impl Staged {
     /// Creates an empty state with an unused number.
     pub fn create(disk: &Disk) -> Result<Staged, StoreError> {
-        /// Two must not choose the same number.
+        /// Keeps concurrent callers from choosing the same number.
         static CHOOSING: Mutex<()> = Mutex::new(());
         let _turn = CHOOSING.lock();
         let number = disk.states().last().map_or(0, |last| last + 1);
@@ -54,7 +54,7 @@ impl Staged {
         self.header.get().map_or(&[], |header| header)
     }
 
-    /// Leaves the state to the caller.
+    /// Makes the state outlive this value. The caller becomes responsible for it.
     pub fn keep(&self) {
         self.is_kept.store(true, Ordering::Relaxed);
     }
@@ -62,7 +62,7 @@ impl Staged {
 
 impl Drop for Staged {
     fn drop(&mut self) {
-        // The space that was promised to it is free for others.
+        // Release the disk space that was set aside for this state.
         self.disk.has_space_for(0);
         if !*self.is_kept.get_mut() {
             // A disk that has failed ends the process, and the next start drops the state.

@@ -1,4 +1,4 @@
-//! What a node has stored that does not run.
+//! Offline access to the store of a stopped node.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,26 +9,25 @@ use super::disk::{lock_directory, not_opened, refuse_former_store};
 use super::open_error::{OpenError, failed};
 use super::writes::Space;
 
-/// The store of a node that does not run, and cannot start while this is there.
+/// The store of a stopped node. It is locked, so the node cannot start while this value exists.
 pub struct StoppedStore {
     path: PathBuf,
     directory: RealDirectory,
 }
 
 impl StoppedStore {
-    /// The store in a directory.
+    /// Locks the store in a directory.
     pub fn open(path: &Path) -> Result<StoppedStore, OpenError> {
         Ok(StoppedStore { path: path.into(), directory: lock_directory(path)? })
     }
 
-    /// Reads every byte, and changes nothing. `None` when there is nothing.
+    /// Verifies every byte without changing anything. Returns `None` if there is no store.
     pub fn verify(&self) -> Result<Option<Contents>, OpenError> {
         refuse_former_store(&self.path)?;
         durable_log::verify(&self.directory).map_err(|error| not_opened(&self.path, error))
     }
 
-    /// Checks it in the same way, and gives each key with its value. False when there is
-    /// nothing.
+    /// Verifies the store and calls `visit` with each pair. Returns false if there is no store.
     pub fn dump(&self, mut visit: impl FnMut(Space, &[u8], &[u8])) -> Result<bool, OpenError> {
         refuse_former_store(&self.path)?;
         let dumped = durable_log::dump(&self.directory, |number, key, value| {
@@ -39,7 +38,7 @@ impl StoppedStore {
         dumped.map_err(|error| not_opened(&self.path, error))
     }
 
-    /// Removes its files for good, and then the directory if nothing else is in it.
+    /// Permanently removes the store's files, and then the directory if it is empty.
     pub fn remove(self) -> Result<(), OpenError> {
         refuse_former_store(&self.path)?;
         let destroyed = durable_log::destroy(&self.directory);

@@ -1,4 +1,4 @@
-//! The maps on a disk, and changes of them.
+//! The ordered maps on a disk (`Space`), and batches of changes to them (`Writes`).
 
 use std::ops::Range;
 
@@ -12,26 +12,26 @@ use super::sharing::large_strings;
 /// One of the maps on a disk.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Space {
-    /// Whose data it is.
+    /// The store's owner and format.
     Owner,
-    /// An acceptor: the facts of it as a whole, by name.
+    /// An acceptor's metadata, by name.
     Acceptor,
-    /// Its registers, by key.
+    /// An acceptor's registers, by key.
     Registers,
-    /// The keys of those registers that hold no live record, by themselves.
+    /// An index of the registers that hold no live record. Its values are empty.
     Dead,
-    /// A replica: its facts, by name.
+    /// A replica's metadata, by name.
     Meta,
-    /// The log.
+    /// The Raft log.
     Log,
-    /// The records and what belongs to them: the state of this number.
+    /// The state machine's data, in the state with this number.
     State(u32),
 }
 
-/// The states that exist: keys are their numbers.
+/// The space that lists the existing states. Its keys are their numbers.
 pub(super) const STATES: u32 = 0;
 
-/// The space of state 0; those of the others follow.
+/// The space number of state 0. The other states follow it.
 const FIRST_STATE: u32 = 16;
 
 impl Space {
@@ -59,8 +59,7 @@ impl Space {
     }
 }
 
-/// Changes that are committed together, in their order: of those of one key in one
-/// space the last one counts.
+/// A batch of changes that is committed atomically. If a key changes twice, the last change wins.
 #[derive(Clone, Default, Debug)]
 pub struct Writes {
     /// Where each key is in `keys`, and its value; `None` removes.
@@ -133,7 +132,7 @@ impl Writes {
         self.size_bytes
     }
 
-    /// What it sets a key to, if it changes that; `None` removes. Looks at each change.
+    /// The batch's last change to a key, if any; `Some(None)` is a removal. It takes linear time.
     pub fn get(&self, space: Space, key: &[u8]) -> Option<Option<&Bytes>> {
         self.changes().rfind(|change| (change.0, change.1) == (space, key)).map(|change| change.2)
     }

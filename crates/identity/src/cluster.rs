@@ -1,15 +1,13 @@
-//! Which cluster this is: the id that a cluster gets when it is founded.
+//! Cluster IDs, which are derived when a cluster is bootstrapped.
 //!
-//! The name of a cluster is chosen by people and used again; its id is not. It
-//! is the hash of what its founders agree on (the [`Founding`]) and of a random
-//! number that each founder draws when its store is created, its [`Nonce`]. So
-//! every founder that knows all nonces computes the same id, and nobody has to
-//! decide it. A founder whose store was emptied has another nonce: the id that
-//! comes out is another one, and the others, who hold the first, refuse it.
+//! People choose and reuse cluster names, but an ID is unique. It is a hash of the settings that
+//! the initial members share (the [`Founding`]) and of each member's [`Nonce`], a random number
+//! generated with its store. So every member that knows all nonces computes the same ID, with no
+//! need for consensus. A member whose store was wiped has a new nonce and computes a different ID,
+//! which the other members reject.
 //!
-//! A cluster is founded by all of its founders together: were a majority
-//! enough, two empty ones could found a second cluster beside a third that
-//! still holds the data of the first.
+//! Bootstrapping needs all initial members. If a majority were enough, two empty members could
+//! bootstrap a second cluster while a third still holds the data of the first.
 
 use std::fmt;
 use std::num::NonZeroU64;
@@ -24,35 +22,35 @@ use xxhash_rust::xxh3::Xxh3;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(NonZeroU64);
 
-/// A random number that a founder drew when its store was created.
+/// A random number that a member generates when its store is created.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct Nonce(pub u64);
 
-/// What the founders of a cluster have in common, and the nonce of each.
+/// Computes a cluster ID from the initial members' shared settings and their nonces.
 pub struct Founding(Xxh3);
 
 impl Founding {
-    /// A founding. `agreed` is a digest of what all founders must have been told
-    /// alike: who they are, and how many of them are a quorum.
+    /// Starts the hash. `agreed` is a digest of the settings that all initial members must share:
+    /// the list of members and the quorum sizes.
     pub fn new(agreed: u64) -> Self {
         let mut hash = Xxh3::new();
         hash.update(&agreed.to_be_bytes());
         Founding(hash)
     }
 
-    /// Adds the nonce of the next founder; all count them in the same order.
+    /// Adds the next initial member's nonce. All members must use the same order.
     pub fn add(&mut self, nonce: Nonce) {
         self.0.update(&nonce.0.to_be_bytes());
     }
 
-    /// The id that these founders give their cluster.
+    /// The resulting cluster ID.
     pub fn id(&self) -> ClusterId {
         ClusterId(NonZeroU64::new(self.0.digest()).unwrap_or(NonZeroU64::MIN))
     }
 }
 
 impl ClusterId {
-    /// The id of a number; `None` for 0, which is no id.
+    /// The ID with this number, or `None` for 0, which is not a valid ID.
     pub const fn new(number: u64) -> Option<ClusterId> {
         match NonZeroU64::new(number) {
             Some(number) => Some(ClusterId(number)),
@@ -78,13 +76,12 @@ impl fmt::Debug for ClusterId {
     }
 }
 
-/// The id of the cluster of a node, which learns it once. Clones are handles to
-/// the same one, readable from any thread.
+/// A node's cluster ID, which is set once. Clones share it, and any thread can read it.
 #[derive(Clone, Debug, Default)]
 pub struct OwnCluster(Arc<OnceLock<ClusterId>>);
 
 impl OwnCluster {
-    /// One that may be known already.
+    /// Creates the cell, with the ID if that is already known.
     pub fn new(cluster: Option<ClusterId>) -> Self {
         let own = OwnCluster::default();
         cluster.into_iter().for_each(|cluster| own.set(cluster));
@@ -96,18 +93,18 @@ impl OwnCluster {
         self.0.get().copied()
     }
 
-    /// Learns the id.
+    /// Sets the ID.
     ///
     /// # Panics
     ///
-    /// When another one was learned before: nobody changes clusters.
+    /// If a different ID was set before, because a node never changes clusters.
     pub fn set(&self, cluster: ClusterId) {
         let known = *self.0.get_or_init(|| cluster);
         assert_eq!(known, cluster, "a node belongs to one cluster");
     }
 }
 
-/// What is no cluster's id.
+/// The error for a string that is not a cluster ID.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{0:?} is not a cluster id; expected 16 hexadecimal digits")]
 pub struct BadClusterId(String);
@@ -122,7 +119,7 @@ impl FromStr for ClusterId {
     }
 }
 
-/// Digits where people read it, a number between nodes and on the disk.
+/// An ID is hexadecimal text in human-readable formats, and a number in binary formats.
 impl Serialize for ClusterId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match serializer.is_human_readable() {

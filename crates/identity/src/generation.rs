@@ -1,18 +1,15 @@
-//! How a member's store is told from an old copy of it that was put back.
+//! Store generations, which detect that a member runs on a stale copy of its store.
 //!
-//! Such a copy lacks what was written since it was made, and that may have been
-//! acknowledged: the member must not vote with it. The store alone cannot tell.
-//! So it counts its **generations**: each time that it is opened it begins one,
-//! with a random tag, of which the other members take note before it serves. A
-//! copy counts on from where it was when it was made. It comes to a count that
-//! the others know under another tag, and they refute it.
+//! Such a copy lacks later writes that may have been acknowledged, so the member must not vote with
+//! it. The store alone cannot detect this. So it counts **generations**: each time it is opened, it
+//! begins a new one with a random tag, which the other members record before it serves. A copy
+//! continues from the count at which it was made. It reaches a count that the others know with a
+//! different tag, and they refute it.
 //!
-//! A generation that was begun and never served is begun again under the same
-//! count: else a copy would only have to be opened often enough to count further
-//! than the others know. An acceptor begins it under another tag, since it is
-//! confirmed by others, and a confirmation from before may still be on its way.
-//! The tags that were tried for that count are kept, since some of the others may
-//! have taken note of one.
+//! A generation that never served is begun again with the same count. Otherwise a copy would only
+//! have to be opened often enough to overtake the count that the others know. An acceptor uses a
+//! new tag each time, because a confirmation of the earlier attempt may still be in flight. The
+//! tags that were tried for a count are kept, because other members may have recorded one of them.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,36 +18,36 @@ use serde::{Deserialize, Serialize};
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Serialize, Deserialize,
 )]
 pub struct Generation {
-    /// Which one; the first is 1.
+    /// The generation's number, starting at 1.
     pub count: u64,
-    /// Drawn when it was begun.
+    /// A random number that was generated when the generation began.
     pub tag: u64,
 }
 
 impl Generation {
-    /// The next one.
+    /// The following generation, with this tag.
     pub fn next(self, tag: u64) -> Generation {
         Generation { count: self.count + 1, tag }
     }
 
-    /// Whether a store of this generation has all that the store had in the
-    /// generation that is `known`; if not, it is an old copy.
+    /// Whether a store at this generation has everything that the store had at the generation
+    /// `known`. If not, it is a stale copy.
     pub fn continues(self, known: Generation) -> bool {
         self.count > known.count || self == known
     }
 }
 
-/// What an acceptor's store keeps of its generations, durable like all that it holds.
+/// The generation state of an acceptor's store, which is as durable as its data.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Generations {
     current: Generation,
-    /// Whether the store serves in the current one.
+    /// Whether the store serves in the current generation.
     serves: bool,
-    /// The tags under which the current one was begun before.
+    /// The tags of earlier attempts to begin the current generation.
     tried: Vec<u64>,
 }
 
-/// What a store tells of itself, for others to take note of.
+/// A store's report about its generation, for the other members to record.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Claim {
     /// Its generation.
@@ -60,7 +57,7 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// The most tags that are kept.
+    /// The maximum number of tried tags that are kept.
     pub const MAX_TRIED: usize = 256;
 
     /// Whether the store has all that it had when its generation was `known`. If
@@ -73,7 +70,7 @@ impl Claim {
 }
 
 impl Generations {
-    /// The current one.
+    /// The current generation.
     pub fn current(&self) -> Generation {
         self.current
     }
@@ -83,13 +80,12 @@ impl Generations {
         self.serves
     }
 
-    /// What others take note of.
+    /// The report for the other members to record.
     pub fn claim(&self) -> Claim {
         Claim { generation: self.current, tried: self.tried.clone() }
     }
 
-    /// The store was opened. It must not serve until the others have taken note of
-    /// its claim.
+    /// Records that the store was opened. It must not serve until the others record its claim.
     pub fn open(&mut self, tag: u64) {
         if self.serves || self.current.count == 0 {
             self.current.count += 1;
@@ -103,18 +99,18 @@ impl Generations {
         (self.current.tag, self.serves) = (tag, false);
     }
 
-    /// The others have taken note: it serves, in the next generation, since a copy
-    /// may have been made of this one before. To be durable before it does, and of
-    /// the new one the others take note soon.
+    /// Starts serving, once the others have recorded the claim. It begins the next generation,
+    /// because the current one may have been copied. The change must be durable before the store
+    /// serves, and the others should record the new generation soon.
     pub fn serve(&mut self, tag: u64) {
         self.serves = true;
         self.tried.clear();
         self.mark(tag);
     }
 
-    /// The member may have been replaced while nobody reached it: it must not serve until
-    /// the others have taken note of its claim again. It begins a generation, so that copies
-    /// of the one in which it served are told from it.
+    /// Stops serving, because the member may have been replaced while it was unreachable. The
+    /// others must record its claim again. It begins a new generation, so that copies of the
+    /// previous one can be detected.
     pub fn doubt(&mut self) {
         if self.serves {
             self.current.count += 1;
@@ -123,8 +119,8 @@ impl Generations {
         }
     }
 
-    /// Begins the next generation while the store serves, so that copies that were
-    /// made until then are told from it once the others have taken note.
+    /// Begins the next generation while the store serves. Once the others have recorded it, all
+    /// earlier copies can be detected.
     pub fn mark(&mut self, tag: u64) {
         self.current = self.current.next(tag);
     }

@@ -1,6 +1,8 @@
-//! What tells a member of this cluster from all others: the id of the cluster, and
-//! the generation of the member's store. When a store begins its next generation, each
-//! protocol says for itself. Also the numbers that all members share, such as the feature level.
+//! The identity of a cluster and of its members' stores, shared by both protocols.
+//!
+//! `ClusterId` distinguishes clusters, and `generation` detects stale copies of a store. Each
+//! protocol decides when a store begins its next generation. `FeatureLevel` and `RestoreMark` are
+//! cluster-wide numbers that only rise. Start reading at `cluster.rs`.
 
 mod cluster;
 mod feature_level;

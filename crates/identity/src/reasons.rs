@@ -1,4 +1,4 @@
-//! The reasons for a refusal that decide which error a client gets.
+//! The rejection messages that determine which error a client gets.
 //!
 //! `Refusal` is a released type that carries only text, and so do the replies of older peers. One
 //! table therefore both writes and recognizes these reasons. Their beginnings must not change.

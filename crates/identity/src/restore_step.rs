@@ -1,4 +1,4 @@
-//! The steps by which a restore gets its identity and gives it up.
+//! The steps by which a restore acquires and releases its identity.
 //!
 //! Each run of a restore, merge or import has a [`RestoreMark`] of its own, and its batches are
 //! applied only while that is the cluster's mark. The tool names the mark that a step starts
@@ -38,7 +38,7 @@ pub enum RestoreStep {
 }
 
 impl RestoreStep {
-    /// The start of a run that continues the one of `mark`, holding clients off if that does.
+    /// Starts a run that takes over from `mark`'s run, and holds clients off if that run does.
     pub fn supersede(mark: RestoreMark) -> RestoreStep {
         RestoreStep::Start { after: mark, backup: mark.unfinished() }
     }
@@ -57,7 +57,7 @@ impl RestoreStep {
         }
     }
 
-    /// The mark to raise a cluster to that is at `current`; `None` if the step is done or obsolete.
+    /// The mark to which a cluster at `current` must rise; `None` if the step is done or obsolete.
     pub fn raise_at(self, current: RestoreMark) -> Option<RestoreMark> {
         let is_due = match self {
             // A node may have begun to await a restore since the tool read the mark.

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-/// How long a member listens whose flags list only itself.
+/// How long a member listens for calls if its flags list only itself.
 pub const LISTEN_TIME: Duration = Duration::from_secs(1);
 /// Bounds what callers can make a member remember. One sign is enough to stop it.
 const MAX_SIGNS: usize = 300;
@@ -23,26 +23,26 @@ const MAX_SIGNS: usize = 300;
 /// What an empty member has seen of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Observation {
-    /// It has responded or called as a member of a cluster.
+    /// The peer has responded or called as a member of a cluster.
     Member,
-    /// It has responded, and belongs to no cluster.
+    /// The peer has responded, and belongs to no cluster.
     Empty,
-    /// It accepts connections, but has not responded.
+    /// The peer accepts connections, but has not responded.
     Unresponsive,
-    /// It accepts no connections.
+    /// The peer accepts no connections.
     Absent,
 }
 
 /// Why a member does not bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle<Peer> {
-    /// It has not listened for long enough.
+    /// The member has not listened for long enough.
     Listening,
     /// This peer belongs to a cluster.
     Member(Peer),
-    /// This peer may belong to one.
+    /// This peer is unresponsive, and may belong to a cluster.
     Unresponsive(Peer),
-    /// A minority of its peers knows a cluster without its store.
+    /// Some peers, but not a majority, know a cluster that does not include this member's store.
     Disputed,
 }
 

@@ -1,10 +1,10 @@
 //! What a member does with its data directory, at its start and in a repair. No I/O and no clock.
 //!
 //! The servers and the simulators read the directory into [`Facts`], ask [`plan`], and execute its
-//! actions in order. The last action may give a [`Response`], with which they ask again. A crash after
-//! any action loses nothing, because the next start plans the rest.
+//! actions in order. The last action may yield a [`Response`], with which they ask again. A crash
+//! after any action loses nothing, because the next start plans the rest.
 //!
-//! 1. **The directory counts for more than the flags**, which describe only the first start.
+//! 1. **The directory takes precedence over the flags**, which describe only the first start.
 //! 2. **A lost store is never replaced silently.** The member may have voted with it. It returns
 //!    through a repair, which a quorum of the others admits, or it exits.
 //! 3. **A store is set aside only after a quorum has confirmed that it can do without it.** It is
@@ -24,11 +24,11 @@ pub use self::record::{Record, Stage};
 pub use self::standing::{Listing, Place, Standing, Stored, standing};
 use crate::{ClusterId, ReplicaId};
 
-/// With a cluster's ID, it holds a store of that cluster until the repair is done.
+/// Prefixes the directory of a corrupt store with a known cluster. It is deleted after the repair.
 const DAMAGED: &str = "damaged-";
-/// With a cluster's ID, it holds a stale or diverged store of that cluster. It is never deleted.
+/// Prefixes the directory of a stale or diverged store with a known cluster. It is never deleted.
 const KEPT: &str = "kept-";
-/// Holds a store whose cluster is not known. It is never deleted.
+/// Prefixes the directory of a store whose cluster is unknown. It is never deleted.
 const UNIDENTIFIED: &str = "unidentified-";
 
 /// What a data directory holds.
@@ -36,7 +36,7 @@ pub struct Facts {
     pub record: Record,
     /// The ID of the store's log. The rest of the store may be unreadable.
     pub store_id: Option<u64>,
-    /// The directories within the store's.
+    /// The names of the subdirectories of the store's directory.
     pub set_aside: BTreeSet<String>,
     /// In seconds since 1970.
     pub now: u64,
@@ -49,15 +49,15 @@ impl Facts {
     }
 }
 
-/// What the operator has set.
+/// The operator's settings for the member.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Flags {
     pub self_repair: bool,
-    /// Whether they list no other member.
+    /// Whether the flags list no other member.
     pub is_alone: bool,
-    /// Whether it has a peer listener, where an existing cluster could call it.
+    /// Whether the member has a peer listener, on which an existing cluster could call it.
     pub can_be_called: bool,
-    /// Whether it is to be added to a running cluster.
+    /// Whether the member is to be added to a running cluster.
     pub joins: bool,
     /// Whether a restore or a recovery is to replace the existing cluster.
     pub replaces_cluster: bool,
@@ -66,22 +66,22 @@ pub struct Flags {
 /// What the member has just learned from its store or its peers.
 #[derive(Clone, Debug)]
 pub enum Response {
-    /// Nothing yet.
+    /// The member has just started.
     Started,
     /// All checksums of the store match.
     Verified,
     /// The store is open, and belongs to a cluster or not.
     Opened { is_member: bool },
-    /// The store cannot be verified or opened. Unless it is damaged, it is locked, forbidden, too new
-    /// or another member's.
+    /// The store cannot be verified or opened. If it is not corrupt, then it is locked,
+    /// inaccessible, too new or owned by another member.
     Unusable { is_damaged: bool },
     /// The store has failed in use.
     Corrupt,
-    /// Its state differs from that of the others.
+    /// The store's state differs from the other members' state.
     Diverged,
     /// A store that had failed can be read again.
     Readable,
-    /// The others have a quorum without the store, which has told its cluster if it can be read.
+    /// The others have a quorum without the store. If it is readable, this is its cluster.
     QuorumConfirmed(Option<ClusterId>),
     /// The member counts in this cluster, perhaps after a new store `was_admitted`.
     Whole { cluster: ClusterId, members: BTreeMap<ReplicaId, String>, was_admitted: bool },
@@ -91,7 +91,7 @@ pub enum Response {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Write(Record),
-    /// The same, but the member goes on if that fails, as on a full disk.
+    /// Like `Write`, but the member continues if writing the record fails, as on a full disk.
     Note(Record),
     /// Moves the store's files into this directory within it.
     SetAside(String),
@@ -108,13 +108,13 @@ pub enum Action {
 /// How a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// It goes on as a member, once a quorum has confirmed that its store is current.
+    /// The member resumes, once a quorum has confirmed that its store is current.
     Resume,
-    /// It asks its peers, and then has to [`choose`].
+    /// The member asks its peers, and then calls [`choose`].
     AskPeers,
-    /// It has its new store admitted in place of the lost one.
+    /// The member has its new store admitted in place of the lost one.
     Rejoin,
-    /// It runs without its store, until the others have confirmed that they can replace it.
+    /// The member runs without its store, until the others confirm that they can replace it.
     StandIn,
 }
 
@@ -188,7 +188,7 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
     })
 }
 
-/// Moves the store away, or goes on with that after a crash.
+/// Plans to move the store aside, or to continue doing so after a crash.
 fn set_aside(
     Facts { record, store_id, set_aside, now }: &Facts,
     told: Option<ClusterId>,

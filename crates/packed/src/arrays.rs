@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// What the allocator takes for a block. It has four sizes for each power of two.
+/// The size to which the allocator rounds a block. It has four size classes per power of two.
 pub fn block_bytes(wanted_bytes: usize) -> usize {
     match wanted_bytes {
         0..=128 => wanted_bytes.next_multiple_of(16),
@@ -13,12 +13,12 @@ pub fn block_bytes(wanted_bytes: usize) -> usize {
     }
 }
 
-/// What the allocator takes for the items of a vector.
+/// The memory that a vector's items take, including the allocator's rounding.
 pub fn vector_bytes<T>(items: &Vec<T>) -> usize {
     block_bytes(items.capacity() * size_of::<T>())
 }
 
-/// What one entry of a B-tree takes. Its nodes are between half and two thirds full.
+/// The memory that one entry of a B-tree takes. Its nodes are between half and two thirds full.
 pub const fn tree_entry_bytes<K, V>() -> usize {
     (size_of::<K>() + size_of::<V>()) * 2
 }

@@ -97,7 +97,7 @@ impl Interner {
         self.shards.iter().map(HashTable::len).sum()
     }
 
-    /// What it has allocated.
+    /// The allocated memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let table_bytes: usize =
             self.shards.iter().map(|it| block_bytes(it.allocation_size())).sum();
@@ -165,7 +165,7 @@ impl Interner {
         u32::try_from(number * PAGE_SLOTS + slot).expect("there are fewer than 2^32 strings")
     }
 
-    /// Drops a reference, and with the last one the string.
+    /// Drops a reference to a string, and frees the string if it was the last reference.
     pub fn release(&mut self, id: u32) {
         let (page, slot) = self.pages.locate(id);
         page.references[slot] -= 1;

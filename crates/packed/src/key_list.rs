@@ -12,7 +12,7 @@ const LEAF_KEYS: usize = if cfg!(test) { 4 } else { 64 };
 /// Keys in the order of their insertion. Sorted keys take the least memory.
 #[derive(Default)]
 pub struct KeyList {
-    /// All but the last are full.
+    /// All leaves but the last are full.
     leaves: SmallVec<[Leaf; 1]>,
 }
 
@@ -27,7 +27,7 @@ impl KeyList {
         self.leaves.is_empty()
     }
 
-    /// What it has allocated.
+    /// The allocated memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let list_bytes = if self.leaves.spilled() { self.leaves.capacity() } else { 0 };
         let leaf_bytes: usize = self.leaves.iter().map(Leaf::memory_bytes).sum();

@@ -4,7 +4,7 @@
 //! store what a leaf's entries share only once. The compression is lossless, and no operation
 //! rewrites more than a few leaves, so none pauses or needs a second copy of the data.
 //!
-//! Each collection keeps a total of the memory that it has allocated.
+//! Each collection keeps a total of the memory that it has allocated. Start reading at `table.rs`.
 //!
 //! | collection | entries |
 //! |---|---|

@@ -33,7 +33,7 @@ impl Leaf {
         self.bytes.len()
     }
 
-    /// What it has allocated.
+    /// The allocated memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
         vector_bytes(&self.bytes) + vector_bytes(&self.ends)
     }
@@ -90,7 +90,7 @@ impl Leaf {
         self.replace(at, key, value, is_tombstone);
     }
 
-    /// Writes an entry again. Its key must have the prefix.
+    /// Overwrites an entry. Its key must have the leaf's prefix.
     pub fn replace(&mut self, at: usize, key: &[u8], value: &[u8], is_tombstone: bool) {
         let suffix = key.strip_prefix(self.prefix()).expect("the key has the leaf's prefix");
         let entry = self.resize(at, suffix.len() + value.len() + 1);
@@ -125,7 +125,7 @@ impl Leaf {
         self.copy(range, &first[..shared])
     }
 
-    /// Copies entries that all have a prefix.
+    /// Copies a range of entries into a new leaf. All of them must start with `prefix`.
     fn copy(&self, range: Range<usize>, prefix: &[u8]) -> Leaf {
         let prefix = &prefix[..prefix.len().min(MAX_PREFIX_BYTES)];
         let added = self.prefix().get(prefix.len()..).unwrap_or_default();

@@ -18,11 +18,10 @@ const MAX_BYTES: usize = if cfg!(test) { 100 } else { 16 << 10 };
 /// Short bounds lie in the tree's nodes, which saves a cache miss per comparison.
 type LowerBound = SmallVec<[u8; 24]>;
 
-/// Keys take little more than what distinguishes them from their neighbors. A value has at most
-/// 127 bytes.
+/// An ordered map with prefix-compressed keys. A value has at most 127 bytes.
 #[derive(Default)]
 pub struct PrefixMap {
-    /// By a lower bound of their keys. The first has the empty bound, and only it may be empty.
+    /// Keyed by a lower bound of their keys. The first has the empty bound; only it may be empty.
     leaves: BTreeMap<LowerBound, Leaf>,
     /// The bounds of the leaves that have a live entry.
     live_leaves: BTreeSet<LowerBound>,
@@ -31,7 +30,7 @@ pub struct PrefixMap {
     memory_bytes: usize,
 }
 
-/// What a leaf takes with its entries in both trees.
+/// The memory that a leaf takes, including its entries in both trees.
 fn entry_bytes(bound: &LowerBound, leaf: &Leaf) -> usize {
     let bound_bytes = if bound.len() > bound.inline_size() { block_bytes(bound.len()) } else { 0 };
     let tree_bytes = tree_entry_bytes::<LowerBound, Leaf>() + tree_entry_bytes::<LowerBound, ()>();
@@ -65,7 +64,7 @@ impl PrefixMap {
         self.live_count
     }
 
-    /// What it has allocated.
+    /// The allocated memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.memory_bytes
     }
@@ -115,8 +114,8 @@ impl PrefixMap {
         }
     }
 
-    /// Puts a leaf at a bound, and splits it if it is too large. A leaf that it replaces must no
-    /// longer be counted.
+    /// Puts a leaf at a bound, and splits it if it is too large. The caller must already have
+    /// subtracted any replaced leaf from `memory_bytes`.
     fn store(&mut self, bound: LowerBound, leaf: Leaf) {
         if !is_oversized(&leaf) {
             let had_live = self.live_leaves.contains(&bound);
@@ -182,7 +181,7 @@ impl PrefixMap {
         cursor
     }
 
-    /// The same for the live keys alone.
+    /// Like `cursor`, but it skips tombstones.
     pub fn live_cursor(&self, from: &[u8]) -> Cursor<'_> {
         let mut cursor = Cursor { skips_tombstones: true, ..self.cursor(from) };
         cursor.settle();
@@ -200,7 +199,7 @@ impl PrefixMap {
     }
 }
 
-/// Goes through a map in order. It is no iterator, because it assembles each key in its own buffer.
+/// Walks a map in order. It is not an `Iterator`, because it assembles each key in its own buffer.
 pub struct Cursor<'a> {
     map: &'a PrefixMap,
     skips_tombstones: bool,
@@ -224,7 +223,7 @@ impl<'a> Cursor<'a> {
         self.value
     }
 
-    /// Moves forward by so many keys.
+    /// Moves forward by `count` keys.
     pub fn skip(&mut self, count: usize) {
         for _ in 0..count {
             self.at += 1;

@@ -14,14 +14,14 @@ const MIN_RECORDS: usize = MAX_RECORDS / 4;
 /// as vary among its neighbors.
 #[derive(Default)]
 pub struct Table<const K: usize, const N: usize> {
-    /// By a lower bound of their keys, which is zero for the first. None is empty.
+    /// Keyed by a lower bound of their keys, which is zero for the first. No leaf is empty.
     leaves: BTreeMap<[u64; K], Box<Leaf<N>>>,
     count: usize,
     /// The sum of [`Leaf::memory_bytes`].
     leaf_bytes: usize,
 }
 
-/// A copy has no spare capacity, so it is counted anew.
+/// A clone has no spare capacity, so its memory is counted again.
 impl<const K: usize, const N: usize> Clone for Table<K, N> {
     fn clone(&self) -> Self {
         let leaves = self.leaves.clone();
@@ -45,7 +45,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
         self.count == 0
     }
 
-    /// What it has allocated.
+    /// The allocated memory, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.leaf_bytes + self.leaves.len() * tree_entry_bytes::<[u64; K], usize>()
     }
@@ -140,7 +140,7 @@ impl<const K: usize, const N: usize> Table<K, N> {
         self.remove_if(key, |_| true)
     }
 
-    /// The same, if the record meets a condition.
+    /// Removes and returns the record with a key, if the record meets a condition.
     pub fn remove_if(
         &mut self,
         key: [u64; K],

@@ -50,7 +50,7 @@ impl<const N: usize> Leaf<N> {
         self.count
     }
 
-    /// What it takes in a box.
+    /// The memory that a boxed leaf takes.
     pub fn memory_bytes(&self) -> usize {
         block_bytes(size_of::<Self>()) + vector_bytes(&self.rows)
     }

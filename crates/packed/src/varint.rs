@@ -1,6 +1,6 @@
 //! Integers of variable length (LEB128), as `postcard` encodes them.
 
-/// Passes on the bytes of a number.
+/// Encodes a number, and passes each byte to `push`.
 #[inline]
 pub fn write_varint(mut number: u64, mut push: impl FnMut(u8)) {
     while number >= 0x80 {
@@ -10,8 +10,8 @@ pub fn write_varint(mut number: u64, mut push: impl FnMut(u8)) {
     push(number as u8);
 }
 
-/// Reads up to `N` numbers, and makes the others zero. `None` unless writing them gives exactly
-/// these bytes again.
+/// Reads up to `N` numbers, and fills the rest with zeros. Returns `None` unless the bytes are
+/// exactly the canonical encoding of those numbers.
 #[inline]
 pub fn read_varints<const N: usize>(bytes: &[u8]) -> Option<[u64; N]> {
     let mut numbers = [0; N];

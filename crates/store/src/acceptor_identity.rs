@@ -3,7 +3,7 @@
 use caspaxos::AcceptorId;
 use disk::Owner;
 
-/// Whose registers a directory holds.
+/// The acceptor whose registers a directory holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AcceptorIdentity {
     /// The cluster.

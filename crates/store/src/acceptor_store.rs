@@ -1,15 +1,14 @@
-//! What every store of an acceptor promises.
+//! The interface that every acceptor store implements.
 
 use std::fmt::Display;
 
 use caspaxos::{Call, MemoryAcceptor, RegisterRequest, Reply, Request};
 pub use disk::StoreError;
 
-/// The memory of one acceptor.
+/// The storage of one acceptor.
 pub trait AcceptorStore: Send {
-    /// Serves the calls in order, one reply each. When it returns, whatever
-    /// the replies tell is durable (rules 3 and 4). Calls on one key
-    /// within the batch see each other.
+    /// Serves the calls in order, with one reply each. On return, the state that the replies report
+    /// is durable (rules 3 and 4). Each call sees the effects of earlier calls in the batch.
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError>;
 
     /// The reason for the latest [`Reply::Full`].
@@ -31,7 +30,7 @@ impl AcceptorStore for MemoryAcceptor {
     }
 }
 
-/// Tells the operator that a call came with a second value under one ballot (rule 2).
+/// Logs that a call carried a second value under the same ballot (rule 2).
 pub fn log_alarm(call: &Call, store: &dyn Display) {
     if let Request::Register(key, RegisterRequest::Accept { ballot, .. }) = &call.request {
         log::error!(

@@ -1,7 +1,7 @@
 //! The row in which a learner records how current its store is.
 //!
 //! Writes become durable in order, so no copy of the store has the row without the entries that it
-//! speaks of. The row only informs the operator, and earlier releases ignore it.
+//! covers. The row only informs the operator, and earlier releases ignore it.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,12 +14,12 @@ const KEY: &[u8] = b"complete until";
 pub struct CompleteUntil(pub SystemTime);
 
 impl CompleteUntil {
-    /// What an open store has recorded.
+    /// Reads the time from an open store.
     pub fn read(disk: &Disk) -> Option<CompleteUntil> {
         Self::decode(&disk.view().get(Space::Meta, KEY).ok()??)
     }
 
-    /// What a stopped store has recorded.
+    /// Reads the time from the store of a stopped node.
     pub fn find(store: &StoppedStore) -> Result<Option<CompleteUntil>, OpenError> {
         let mut found = None;
         store.dump(|space, key, value| {

@@ -1,4 +1,4 @@
-//! The configuration of a proposer in a file of its own, which people can read.
+//! The JSON file in which a proposer saves its configuration.
 
 use std::fs;
 use std::io;
@@ -10,13 +10,13 @@ use caspaxos::Configuration;
 use disk::{create_directory, replace_json};
 use identity::ClusterId;
 
-/// What a proposer keeps of its cluster.
+/// A proposer's saved cluster ID and configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StoredConfiguration {
     /// The cluster.
     #[serde(rename = "clusterId")]
     pub cluster: ClusterId,
-    /// The newest configuration that was in force at the proposer.
+    /// The newest configuration that was active at the proposer.
     #[serde(flatten)]
     pub configuration: Configuration,
 }
@@ -29,10 +29,10 @@ pub enum ConfigurationFileError {
     Unreadable {
         /// The file.
         path: String,
-        /// Why.
+        /// The I/O error.
         error: io::Error,
     },
-    /// It is not what was written.
+    /// The file's content is invalid.
     #[error(
         "{path} is damaged: {error}; remove it, and the proposer will fetch the current \
          configuration from the acceptors"
@@ -40,7 +40,7 @@ pub enum ConfigurationFileError {
     Damaged {
         /// The file.
         path: String,
-        /// Why.
+        /// The parse error.
         error: serde_json::Error,
     },
 }
@@ -59,7 +59,7 @@ pub fn read_configuration(
     parsed.map(Some).map_err(|error| ConfigurationFileError::Damaged { path: name(), error })
 }
 
-/// Replaces the file, whole or not at all, also when the power fails.
+/// Replaces the file atomically and durably.
 pub fn write_configuration(path: &Path, kept: &StoredConfiguration) -> io::Result<()> {
     create_directory(path.parent().unwrap_or(Path::new(".")))?;
     replace_json(path, kept)

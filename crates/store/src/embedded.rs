@@ -1,8 +1,8 @@
-//! Registers on the disk of the node.
+//! The embedded store, which keeps an acceptor's registers on the node's own disk.
 //!
-//! A group of calls runs the acceptor's steps on what is in memory, and commits all
-//! that they write at once, with one sync. Only then are there replies (rule 3). A
-//! group that changes nothing does not touch the disk.
+//! A group of calls runs the acceptor's steps in memory, and commits all their writes with one
+//! sync. The replies are returned only after that (rule 3). A group that changes nothing does not
+//! write to the disk.
 
 use std::path::{Path, PathBuf};
 
@@ -19,10 +19,10 @@ use disk::{
 use identity::{ClusterId, FeatureLevel, Nonce};
 use kv::{Cache, Key};
 
-/// What the registers take that are kept in memory too, in bytes.
+/// The size of the register cache, in bytes.
 const KNOWN_BYTES: usize = 32 << 20;
 
-/// What a group may write at once, in bytes; a larger one takes several commits.
+/// The size in bytes at which a group's writes are split into another commit.
 const COMMIT_BYTES: usize = 8 << 20;
 
 /// The name of the membership in [`Space::Acceptor`].
@@ -31,7 +31,7 @@ const MEMBERSHIP: &str = "membership";
 /// Precedes each key with a TTL in [`Space::Acceptor`]. Nothing else there may sort before it.
 const LEASED: &[u8] = b"leased/";
 
-/// No byte of a key is as high.
+/// Sorts after every key, because UTF-8 never contains this byte.
 const BEHIND_KEYS: &[u8] = &[0xff];
 
 /// An acceptor on the disk of its node.
@@ -54,9 +54,9 @@ impl EmbeddedStore {
 }
 
 impl EmbeddedStore {
-    /// Opens the store on a disk that others use too. `directory` is where that is, for
-    /// messages. What a disk has of another acceptor is refused. `drawn` is random: the
-    /// nonce of a store that is new, and the tag of the generation that begins.
+    /// Opens the store on a shared disk, and fails if another acceptor owns the data. `directory`
+    /// is only used in messages. `drawn` is a random number, which becomes the nonce of a new store
+    /// and the tag of the next generation.
     pub fn new(
         disk: Disk,
         directory: &Path,
@@ -97,7 +97,7 @@ impl EmbeddedStore {
         TRUSTS_DIRECTORIES.set(is_planted);
     }
 
-    /// Where the acceptor stands towards its cluster.
+    /// The acceptor's membership in its cluster.
     pub fn membership(&self) -> &Membership {
         self.acceptor.membership()
     }
@@ -108,8 +108,8 @@ impl EmbeddedStore {
         &self.acceptor.registers().disk
     }
 
-    /// Makes it the only acceptor of a new cluster, durably. Gives the configuration of
-    /// that.
+    /// Durably makes this acceptor the only member of a new cluster, and returns the cluster's
+    /// configuration.
     pub fn found_anew(
         mut self,
         cluster: ClusterId,
@@ -178,17 +178,17 @@ struct DiskRegisters {
     /// Where the disk is, for messages.
     directory: PathBuf,
     writes: Writes,
-    /// Whether all that was committed is durable.
+    /// Whether all commits so far are durable.
     is_durable: bool,
-    /// The feature level of a membership among those writes.
+    /// The feature level of a membership in `writes`, which the store's format must then reflect.
     level_to_stamp: Option<FeatureLevel>,
-    /// Registers as they are after those writes: reading one from the disk costs more
-    /// than all that is done to it.
+    /// A cache of registers, including the changes in `writes`. Reading a register from the disk
+    /// costs more than processing it.
     known: Cache<Register>,
 }
 
 impl DiskRegisters {
-    /// Has the disk begin to read the registers of these calls that are not in memory.
+    /// Starts reading ahead the registers of these calls that are not cached.
     fn prefetch(&self, calls: &[Call]) {
         let keys = calls.iter().filter_map(|call| match &call.request {
             Request::Register(key, _) if !self.known.contains(key) => Some(key),
@@ -197,7 +197,7 @@ impl DiskRegisters {
         self.disk.prefetch(Space::Registers, keys);
     }
 
-    /// The register as the group has left it so far.
+    /// Reads a register, including the group's uncommitted changes.
     fn read(&self, key: &Key) -> Result<Register, StoreError> {
         let name = key.as_str().as_bytes();
         let stored = match self.writes.get(Space::Registers, name) {
@@ -253,7 +253,7 @@ impl DiskRegisters {
         Ok(page)
     }
 
-    /// Commits what the calls have changed, all or none.
+    /// Commits the calls' changes atomically.
     fn commit(&mut self, durability: Durability) -> Result<(), StoreError> {
         if self.writes.is_empty() && durability == Durability::Later {
             return Ok(());
@@ -283,7 +283,7 @@ impl Registers for DiskRegisters {
         let was_leased = register.value.lineage.lease().is_some();
         let (written, told) = step(register);
         let Some(changed) = written else {
-            // The index of the disk knows that a register is absent.
+            // Absent registers are not cached, because the disk's index answers for them.
             if let Some(register) = read.filter(|register| !register.is_new()) {
                 self.known.insert(key.clone(), register);
             }
@@ -333,7 +333,7 @@ impl Registers for DiskRegisters {
         Ok(Observed::Scanned(page, annotations))
     }
 
-    /// A crash in between leaves registers, with which it cannot be admitted again.
+    /// A crash midway leaves some registers, which keep the acceptor from being readmitted.
     fn clear(&mut self) -> Result<(), StoreError> {
         self.known.clear();
         self.commit(Durability::Later)?;

@@ -1,7 +1,7 @@
-//! Where acceptors keep their registers.
+//! The stores in which CASPaxos acceptors keep their registers.
 //!
-//! A store of an acceptor runs the pure steps of [`caspaxos::acceptor`]
-//! on what it holds. It does not know who asks, nor when.
+//! Each store implements `AcceptorStore` by running the pure steps of [`caspaxos::acceptor`] on its
+//! data. It is independent of its callers. Start reading at `acceptor_store.rs` and `embedded.rs`.
 //!
 //! | store | where | a reply is durable because |
 //! |---|---|---|
@@ -9,7 +9,7 @@
 //! | [`RedisStore`] | a Redis server, one Lua script per step | `appendfsync always` is demanded of the server |
 //! | [`MemoryAcceptor`](caspaxos::MemoryAcceptor) | nowhere | it is not: for tests only |
 //!
-//! `tests/contract/stores/` holds all three to the same promises.
+//! `tests/contract/stores/` tests all three against the same contract.
 //!
 //! The items of the [`disk`] crate are re-exported here.
 

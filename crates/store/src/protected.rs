@@ -39,7 +39,7 @@ impl<Store: AcceptorStore, Copies: SaveCopy<Store>> Protected<Store, Copies> {
     fn prepare_for(&mut self, call: &Call) -> Result<bool, StoreError> {
         let question = Call { request: Request::Status, ..*call };
         let Some(Reply::Status(status)) = self.store.serve(&[question])?.pop() else {
-            // The store belongs to somebody else, and rejects the call too.
+            // The store belongs to another cluster or acceptor, and rejects the call too.
             return Ok(true);
         };
         let cause = cause(&self.id, &status, call, self.planted);

@@ -1,13 +1,13 @@
-//! Registers in a Redis server, as in Gryadka: each step of the acceptor is a
-//! Lua script, which Redis runs alone and makes durable before it answers.
+//! `RedisStore`, which keeps registers in a Redis server, as the upstream Gryadka does. Each step
+//! of the acceptor is a Lua script, which Redis runs atomically and syncs before it responds.
 //!
 //! The scripts in `lua/` follow [`acceptor`](caspaxos::acceptor) line
 //! by line; ballots are fixed-width text there, since a number in Lua is a
 //! double. The calls of a batch travel as one pipeline. They are not one
 //! transaction: another proposer's steps may run between them, which is fine,
-//! since every step stands for itself.
+//! since each step is atomic on its own. `redis/scripts.rs` turns calls into scripts.
 //!
-//! What it leaves out: Sentinel and Redis Cluster failover. They promote
+//! Sentinel and Redis Cluster failover are not supported, because they promote
 //! replicas that may have missed acknowledged writes.
 
 mod clock;
@@ -38,11 +38,11 @@ use super::acceptor_store::{AcceptorStore, StoreError, log_alarm};
 use caspaxos::{AcceptorId, Call, Reply};
 use config::RedisAddress;
 
-/// How long it is waited for what a server says by itself, and how much of it is read.
+/// How long to wait for an unsolicited error from the server, and how much of it to read.
 const FAREWELL_TIMEOUT: Duration = Duration::from_millis(200);
 const FAREWELL_BYTES: u64 = 1024;
-/// How long a server that could not be reached is left alone; doubles each
-/// time up to the greatest, so that a dead one costs little.
+/// The back-off before reconnecting to an unreachable server. It doubles up to the maximum, so that
+/// a dead server costs little.
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
 const GREATEST_PAUSE: Duration = Duration::from_secs(2);
 
@@ -57,7 +57,7 @@ impl RedisError {
     }
 }
 
-/// An acceptor's memory in a Redis server. Every call blocks.
+/// An acceptor's store in a Redis server. Every call blocks.
 pub struct RedisStore {
     address: RedisAddress,
     durability: Durability,
@@ -85,9 +85,9 @@ enum Link {
 }
 
 impl RedisStore {
-    /// A store in the server at `address`, for the registers of `acceptor` of
-    /// `cluster`. It connects at the first call. With `is_transient` a server is taken whose
-    /// settings let it forget what it acknowledged.
+    /// Creates a store in the server at `address`, for the registers of `acceptor` in `cluster`.
+    /// It connects at the first call. `is_transient` permits a server whose settings let it lose
+    /// acknowledged writes.
     pub fn new(
         address: RedisAddress,
         cluster: &str,
@@ -119,9 +119,8 @@ impl RedisStore {
         self.timeout = timeout;
     }
 
-    /// Connects now, whatever happened before, and says whether the server is
-    /// fit. Meant for the start of a node: an unsafe server is the operator's
-    /// business, an unreachable one may come back.
+    /// Connects now, ignoring any back-off, and checks that the server is usable. Call it at
+    /// startup: an unsafe server needs an operator, while an unreachable one may come back.
     pub fn check(&mut self) -> Result<(), RedisError> {
         let _signals = BlockedSignals::new();
         self.link = Link::Up(self.connect()?);
@@ -157,7 +156,7 @@ impl RedisStore {
     fn connect(&mut self) -> Result<Connection, RedisError> {
         let began = Instant::now();
         self.try_connect().map_err(|error| match error {
-            // One that is silent says nothing now, either.
+            // Ask for the server's reason only if the attempt failed without timing out.
             RedisError::Unreachable { server, why } if began.elapsed() < self.timeout => {
                 let why = self.farewell().unwrap_or(why);
                 RedisError::Unreachable { server, why }
@@ -166,15 +165,15 @@ impl RedisStore {
         })
     }
 
-    /// What the server says to whom it turns away at once, such as a client from
-    /// another machine in protected mode: the Redis client does not read it.
+    /// Reads the error that the server sends when it rejects a connection outright, as it does for
+    /// remote clients in protected mode. The Redis client does not read that error.
     fn farewell(&self) -> Option<String> {
         let RedisAddress { host, port } = &self.address;
         let address = *resolver::resolve_blocking(host, *port, Duration::ZERO).ok()?.first()?;
         let stream = TcpStream::connect_timeout(&address, self.timeout).ok()?;
         stream.set_read_timeout(Some(FAREWELL_TIMEOUT)).ok()?;
         let mut said = Vec::new();
-        // What came before an error counts, too.
+        // Keep the bytes that arrived before an error or the timeout.
         let _ = stream.take(FAREWELL_BYTES).read_to_end(&mut said);
         let said = String::from_utf8_lossy(&said);
         said.strip_prefix('-').map(|why| why.trim().to_owned())
@@ -186,7 +185,7 @@ impl RedisStore {
         // Unless the acceptor serves here, the next connection prefers another address.
         resolver::report(&self.address.host, at, Responder::Unknown);
         self.unconfirmed = Some(at);
-        // Again at each connection: the server may be another one by now.
+        // Verify on every connection, because the server may have been replaced.
         self.durability.verify(&mut connection)?;
         let run = settings::run_id(&mut connection, &self.address)?;
         self.reject_old_format(&mut connection)?;
@@ -201,8 +200,8 @@ impl RedisStore {
         Ok(connection)
     }
 
-    /// Takes the connection out, so that it is gone unless the batch succeeds:
-    /// after an error, late answers would be taken for those of other calls.
+    /// Takes the connection out of `self`, so that it is dropped unless the batch succeeds. After
+    /// an error, late replies would be mistaken for the replies to other calls.
     fn take_connection(&mut self) -> Result<Connection, StoreError> {
         let pause = match std::mem::replace(&mut self.link, Link::Idle) {
             Link::Up(connection) => return Ok(connection),
@@ -231,13 +230,13 @@ impl RedisStore {
         let command = |call, naming| self.scripts.command(&self.names, call, naming);
         let commands = calls.iter().map(|call| command(call, Naming::Hash));
         let mut answers = self.durability.run(connection, commands)?;
-        // Somebody flushed the scripts. Only what was not served runs again: a
-        // prepare that was served would meet its own promise and be refused.
+        // Somebody flushed the scripts. Repeat only the calls that were not served, because a
+        // repeated prepare would conflict with its own promise.
         let flushed: Vec<usize> =
             (0..calls.len()).filter(|&at| answers[at].as_ref().is_err_and(is_no_script)).collect();
         if !flushed.is_empty() {
             self.scripts.load(connection).map_err(client_failed)?;
-            // By their texts, in case they are flushed at once again.
+            // Send the scripts' full text, in case they are flushed again immediately.
             let commands = flushed.iter().map(|&at| command(&calls[at], Naming::Text));
             let again = self.durability.run(connection, commands)?;
             flushed.iter().zip(again).for_each(|(&at, answer)| answers[at] = answer);
@@ -254,7 +253,7 @@ impl RedisStore {
         calls.iter().zip(answers).map(reply).collect()
     }
 
-    /// Wipes step by step, so that no step keeps others waiting for long.
+    /// Wipes the store in several script calls, so that none blocks the server for long.
     fn wipe(&self, connection: &mut Connection, call: &Call) -> Result<Reply, StoreError> {
         let failed = |why| StoreError::from(unreachable(&self.address, why));
         loop {
@@ -325,11 +324,11 @@ impl AcceptorStore for RedisStore {
     }
 }
 
-/// Whether the server takes no writes now: its memory is full, or its disk. It says so at the
-/// first write of a script, so nothing was changed.
+/// Whether the error means that the server's memory or disk is full. Redis reports this at a
+/// script's first write, so nothing was changed.
 fn is_full(error: &redis::RedisError) -> bool {
     let text = error.to_string();
-    // Before Redis 7 it is told as an error of the script.
+    // Before Redis 7, the error is wrapped in a script error.
     matches!(error.code(), Some("OOM" | "MISCONF"))
         || ["OOM command not allowed", "-MISCONF "].iter().any(|words| text.contains(words))
 }

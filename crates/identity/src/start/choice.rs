@@ -8,16 +8,16 @@ use std::time::Duration;
 use super::Flags;
 use crate::signs::{Obstacle, Signs};
 
-/// How many peers say what about this member.
+/// The peers' responses about this member, counted by kind.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Responses {
     /// How many were asked, including those that have not responded.
     pub asked: usize,
-    /// Their cluster knows the random nonce of its present store.
+    /// The peers whose cluster knows the nonce of this member's current store.
     pub know_this_store: usize,
-    /// Their cluster knows it with another nonce.
+    /// The peers whose cluster knows this member with another nonce.
     pub know_another_store: usize,
-    /// Their cluster does not list it.
+    /// The peers whose cluster does not list this member.
     pub exclude_it: usize,
 }
 
@@ -25,7 +25,7 @@ pub struct Responses {
 pub struct Peers<'a, Peer> {
     pub responses: Responses,
     pub signs: &'a Signs<Peer>,
-    /// How long it has listened for calls.
+    /// How long the member has listened for calls.
     pub listened: Duration,
 }
 
@@ -34,18 +34,18 @@ pub struct Peers<'a, Peer> {
 pub enum Start<Peer> {
     /// A cluster already knows this store.
     Resume,
-    /// It has its new store admitted in place of the lost one.
+    /// The member has its new store admitted in place of the lost one.
     Rejoin,
-    /// It asks a running cluster to note it as the member that was added.
+    /// The member asks a running cluster to record it as the member that was added.
     Join,
-    /// It takes part in the bootstrap of a new cluster.
+    /// The member takes part in bootstrapping a new cluster.
     Bootstrap,
     Wait(Obstacle<Peer>),
     /// Only an operator may decide about its data.
     Exit,
 }
 
-/// A member asks this each time that it has heard from its peers.
+/// Decides how a member with a new store starts. Call it after each survey of the peers.
 pub fn choose<Peer: Ord>(
     flags: Flags,
     Peers { responses, signs, listened }: Peers<'_, Peer>,

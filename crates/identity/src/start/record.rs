@@ -1,4 +1,4 @@
-//! What a repair needs to know when the store cannot tell. Times are in seconds since 1970.
+//! The state that a repair keeps outside the store. Times are in seconds since 1970.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterId, ReplicaId};
 
-/// A disk is given up if it has been found damaged in use this often within the period.
+/// Self-repair gives up if a running member finds corruption this often within the period.
 const MAX_FAILURES: usize = 10;
-/// The same for stores that were set aside without a repair that ended.
+/// Self-repair gives up if more stores are set aside within the period without a finished repair.
 const MAX_ATTEMPTS: usize = 5;
 const PERIOD_SECONDS: u64 = 3600;
 
@@ -18,7 +18,7 @@ pub enum Stage {
     Intact,
     /// A checksum did not match.
     Corrupt,
-    /// Its state differs from that of the others.
+    /// The store's state differs from the other members' state.
     Diverged,
     /// The files are moving into this directory.
     SettingAside(String),
@@ -32,9 +32,9 @@ pub struct Record {
     /// The peer URLs of replicas, or the names of acceptors.
     pub members: BTreeMap<ReplicaId, String>,
     pub stage: Stage,
-    /// What tells that cluster's store from others.
+    /// The ID that distinguishes this cluster's store from other stores.
     pub store_id: Option<u64>,
-    /// When a running member found damage.
+    /// The times at which the running member found corruption.
     pub(super) failures: Vec<u64>,
     /// When stores were set aside since the last repair ended.
     pub(super) attempts: Vec<u64>,

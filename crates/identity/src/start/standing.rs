@@ -14,11 +14,11 @@ pub struct Stored {
     pub has_store: bool,
 }
 
-/// What a quorum has confirmed.
+/// The cluster's membership, as confirmed by a quorum.
 #[derive(Clone, Debug)]
 pub struct Listing {
     pub cluster: ClusterId,
-    /// The members whose data it may still count on.
+    /// The members whose data the cluster may still rely on.
     pub ids: BTreeSet<ReplicaId>,
     pub place: Place,
 }
@@ -36,18 +36,18 @@ pub enum Place {
 pub enum Standing {
     /// The server starts on the directory as it is, and its own plan decides the rest.
     Resume,
-    /// The same for an empty directory, while no cluster responds.
+    /// Like `Resume`, for an empty directory while no cluster responds.
     Bootstrap,
     Join,
-    /// The cluster has to add it first.
+    /// The cluster has to add the member first.
     Wait,
     /// The directory is set aside, and may be deleted once the new member is healthy.
     Former,
-    /// The directory is set aside for good, because it may be another cluster's.
+    /// The directory is set aside permanently, because it may belong to another cluster.
     Foreign,
 }
 
-/// Decides what the directory is to the cluster. Without a listing, nothing is moved.
+/// Decides how the directory relates to the cluster. Without a listing, nothing is moved.
 pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> Standing {
     let (stored, Listing { cluster, ids, place }) = match (stored, listing) {
         (None, None) => return Standing::Bootstrap,

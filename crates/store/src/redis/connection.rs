@@ -16,10 +16,10 @@ use config::RedisAddress;
 /// How long connecting may take, and each wait for the server after that.
 pub const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Why a Redis server does not serve as an acceptor's memory.
+/// Why a Redis server cannot be used as an acceptor's store.
 #[derive(Debug, thiserror::Error)]
 pub enum RedisError {
-    /// It cannot be reached now; a later attempt may succeed.
+    /// The server is unreachable. A later attempt may succeed.
     #[error("{server}: {why}")]
     Unreachable {
         /// The address of the server.
@@ -27,8 +27,8 @@ pub enum RedisError {
         /// How it failed.
         why: String,
     },
-    /// It may forget what it acknowledges. It is refused until an operator
-    /// changes that, or declares the acceptor transient.
+    /// The server may lose acknowledged writes. It is rejected until an operator changes its
+    /// settings, or declares the acceptor transient.
     #[error("{server} is unsafe: {why}; to fix it: {remedy}")]
     Unsafe {
         /// The address of the server.
@@ -38,8 +38,7 @@ pub enum RedisError {
         /// What to do about it.
         remedy: String,
     },
-    /// It holds data of the original, beside which the registers of this program would
-    /// begin empty.
+    /// The server holds data of the JavaScript Gryadka, which this store would silently ignore.
     #[error(
         "{server} holds data of the original Gryadka, as {key}/promise, {key}/ballot and \
          {key}/value, which is not read here; to keep it: give the acceptor an empty Redis and \
@@ -66,18 +65,18 @@ impl From<RedisError> for StoreError {
     }
 }
 
-/// The password that all Redis servers of acceptors have, and the user whose it is. They
-/// stand in the environment, and not in a file that `/debug` and backups of a machine show.
+/// The variables with the password and user for all acceptors' Redis servers. They are kept out of
+/// the deployment file, because `/debug` and machine backups would expose it.
 const PASSWORD_VARIABLE: &str = "GRYADKA_REDIS_PASSWORD";
 const USER_VARIABLE: &str = "GRYADKA_REDIS_USER";
 
-/// Who signed the certificates of these servers, which speak TLS then; and the certificate
-/// that they want to see, with its key.
+/// The variables that name the servers' CA certificate, which turns on TLS, and the client's
+/// certificate and key.
 const AUTHORITY_VARIABLE: &str = "GRYADKA_REDIS_CACERT";
 const CERTIFICATE_VARIABLE: &str = "GRYADKA_REDIS_CERT";
 const KEY_VARIABLE: &str = "GRYADKA_REDIS_KEY";
 
-/// What is in the file that a variable of the environment names, if it names one.
+/// Reads the file that an environment variable names, if it is set.
 fn file_of(variable: &str) -> Result<Option<Vec<u8>>, String> {
     let path = env::var_os(variable).filter(|path| !path.is_empty());
     let Some(path) = path else { return Ok(None) };
@@ -132,7 +131,7 @@ fn with_password(settings: RedisConnectionInfo) -> RedisConnectionInfo {
     }
 }
 
-/// A connection to a server, as it is.
+/// Connects to a server without checking its settings or its data.
 pub fn connect(address: &RedisAddress, timeout: Duration) -> Result<Connection, RedisError> {
     connect_to_any(address, timeout).map(|(connection, _)| connection)
 }
@@ -176,13 +175,13 @@ pub fn run(
         return Ok(Vec::new());
     }
     connection.send_packed_command(&pipeline.get_packed_pipeline())?;
-    // Once a wait was too long, no other answer is waited for.
+    // Stop at the first timeout instead of waiting for each remaining reply.
     let answers = (0..pipeline.len()).map(|_| connection.recv_response());
     answers.map(|answer| answer.map(Value::extract_error)).collect()
 }
 
-/// How a command failed. The system says of a wait that was too long that a resource is
-/// unavailable.
+/// Describes a failed command. Timeouts get their own text, because the operating system reports
+/// them as an unavailable resource.
 pub fn reason(error: &redis::RedisError) -> String {
     match error.is_timeout() {
         true => format!("no response within {}s", TIMEOUT.as_secs()),
@@ -191,17 +190,17 @@ pub fn reason(error: &redis::RedisError) -> String {
     }
 }
 
-/// Whether the server wants a password, or another one.
+/// Whether the password is missing or wrong.
 pub fn wants_password(error: &redis::RedisError) -> bool {
     error.kind() == ErrorKind::AuthenticationFailed || error.code() == Some("NOAUTH")
 }
 
-/// What messages call the server.
+/// The server's name in messages.
 pub fn name(address: &RedisAddress) -> String {
     format!("redis://{address}")
 }
 
-/// The error of a server that does not answer, or answers what it should not.
+/// The error for a server that does not respond, or sends an invalid response.
 pub fn unreachable(address: &RedisAddress, why: String) -> RedisError {
     RedisError::Unreachable { server: name(address), why }
 }

@@ -1,5 +1,5 @@
-//! What a server holds of the original, Gryadka in JavaScript: of each key three
-//! strings, `KEY/promise`, `KEY/ballot` and `KEY/value`.
+//! Reads the data of the original Gryadka, which is written in JavaScript. It stores three strings
+//! per key: `KEY/promise`, `KEY/ballot` and `KEY/value`.
 //!
 //! A ballot is `counter,proposer`, or three numbers in the releases before 2018-07; a
 //! value is `{"value": ...}`.
@@ -9,19 +9,18 @@ use redis::{Connection, RedisResult};
 use super::connection::{RedisError, TIMEOUT, connect, reason, unreachable};
 use config::RedisAddress;
 
-/// How many keys a step over all keys looks at.
+/// How many keys one `SCAN` step examines.
 const KEYS_PER_STEP: u32 = 1000;
-/// How many steps a server is searched for, so that one that holds much else does not
-/// keep a node from starting.
+/// The maximum number of steps in a search, so that a server with many unrelated keys does not
+/// delay a node's start.
 const MAX_STEPS: u32 = 100;
 /// How many keys are read at once.
 const KEYS_PER_READ: usize = 100;
 
 const PROMISE: &[u8] = b"/promise";
 
-/// A key with data of the original, if the server has one among its first hundred
-/// thousand keys. A server that holds `membership`, and so is one of ours, is not
-/// searched.
+/// Finds a key with JavaScript Gryadka's data among the server's first 100,000 keys. A server that
+/// has the key `membership` is already in use by this project, and is not searched.
 pub fn find(connection: &mut Connection, membership: &str) -> RedisResult<Option<String>> {
     if redis::cmd("EXISTS").arg(membership).query(connection)? {
         return Ok(None);
@@ -30,7 +29,7 @@ pub fn find(connection: &mut Connection, membership: &str) -> RedisResult<Option
     for _ in 0..MAX_STEPS {
         let (next, keys) = step(connection, cursor)?;
         for key in keys {
-            // Nothing for what is no string: a register of ours may have such a name too.
+            // MGET returns nil for non-strings, such as a register of ours with a matching name.
             let ballots = ["/promise", "/ballot"].map(|name| [&key, name.as_bytes()].concat());
             let ballots: Vec<Option<Vec<u8>>> =
                 redis::cmd("MGET").arg(&ballots[..]).query(connection)?;
@@ -48,7 +47,7 @@ pub fn find(connection: &mut Connection, membership: &str) -> RedisResult<Option
     Ok(None)
 }
 
-/// The next keys of the original after a cursor, and the next cursor; 0 at both ends.
+/// One `SCAN` step over JavaScript Gryadka's keys. The cursor is 0 at the start and at the end.
 fn step(connection: &mut Connection, cursor: u64) -> RedisResult<(u64, Vec<Vec<u8>>)> {
     let mut scan = redis::cmd("SCAN");
     scan.arg(cursor).arg("MATCH").arg("*/promise").arg("COUNT").arg(KEYS_PER_STEP);
@@ -57,25 +56,25 @@ fn step(connection: &mut Connection, cursor: u64) -> RedisResult<(u64, Vec<Vec<u
     Ok((next, keys.collect()))
 }
 
-/// The registers of an acceptor of the original, to be read. Every call blocks.
+/// A reader for the registers of a JavaScript Gryadka acceptor. Every call blocks.
 pub struct OriginalAcceptor {
     address: RedisAddress,
     connection: Connection,
 }
 
-/// A ballot of the original.
+/// A ballot of the JavaScript Gryadka.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum OriginalBallot {
-    /// Of the early releases: a tick of three numbers.
+    /// The format of the early releases: a tick of three numbers.
     Tick([u64; 3]),
     /// A counter, and the id of a proposer.
     Ballot(u64, Vec<u8>),
 }
 
-/// What an acceptor of the original has accepted for a key.
+/// The value that a JavaScript Gryadka acceptor has accepted for a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OriginalRegister {
-    /// The ballot, if it is one.
+    /// The ballot, or `None` if it cannot be parsed.
     pub ballot: Option<OriginalBallot>,
     /// The text of the value.
     pub value: Vec<u8>,
@@ -102,7 +101,7 @@ impl OriginalBallot {
         }
     }
 
-    /// Whether both are of releases that can be compared.
+    /// Whether both ballots have the same format, so that they can be compared.
     pub fn is_like(&self, other: &Self) -> bool {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }
@@ -115,7 +114,7 @@ impl OriginalAcceptor {
         Ok(OriginalAcceptor { address, connection })
     }
 
-    /// All keys that the acceptor was ever asked for, as often as the server tells them.
+    /// All keys that the acceptor has a promise for. `SCAN` may return a key more than once.
     pub fn keys(&mut self) -> Result<Vec<Vec<u8>>, RedisError> {
         let (mut keys, mut cursor) = (Vec::new(), 0);
         loop {
@@ -128,7 +127,7 @@ impl OriginalAcceptor {
         }
     }
 
-    /// What was accepted for each of the keys; `None` where the acceptor knows nothing.
+    /// The accepted value of each key, or `None` for a key that has none.
     pub fn read(&mut self, keys: &[Vec<u8>]) -> Result<Vec<Option<OriginalRegister>>, RedisError> {
         let mut registers = Vec::with_capacity(keys.len());
         for keys in keys.chunks(KEYS_PER_READ) {

@@ -14,11 +14,11 @@ use identity::generation::{Claim, Generation};
 use identity::{BadClusterId, FeatureLevel, Nonce};
 use kv::Key;
 
-/// What a script answered.
+/// The parsed result of a script.
 pub struct ScriptReply {
     /// The reply to the call.
     pub reply: Reply,
-    /// Two values came under one ballot.
+    /// Whether two values arrived under one ballot.
     pub is_alarm: bool,
 }
 
@@ -139,7 +139,7 @@ impl Fields {
         }
     }
 
-    /// What the acceptor knows of others: a list of names and store versions.
+    /// Parses the other acceptors' names and their recorded store versions.
     fn known(&mut self) -> Result<BTreeMap<AcceptorId, StoreVersion>, String> {
         let Some(RedisValue::Array(fields)) = self.0.next() else {
             return Err("a Lua script returned no list of acceptors".into());

@@ -1,4 +1,4 @@
-//! The Lua steps, and how calls look to them.
+//! The acceptor's Lua scripts, and the encoding of calls as their arguments.
 
 use redis::{Cmd, Connection, RedisResult, Script};
 
@@ -28,7 +28,7 @@ pub struct Scripts {
     status: LuaScript,
 }
 
-/// A script by its text and by its hash.
+/// A script's text and its hash.
 struct LuaScript {
     text: &'static str,
     script: Script,
@@ -43,10 +43,10 @@ pub enum Naming {
     Text,
 }
 
-/// How the keys of one cluster are called in Redis. The braces keep them on
-/// one node where Redis runs as a cluster.
+/// The names of a cluster's keys in Redis. The braces are a hash tag, which keeps the keys on one
+/// node in Redis Cluster.
 pub struct Names {
-    /// What the names of the registers begin with.
+    /// The prefix of the registers' names.
     registers: String,
     /// The sorted set of the keys with an accepted value.
     index: String,
@@ -70,7 +70,7 @@ impl Names {
         }
     }
 
-    /// What the names of the registers begin with.
+    /// The prefix of the registers' names.
     pub fn registers(&self) -> &str {
         &self.registers
     }
@@ -80,7 +80,7 @@ impl Names {
         [self.index.clone(), self.dead.clone(), format!("{}:leased", self.index)]
     }
 
-    /// The key that a server has from the first connection on.
+    /// The name of the membership key, which exists from the first connection on.
     pub fn membership(&self) -> &str {
         &self.membership
     }
@@ -95,7 +95,7 @@ impl Scripts {
                 LuaScript { text, script: Script::new(text) }
             }};
         }
-        /// Of an acceptor that serves.
+        /// A script that only a confirmed member may run.
         macro_rules! serving {
             ($($file:literal),*) => {
                 step!("common", "check", "member", "confirmed", "fenced", $($file),*)
@@ -127,8 +127,8 @@ impl Scripts {
         all.try_for_each(|step| step.script.load(connection).map(drop))
     }
 
-    /// The command that begins the next generation of an acceptor, if its server
-    /// was started since the last time; `run` is what the server drew then.
+    /// The command that begins an acceptor's next generation if its server has restarted. `run` is
+    /// the server's `run_id`.
     pub fn begin(names: &Names, run: &str) -> Cmd {
         let mut command = redis::cmd("EVAL");
         command.arg(include_str!("../lua/begin.lua")).arg(1).arg(&names.membership);
@@ -187,7 +187,7 @@ impl Scripts {
     }
 }
 
-/// A number as the scripts compare it.
+/// Pads a number to a fixed width, because the scripts compare numbers as strings.
 fn digits(number: u64) -> String {
     format!("{number:020}")
 }

@@ -1,4 +1,4 @@
-//! Whether a Redis server keeps what it acknowledges.
+//! Checks that a Redis server's settings make acknowledged writes durable.
 //!
 //! With `appendonly yes` and `appendfsync always` Redis writes and fsyncs its
 //! append-only file before it sends the replies of an event loop turn, so a
@@ -9,14 +9,13 @@ use redis::{Connection, FromRedisValue, InfoDict, RedisError as ClientError, Red
 use super::connection::{RedisError, name, reason, run, unreachable, wants_password};
 use config::RedisAddress;
 
-/// A setting of the server, and the only value that keeps promises.
+/// Each required setting, its only safe value, and the risk of any other value.
 const NEEDED: [(&str, &str, &str); 4] = [
     ("appendonly", "yes", "a restart would forget promises"),
     ("appendfsync", "always", "a crash would forget promises that were acknowledged"),
     // While it rewrites its file, Redis would fall back to appendfsync no.
     ("no-appendfsync-on-rewrite", "no", "a crash during a rewrite would forget promises"),
-    // Asked for without regard to maxmemory: that can be set later, when
-    // nobody looks any more.
+    // Required even without maxmemory, which could be set later without being noticed.
     ("maxmemory-policy", "noeviction", "a full server would drop registers"),
 ];
 
@@ -59,7 +58,7 @@ pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<Info
     }
 }
 
-/// What the server drew when it was started.
+/// The random ID that the server generated when it started.
 pub fn run_id(connection: &mut Connection, address: &RedisAddress) -> Result<String, RedisError> {
     let told: RedisResult<InfoDict> = redis::cmd("INFO").arg("server").query(connection);
     let told = told.map_err(|error| not_told(address, "INFO", &error))?;
@@ -82,12 +81,12 @@ pub fn parse<T: FromRedisValue>(
     parsed.map_err(|error| not_told(address, command, &error))
 }
 
-/// The server did not say: out of reach, or not permitted to ask.
+/// Classifies a failed inspection: the server is unreachable, or it forbids the command.
 fn not_told(address: &RedisAddress, command: &str, error: &ClientError) -> RedisError {
     if error.is_io_error() || error.is_timeout() || error.is_connection_dropped() {
         return unreachable(address, reason(error));
     }
-    // Both pass by themselves: a dataset being loaded, a script that runs long.
+    // LOADING (a dataset) and BUSY (a long script) are both temporary.
     if matches!(error.code(), Some("LOADING" | "BUSY")) || wants_password(error) {
         return unreachable(address, reason(error));
     }
