@@ -192,8 +192,8 @@ impl Disk {
         self.0.cleaning_bytes()
     }
 
-    /// Whether there is space for this many bytes, in addition to the reserve for writes that must
-    /// succeed on a full disk.
+    /// Whether there is space for this many bytes, plus half the reserve for writes that must
+    /// succeed on a full disk. The bytes stay set aside for the caller until the next call.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         self.0.has_space_for(bytes)
     }

@@ -1,9 +1,9 @@
-//! Deletes files: what remains of a segment that was cleaned while older segments exist.
+//! A *deletes file* is what remains of a segment that was cleaned while older segments exist.
 //!
-//! Those may hold puts that its deletes cancel. So those deletes keep their position in the log,
-//! along with the links of the frame chain, until all older segments are gone. The format is
-//! that of an index file without puts, under the magic `GLD1`. A file is named only once it is
-//! durable; from then on it replaces the segment, and an invalid one is damage.
+//! Those may hold puts that its deletes cancel. So the deletes keep their position in the log,
+//! along with the links of the frame chain, until all older segments are gone. The file has the
+//! format of an index file without puts, with the magic `GLD1`. It gets its name only once it is
+//! durable. From then on it replaces the segment, and an invalid file means corruption.
 
 use crate::files::Directory;
 use crate::segment_index::{self, Indexed, Unindexed, Writer};

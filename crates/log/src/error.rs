@@ -1,37 +1,37 @@
-//! How a log fails.
+//! The errors of a log.
 
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
-/// Why the log does not do what it was asked for.
+/// Why an operation on the log failed.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Error {
-    /// What was written is not there any more. Nothing was changed on the disk.
+    /// The stored data is corrupt or missing. Nothing was changed on the disk.
     Damaged(Damage),
-    /// The system refused something. After a write or a sync nobody knows what is on
-    /// the disk, so the log serves nothing more.
+    /// An I/O operation failed. After a failed write or sync, the disk's contents are unknown, so
+    /// all later operations fail.
     Failed {
         /// The file.
         path: PathBuf,
-        /// What was tried.
+        /// The operation.
         what: &'static str,
-        /// What kind of error it was.
+        /// The kind of I/O error.
         kind: io::ErrorKind,
-        /// What the system says.
+        /// The operating system's message.
         why: String,
     },
     /// There is no space for another segment. Nothing was written, and it may be tried
     /// again.
     Full {
-        /// The file that was to be made.
+        /// The file that could not be created or extended.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's message.
         why: String,
     },
 }
 
-/// A place where the log does not hold what was written.
+/// The location of corrupt data in the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Damage {
     /// The file.
@@ -40,7 +40,7 @@ pub struct Damage {
     pub offset: u64,
     /// The sequence number of the frame that is expected there, if it is known.
     pub sequence: Option<u64>,
-    /// What is there instead.
+    /// A description of the corruption.
     pub why: String,
 }
 
@@ -71,7 +71,7 @@ impl fmt::Display for Damage {
 impl std::error::Error for Error {}
 
 impl Error {
-    /// An error of the system on a file.
+    /// Wraps an I/O error on a file.
     pub(crate) fn io(path: PathBuf, what: &'static str, error: &io::Error) -> Error {
         Error::Failed { path, what, kind: error.kind(), why: error.to_string() }
     }

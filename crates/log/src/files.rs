@@ -1,4 +1,4 @@
-//! The files that a log lies in: real ones, or simulated ones that fail.
+//! The file system interface of a log, and its implementation for real files.
 
 use std::fs;
 use std::io::{self, IoSliceMut};
@@ -18,29 +18,29 @@ pub trait Directory: Send + Sync + 'static {
     /// The names of its files, in no order.
     fn names(&self) -> io::Result<Vec<String>>;
 
-    /// Creates an empty file, which lasts once the directory is synced. A file of
-    /// that name is emptied.
+    /// Creates an empty file, or truncates an existing one. It is durable once the directory is
+    /// synced.
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>>;
 
     /// Opens a file to read and write.
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>>;
 
-    /// Opens a file to read what the disk holds, rather than what the system has cached.
+    /// Opens a file for reads that bypass the page cache, if that is possible.
     #[doc(hidden)]
     fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn File>> {
         self.open(name)
     }
 
-    /// Removes a file. Who has it open may read on.
+    /// Removes a file. Open handles can still read it.
     fn remove(&self, name: &str) -> io::Result<()>;
 
     /// Gives a file another name, atomically replacing any file of that name.
     fn rename(&self, name: &str, to: &str) -> io::Result<()>;
 
-    /// Waits until files that were created and removed are so after a power failure.
+    /// Makes earlier creations, renames and removals of files durable.
     fn sync(&self) -> io::Result<()>;
 
-    /// The space that is left for it; `u64::MAX` if the file system reports no size.
+    /// The free space in bytes; `u64::MAX` if the file system reports no size.
     fn free_bytes(&self) -> io::Result<u64>;
 
     /// The size of its file system, if that reports one.
@@ -49,10 +49,10 @@ pub trait Directory: Send + Sync + 'static {
         None
     }
 
-    /// How a file is called in messages.
+    /// A file's path, for messages.
     fn path(&self, name: &str) -> PathBuf;
 
-    /// The rule that the log breaks here, for tests that must find it.
+    /// The bug that is planted in this log, for tests that must find it.
     fn bug(&self) -> Option<Bug> {
         None
     }
@@ -60,7 +60,7 @@ pub trait Directory: Send + Sync + 'static {
 
 /// An open file. Threads may share it.
 pub trait File: Send + Sync + 'static {
-    /// How long it is.
+    /// The file's size.
     fn size_bytes(&self) -> io::Result<u64>;
 
     /// Fills a buffer from the bytes at an offset.
@@ -72,18 +72,17 @@ pub trait File: Send + Sync + 'static {
         self.read_at(buffer, offset).map(|()| true)
     }
 
-    /// Tells that a range will be read soon. It does not wait, and may do nothing.
+    /// Hints that a range will be read soon. It does not block, and may do nothing.
     fn prefetch(&self, _offset: u64, _bytes: u64) {}
 
-    /// Writes bytes at an offset. Until the file is synced, each sector of them may be
-    /// lost by itself.
+    /// Writes bytes at an offset. Until the file is synced, each sector may be lost independently.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Has a range hold zeros, and the disk give space for it, as if they were written. The
-    /// file system notes it where it can, and the disk writes nothing.
+    /// Allocates a range and fills it with zeros. If the file system supports it, this only
+    /// changes metadata and writes no data.
     fn clear(&self, offset: u64, bytes: u64) -> io::Result<()>;
 
-    /// Waits until all that was written lasts.
+    /// Makes all earlier writes durable.
     fn sync(&self) -> io::Result<()>;
 }
 
@@ -94,7 +93,7 @@ pub struct RealDirectory {
 }
 
 impl RealDirectory {
-    /// A directory by a handle of it, whose lock keeps others away.
+    /// Wraps an open directory. The caller's lock on `handle` keeps other processes out.
     pub fn new(path: &Path, handle: fs::File) -> Self {
         RealDirectory { path: path.into(), handle }
     }
@@ -121,7 +120,7 @@ impl Directory for RealDirectory {
         let file = fs::File::options().read(true).custom_flags(direct).open(self.path(name));
         match file.map(Uncached).and_then(|file| file.read_at(&mut [0], 0).map(|()| file)) {
             Ok(file) => Ok(Arc::new(file)),
-            // Not every file system can.
+            // Not every file system supports direct I/O.
             Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.open(name),
             Err(error) => Err(error),
         }
@@ -158,7 +157,7 @@ impl Directory for RealDirectory {
 pub fn create_private(path: &Path) -> io::Result<fs::File> {
     let mut options = fs::File::options();
     options.read(true).write(true).create(true).truncate(true).mode(0o600);
-    // Root must not give away the target of a link.
+    // Do not follow symlinks, or root could change the owner of a link's target.
     let file = options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits() as i32).open(path)?;
     inherit_owner(&file, path)?;
     Ok(file)
@@ -177,7 +176,7 @@ pub fn inherit_owner(file: &fs::File, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Has btrfs overwrite an empty file in place (`chattr +C`). Otherwise each write to
+/// Makes btrfs overwrite a new, empty file in place (`chattr +C`). Otherwise each write to
 /// preallocated space needs new space. Other file systems reject or ignore the flag.
 fn disable_copy_on_write(file: &fs::File) {
     if let Ok(flags) = rustix::fs::ioctl_getflags(file) {
@@ -189,7 +188,7 @@ fn disable_copy_on_write(file: &fs::File) {
 const READ_PAUSES: [Duration; 3] =
     [Duration::from_millis(10), Duration::from_millis(200), Duration::from_secs(1)];
 
-/// Network storage reports these while it is away.
+/// Whether the error is one that network storage reports while it is unreachable.
 fn is_transient(error: &io::Error) -> bool {
     matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::TIMEDOUT | Errno::NOTCONN))
 }
@@ -213,7 +212,7 @@ impl File for fs::File {
         match preadv2(self, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT) {
             Ok(bytes) => Ok(bytes == buffer.len()),
             Err(Errno::AGAIN) => Ok(false),
-            // Not every file system can. What else is wrong shows by reading.
+            // Not every file system supports NOWAIT. A plain read reports any other error.
             Err(_) => match self.read_exact_at(buffer, offset) {
                 Err(error) if is_transient(&error) => Ok(false),
                 result => result.map(|()| true),
@@ -222,7 +221,7 @@ impl File for fs::File {
     }
 
     fn prefetch(&self, offset: u64, bytes: u64) {
-        // What is wrong shows by reading.
+        // The actual read reports any error.
         let _ = rustix::fs::fadvise(self, offset, bytes.try_into().ok(), Advice::WillNeed);
     }
 
@@ -233,7 +232,7 @@ impl File for fs::File {
     fn clear(&self, offset: u64, bytes: u64) -> io::Result<()> {
         match rustix::fs::fallocate(self, FallocateFlags::ZERO_RANGE, offset, bytes) {
             Ok(()) => Ok(()),
-            // Not every file system can. What else is wrong shows by writing.
+            // Not every file system supports ZERO_RANGE. A plain write reports any other error.
             Err(_) => self.write_all_at(&vec![0; bytes as usize], offset),
         }
     }

@@ -1,4 +1,4 @@
-//! Frames: what is written and synced at once.
+//! Frames, the units that are written and synced at once.
 //!
 //! A frame begins at a sector of its segment and fills whole sectors:
 //!
@@ -6,19 +6,19 @@
 //! |---|---|---|
 //! | 0..4 | magic | `GLF1`; another format has another number |
 //! | 4..8 | body bytes | how many follow the header |
-//! | 8..16 | log id | drawn when the log was created |
-//! | 16..24 | sequence | one more than that of the frame before |
+//! | 8..16 | log id | generated randomly when the log was created |
+//! | 16..24 | sequence | one more than the previous frame's |
 //! | 24..28 | segment | the number of the file that it is in |
 //! | 28..32 | zero sectors | how many of its sectors hold nothing but zeros |
-//! | 32..36 | previous | the sum of the frame before |
+//! | 32..36 | previous | the header checksum of the previous frame |
 //! | 36..40 | body sum | CRC32C of the body |
 //! | 40..44 | sum | CRC32C of all the above |
 //! | 44.. | body | records, then zeros up to the end of the sector |
 
-/// What a disk writes whole or not at all, in bytes.
+/// The unit that a disk writes atomically, in bytes.
 pub const SECTOR: usize = 512;
 
-/// What most disks rewrite to change one sector, in bytes.
+/// The unit that most disks rewrite to change one sector, in bytes.
 pub const PHYSICAL_SECTOR: usize = 4096;
 
 /// The bytes of a frame before its body.
@@ -29,12 +29,12 @@ pub const MAX_SEQUENCE: u64 = u64::MAX / 2;
 
 const MAGIC: &[u8; 4] = b"GLF1";
 
-/// What a frame tells of itself.
+/// A frame's header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Header {
     /// The log that it belongs to.
     pub log_id: u64,
-    /// Its place in the order of all frames; the first one has 1.
+    /// The frame's sequence number, starting at 1.
     pub sequence: u64,
     /// The segment that it was written to.
     pub segment: u32,
@@ -42,7 +42,7 @@ pub struct Header {
     pub body_bytes: u32,
     /// How many of its sectors hold zeros alone.
     pub zero_sectors: u32,
-    /// The sum of the frame before.
+    /// The header checksum of the previous frame.
     pub previous: u32,
     /// CRC32C of the body.
     pub body_sum: u32,
@@ -51,29 +51,29 @@ pub struct Header {
 /// What the first sector of a frame may hold.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FirstSector {
-    /// A header, and its sum.
+    /// A valid header, and its checksum.
     Header(Header, u32),
     /// Zeros: nothing was written here, or it was lost.
     Zero,
-    /// Something else: this sector is damaged.
+    /// Anything else, which means that the sector is corrupt.
     Damaged,
 }
 
-/// What the sectors of a frame hold together.
+/// The result of checking a frame against its header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Content {
-    /// What was written.
+    /// The frame is intact.
     Whole,
-    /// What was written, but for sectors that are still zero.
+    /// The frame is incomplete: some of its sectors are still zero.
     Torn,
-    /// Something else.
+    /// The frame is corrupt.
     Damaged,
 }
 
 impl Header {
-    /// Writes the header of a frame whose body is in its place, and gives its sum.
+    /// Writes the header into a frame that already has its body, and returns the header checksum.
     pub fn write(mut self, frame: &mut [u8]) -> u32 {
-        // The first sector is none of them: it has the header.
+        // The first sector holds the header, so it is never all zeros.
         self.zero_sectors = zero_sectors(&frame[SECTOR..]);
         let fields = [
             &MAGIC[..],
@@ -148,7 +148,7 @@ pub fn frame_bytes(body_bytes: usize) -> usize {
 
 /// Whether there is nothing but zeros.
 pub fn is_zero(bytes: &[u8]) -> bool {
-    // In large pieces: whole segments are looked at.
+    // Compare in large chunks, because whole segments are checked.
     let (chunks, rest) = bytes.as_chunks::<64>();
     chunks.iter().all(|chunk| *chunk == [0; 64]) && rest.iter().all(|byte| *byte == 0)
 }

@@ -1,9 +1,9 @@
-//! The index: where in the log the newest record of each key is.
+//! The in-memory `Index`, which maps each key to its newest record. Start reading in this file.
 //!
-//! A view sees the store as it was at one moment. It copies nothing: from then on
-//! the index notes for it what it changes, as it was before. Views that begin between
-//! the same two commits share a token, and the next commit notices whether anybody still holds it.
-//! So beginning and ending a view do not change the index.
+//! A view sees the store as it was at one moment. It copies nothing: while it is open, the index
+//! saves the previous place of each key that changes. Views that begin between the same two commits
+//! share a token, and the next commit checks whether anybody still holds it. So beginning and
+//! ending a view do not change the index.
 
 mod builder;
 mod packed_key;
@@ -36,23 +36,23 @@ const ALL_KEYS: Bounds<'static> = (Bound::Unbounded, Bound::Unbounded);
 /// How many references to names are released under one lock.
 const RELEASED_NAMES: usize = 1024;
 
-/// The places of all records that count.
+/// The places of all live records.
 #[derive(Default)]
 pub struct Index {
     spaces: BTreeMap<u32, Places>,
     /// The names in the packed keys of all spaces and views.
     names: Interner,
-    /// The bytes of the records that count, by segment.
+    /// The size of the live records, by segment.
     live_bytes: BTreeMap<u32, u64>,
     /// The length of all keys.
     key_bytes: u64,
     /// The views that began before the latest commit.
     views: BTreeMap<ViewId, Before>,
-    /// The token of those that began since.
+    /// The token of the views that began after the latest commit.
     current_view: Arc<ViewId>,
 }
 
-/// What the index has allocated, in all and for one space.
+/// The memory that the index has allocated, in total and for one space.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct IndexMemory {
     /// For all spaces, names and views.
@@ -61,16 +61,16 @@ pub struct IndexMemory {
     pub name_bytes: u64,
     /// For the keys of the space, without those names.
     pub space_bytes: u64,
-    /// The part of that for its packed keys.
+    /// The part of `space_bytes` that is used by packed keys.
     pub packed_bytes: u64,
-    /// The number of its packed keys.
+    /// The number of packed keys in the space.
     pub packed_keys: u64,
-    /// What one of its other keys allocates for its name, on average.
+    /// The average heap allocation for the bytes of a key that is not packed.
     pub mean_name_bytes: u64,
 }
 
-/// What a commit took out of the index at once. Counting and freeing it may take long, and needs
-/// no lock.
+/// The entries that a commit removed from the index in bulk. Counting and freeing them may be slow,
+/// and needs no lock.
 #[derive(Default)]
 pub struct Garbage {
     places: Vec<Arc<Places>>,
@@ -86,7 +86,7 @@ pub struct Removed {
 }
 
 impl Garbage {
-    /// Frees it, and passes on what the index must subtract, in small parts.
+    /// Frees the garbage, and passes the amounts to subtract from the index in small batches.
     pub fn free(self, mut subtract: impl FnMut(Removed)) {
         let mut removed = Removed::default();
         for (key_bytes, place) in self.places.iter().flat_map(|places| places.sizes()) {
@@ -113,7 +113,7 @@ impl Garbage {
     }
 }
 
-/// What a view sees that is not so any more.
+/// The earlier state that a view sees, where the index has changed since.
 struct Before {
     token: Arc<ViewId>,
     /// The places that keys had, or [`Place::ABSENT`].
@@ -137,7 +137,7 @@ impl Before {
 }
 
 impl Index {
-    /// Precedes the changes of a commit, to hide them from the views that are open.
+    /// Call this before applying a commit's changes, to hide them from the open views.
     pub fn begin_commit(&mut self, garbage: &mut Garbage) {
         self.remove_ended_views(garbage);
         if Arc::strong_count(&self.current_view) > 1 {
@@ -148,8 +148,8 @@ impl Index {
         }
     }
 
-    /// Notes a change whose record is at a place. For the removal of one key, returns the segments
-    /// that may hold the puts which it cancels.
+    /// Applies a change whose record is at `place`. For the removal of one key, returns the
+    /// segments that may hold the puts which it cancels.
     pub fn apply(
         &mut self,
         change: &Change<'_>,
@@ -228,7 +228,7 @@ impl Index {
         Some(places)
     }
 
-    /// A record counts no more.
+    /// Subtracts a record that is no longer live from the totals.
     fn forget(&mut self, key: &[u8], place: Place) {
         if let Some(bytes) = self.live_bytes.get_mut(&place.segment) {
             *bytes -= u64::from(place.bytes);
@@ -236,7 +236,7 @@ impl Index {
         }
     }
 
-    /// Notes that the record of a key was written again, as it was.
+    /// Records that cleaning has copied a key's record to a new place.
     pub fn relocate(&mut self, change: &Change<'_>, place: Place) {
         let Change::Put { space, key, .. } = *change else { return };
         let moved = |old: Option<Place>| Place { since: old.map_or(0, |old| old.since), ..place };
@@ -247,12 +247,12 @@ impl Index {
         self.forget(key, before);
     }
 
-    /// The bytes of the records that count in one segment.
+    /// The size of the live records in one segment.
     pub fn live_bytes_in(&self, segment: u32) -> u64 {
         self.live_bytes.get(&segment).copied().unwrap_or(0)
     }
 
-    /// The bytes of the records that count.
+    /// The size of all live records.
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes.values().sum()
     }
@@ -263,13 +263,13 @@ impl Index {
         self.key_bytes + (keys * RECORD_BYTES) as u64
     }
 
-    /// How many keys of the average length have this size together.
+    /// How many keys of average length fit in this many bytes.
     pub fn keys_within(&self, bytes: usize) -> usize {
         let keys: usize = self.spaces.values().map(Places::len).sum();
         bytes / (self.key_bytes as usize / keys.max(1)).max(1)
     }
 
-    /// Nothing in a segment counts, and nothing will again.
+    /// Forgets a removed segment, which must have no live records.
     pub fn forget_segment(&mut self, segment: u32) {
         let live_bytes = self.live_bytes.remove(&segment);
         assert_eq!(live_bytes.unwrap_or(0), 0, "segment {segment} holds records");
@@ -280,7 +280,7 @@ impl Index {
         self.spaces.get(&space).map_or(0, Places::len)
     }
 
-    /// What it has allocated, with the details of one space.
+    /// The allocated memory, with the details of one space.
     pub fn memory(&self, space: u32) -> IndexMemory {
         let noted = self.views.values().flat_map(|view| view.places.values());
         let place_bytes: usize = self.spaces.values().chain(noted).map(Places::memory_bytes).sum();
@@ -322,7 +322,7 @@ impl Index {
         })
     }
 
-    /// Begins a view of what is there now. It ends when the token is dropped.
+    /// Begins a view of the current state. It ends when the token is dropped.
     pub fn begin_view(&self) -> Arc<ViewId> {
         self.current_view.clone()
     }
@@ -332,7 +332,7 @@ impl Index {
         self.views.get(&view).map_or(0, |view| view.places.values().map(Places::memory_bytes).sum())
     }
 
-    /// Whether it keeps something for views that have ended.
+    /// Whether the index still holds state for views that have ended.
     pub fn has_ended_views(&self) -> bool {
         self.views.values().any(Before::has_ended)
     }
@@ -342,7 +342,7 @@ impl Index {
         garbage.views.extend(ended.map(|(_, view)| view));
     }
 
-    /// The view that would begin now. Only earlier ones can see records that no longer count.
+    /// The ID of a view that would begin now. Only earlier views can see records that are not live.
     pub fn current_view(&self) -> ViewId {
         *self.current_view
     }
@@ -360,7 +360,7 @@ impl Index {
         noted.or_else(|| now?.get(key, &self.names)).filter(Place::is_present)
     }
 
-    /// The same for several keys. One that closely follows the previous key needs no search.
+    /// Like `get`, for several keys. A key that closely follows the previous one needs no search.
     pub fn get_many(
         &self,
         view: ViewId,

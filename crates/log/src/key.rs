@@ -4,8 +4,8 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::ops::Deref;
 
-/// The bytes of a key; a short one lies in the index itself. A search compares dozens of
-/// keys, and each that lies elsewhere in memory would have to be fetched for it.
+/// The bytes of a key. A short key is stored inline, because a search compares dozens of keys and
+/// each heap allocation would cost a cache miss.
 #[derive(Clone)]
 pub enum IndexKey {
     /// Zeros follow the bytes.
@@ -17,10 +17,10 @@ pub enum IndexKey {
 impl IndexKey {
     /// With the tag, it fills two words.
     const HEAD_BYTES: usize = 15;
-    /// The most that takes no more space than a long key.
+    /// The longest inline key that takes no more space than the `Long` variant.
     const SHORT_BYTES: usize = 30;
 
-    /// What a key of this length allocates.
+    /// The heap memory for a key of this length.
     pub fn heap_bytes(length: usize) -> usize {
         if length > Self::SHORT_BYTES { packed::block_bytes(length) } else { 0 }
     }
@@ -64,19 +64,19 @@ impl Deref for IndexKey {
     }
 }
 
-/// Ordered maps are asked for keys by their bytes.
+/// Lets ordered maps look up a key by a byte slice.
 impl Borrow<[u8]> for IndexKey {
     fn borrow(&self) -> &[u8] {
         self
     }
 }
 
-/// The order of their bytes.
+/// Keys are ordered by their bytes.
 impl Ord for IndexKey {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        // Most differ early, which numbers tell without a call of `memcmp`. The zeros behind a
-        // key are less than all that a longer one can differ in.
+        // Most keys differ early, and comparing integers avoids a call to `memcmp`. The zero
+        // padding keeps the order, because no byte of a longer key sorts below zero.
         self.head().cmp(&other.head()).then_with(|| (**self).cmp(&**other))
     }
 }

@@ -1,24 +1,24 @@
-//! A key-value store that is one append-only log.
+//! The storage engine: a key-value store that is one append-only log.
 //!
-//! What it promises: whatever was durable once is there when the log is opened again,
-//! or opening it fails and says what is missing, and where. A system that agrees by
-//! quorums stands on that: a node that forgets in silence breaks promises that it gave
-//! to others.
+//! Whatever was once durable is present when the log is reopened, or else opening fails and reports
+//! what is missing and where. Quorum-based consensus depends on this: a node that silently forgets
+//! data breaks the promises that it made to others.
+//!
+//! The main types are `Log`, `Change` and `View`. Start reading at `log.rs`.
 //!
 //! # Format
 //!
-//! A log is a directory of *segments*: files of one size, numbered in their order. They
-//! are filled with zeros, and synced, ahead of what is appended: the disk has given the
-//! space then, and a sync has nothing to write but the data. All changes that
-//! become durable together are one *frame*: one write and one sync. The next frame is
-//! not written before this one is durable, so at most the last one can be incomplete.
-//! Each frame has a sequence number, the checksum of the frame before and one of its own.
-//! The *manifest* says which segments there must be.
+//! A log is a directory of *segments*, which are numbered files of equal size. They are filled with
+//! zeros and synced ahead of the appends, so their space is already allocated and a sync only has
+//! to write data. All changes that become durable together form one *frame*: one write and one
+//! sync. A frame is not written until the previous one is durable, so only the last can be
+//! incomplete. Each frame has a sequence number, its own checksum and the previous frame's. The
+//! *manifest* lists the segments that must exist.
 //!
 //! An index in memory knows where the newest record of each key is (Sheehy and Smith,
 //! *Bitcask: A Log-Structured Hash Table for Fast Key/Value Data*, which calls it keydir).
-//! Values are read from their segment, with a checksum for each. Keys lie in *spaces*, ordered
-//! maps by number.
+//! Values are read from their segment, each with a checksum. Keys belong to *spaces*, which are
+//! ordered maps identified by number.
 //!
 //! # Threads
 //!
@@ -28,14 +28,14 @@
 //!
 //! # Recovery
 //!
-//! Opening reads all segments, or what index files say of those that are full. It tells
-//! a write that the power cut, which nobody was promised, from damage: the disk writes
-//! sectors whole, and the segment was zero before, so a frame that was cut lacks whole
-//! sectors. The `recovery` module has the table of cases.
+//! Opening reads every segment, or the index file of a full segment. It distinguishes corruption
+//! from a write that was torn by a power cut and never acknowledged. The disk writes sectors
+//! atomically and the segment was zero before, so a torn frame lacks whole sectors. The `recovery`
+//! module has the table of cases.
 //!
 //! # Cleaning
 //!
-//! When the log holds too much garbage, a segment is emptied: its live records are written again
+//! *Cleaning* compacts a segment when there is too much garbage: its live records are written again
 //! at the end. The file is then filled with zeros and becomes a later segment. Writers are slowed
 //! while cleaning is behind.
 //!
@@ -47,11 +47,11 @@
 //!
 //! # What it does not protect against
 //!
-//! - A directory that is replaced as a whole by an older copy of itself. Others may know
-//!   better; ask them.
-//! - A last frame that loses sectors to zeros after it was durable: it is taken for one that
-//!   was cut off, unless the manifest says already that it was durable. It does so within a
-//!   second while the log is open.
+//! - A directory that is replaced as a whole by an older copy of itself. Only the other nodes can
+//!   detect that.
+//! - A last frame whose sectors turn to zeros after it was durable. It is mistaken for a torn
+//!   write, unless the manifest already records it as durable. While the log is open, the manifest
+//!   catches up within a second.
 //! - A disk that acknowledges a sync and forgets it.
 
 mod cold;

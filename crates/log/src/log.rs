@@ -1,4 +1,4 @@
-//! The handles of a log: what others use.
+//! `Log`, the public handle for reads and commits.
 
 pub mod loader;
 
@@ -29,10 +29,10 @@ use crate::upkeep::{RESERVE_BYTES, Upkeep, create_segment, lock};
 use crate::view::View;
 use crate::worker::Worker;
 
-/// What deletes leave of the reserve: half of it, and a margin for those in flight.
+/// The part of the reserve that deletes must not use: half, plus a margin for deletes in flight.
 const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
 
-/// Writers are quiet if they commit less than this part of a segment between two marks.
+/// Writers are quiet if they commit at most a segment's size divided by this between two marks.
 const QUIET_SHARE: u64 = 1024;
 
 /// A log that is open. Clones share it; any thread may read and write.
@@ -40,15 +40,15 @@ const QUIET_SHARE: u64 = 1024;
 pub struct Log {
     shared: Arc<Shared>,
     upkeep: Arc<Mutex<Upkeep>>,
-    /// Ends with the last clone.
+    /// The background thread, which stops when the last clone is dropped.
     worker: Option<Arc<Worker>>,
     was_torn: bool,
 }
 
 impl Log {
-    /// Opens the log in a directory, or creates one of segments of `segment_bytes` with
-    /// the random number `new_id`. Tells of a write that was cut off, whose rest is
-    /// removed. When it fails nothing is changed.
+    /// Opens the log in a directory, or creates one with segments of `segment_bytes` and the random
+    /// ID `new_id`. Also returns a torn final write, which it removes. If opening fails, the stored
+    /// data is unchanged.
     ///
     /// # Panics
     ///
@@ -85,7 +85,7 @@ impl Log {
             room: (last, offset),
             link,
             durable: link.sequence,
-            // The first frame of the last one may have been cut off.
+            // The last segment's first frame may have been torn.
             durable_segment: if offset > 0 { last } else { last - 1 },
             mean_frame_bytes: 0,
             is_writing: false,
@@ -119,54 +119,54 @@ impl Log {
         Ok((Log { shared, upkeep: Arc::new(Mutex::new(upkeep)), worker: None, was_torn }, torn))
     }
 
-    /// Has [`Log::was_torn`] stay true over later openings until this is called again. Without
-    /// space for that, it covers only the opening that finds the tail.
+    /// Makes [`Log::was_torn`] stay true across later openings until this is called again. If the
+    /// disk has no space for that, it is true only for the opening that finds the torn tail.
     #[doc(hidden)]
     pub fn guard_tail(&self) {
         let _ = tail_guard::arm(&*self.shared.directory);
     }
 
-    /// Whether opening it cut off an incomplete write.
+    /// Whether opening the log removed an incomplete write.
     #[doc(hidden)]
     pub fn was_torn(&self) -> bool {
         self.was_torn
     }
 
-    /// Whether it has failed because a read found damage.
+    /// Whether the log has failed because a read found corruption.
     #[doc(hidden)]
     pub fn is_damaged(&self) -> bool {
         matches!(self.shared.check(), Err(Error::Damaged(_)))
     }
 
-    /// Reads all that is durable from the disk and verifies it, beside other work. `pace` hears of
-    /// the bytes as they are read, and may wait. Damage is returned, and the log goes on.
+    /// Reads and verifies all durable data, concurrently with other work. `pace` is called with the
+    /// bytes read, and may block. Corruption is returned as an error, but does not fail the log.
     #[doc(hidden)]
     pub fn scrub(&self, pace: &dyn Fn(u64)) -> Result<(), Error> {
         scrub(&self.shared, &self.upkeep, pace)
     }
 
-    /// Has a thread do what is due beside reads and writes, for as long as this handle and
-    /// its clones live. Without it [`Log::tidy`] and [`Log::mark`] are to be called.
+    /// Starts a thread for background maintenance, which runs while this handle or a clone exists.
+    /// Without it, the caller must call [`Log::tidy`] and [`Log::mark`].
     pub fn with_worker(mut self) -> io::Result<Log> {
         self.worker = Some(Arc::new(Worker::start(self.shared.clone(), self.upkeep.clone())?));
         Ok(self)
     }
 
-    /// Has upkeep switch to the upgraded [layout](crate#layouts), after making all commits so far
+    /// Requests a switch to the upgraded [layout](crate#layouts), after making all commits so far
     /// durable. This cannot be undone. A crash may lose the request, so repeat it after opening.
     pub fn upgrade(&self) {
         self.shared.wants_upgrade.store(true, Ordering::Release);
         self.worker.iter().for_each(|worker| worker.wake());
     }
 
-    /// Has the [worker](Log::with_worker) call `handler` within a second after the log has
+    /// Makes the [worker](Log::with_worker) call `handler` within a second after the log has
     /// failed, such as by a checksum mismatch on read. Only the first handler is kept.
     pub fn on_failure(&self, handler: impl Fn(Error) + Send + Sync + 'static) {
         let _ = self.shared.on_failure.set(Box::new(handler));
     }
 
-    /// Makes all changes or none, behind the earlier ones: when these survive a crash, so
-    /// do those. Reads see them at once.
+    /// Commits the changes atomically, after all earlier ones: if these survive a crash, so do the
+    /// earlier ones. Reads see them immediately.
     ///
     /// # Panics
     ///
@@ -262,8 +262,8 @@ impl Log {
         self.shared.readable().index.deletion_bytes()
     }
 
-    /// Whether deletes may write so many bytes now, even if the disk [is full](Log::is_full).
-    /// They leave enough for the cleaning in progress and for what cannot be refused.
+    /// Whether deletes may write this many bytes now, even if the disk [is full](Log::is_full).
+    /// They must leave enough for the cleaning in progress and for writes that cannot be rejected.
     pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
         let free_bytes = self.free_bytes();
         let state = self.shared.lock();
@@ -273,15 +273,15 @@ impl Log {
         free_bytes.saturating_add(state.room_bytes(&self.shared)) >= needed
     }
 
-    /// Whether the disk had less than [`RESERVE_BYTES`], [`Log::cleaning_bytes`] and
-    /// [`Log::deletion_bytes`] together left a moment ago. Commits still work, and are better
-    /// kept for deletes and what cannot be refused.
+    /// Whether the free space was recently below the sum of [`RESERVE_BYTES`],
+    /// [`Log::cleaning_bytes`] and [`Log::deletion_bytes`]. Commits still work, but should be
+    /// limited to deletes and to writes that cannot be rejected.
     pub fn is_full(&self) -> bool {
         self.shared.is_full.load(Ordering::Acquire)
     }
 
-    /// For a disk that was just found [full](Log::is_full): whether cleaning will end that, although
-    /// nothing more is deleted. It may have to wait for a view to end.
+    /// For a disk that was just found [full](Log::is_full): whether cleaning will free enough space
+    /// without further deletes. Cleaning may have to wait for a view to end.
     #[doc(hidden)]
     pub fn frees_enough(&self) -> bool {
         self.shared.frees_enough.load(Ordering::Acquire)
@@ -305,7 +305,7 @@ impl Log {
         self.shared.lock().is_resting()
     }
 
-    /// Has what is written so far cleaned thoroughly, however busy writers are.
+    /// Requests thorough cleaning of everything written so far, however busy the writers are.
     #[doc(hidden)]
     pub fn defragment(&self) {
         let mut state = self.shared.lock();
@@ -319,26 +319,26 @@ impl Log {
         self.shared.lock().cleans_upto.is_some()
     }
 
-    /// What its segments and their index files take, without the space prepared for later writes.
+    /// The size of the segments and their index files, excluding preallocated space.
     #[doc(hidden)]
     pub fn allocated_bytes(&self) -> u64 {
         self.shared.lock().sizes.values().map(|it| it.used_bytes + it.index_bytes).sum()
     }
 
-    /// Whether files in another directory take the same space.
+    /// Whether another directory is on the same file system.
     pub fn shares_disk_with(&self, other: &Path) -> bool {
         let device = |path: &Path| fs::metadata(path).ok().map(|it| it.dev());
         device(&self.shared.directory.path("")).is_some_and(|own| device(other) == Some(own))
     }
 
-    /// The space that it takes to empty a segment.
+    /// The free space that cleaning a segment needs.
     pub fn cleaning_bytes(&self) -> u64 {
         self.shared.cleaning_bytes.load(Ordering::Relaxed)
     }
 
-    /// Whether the disk has so many bytes left now, and half of [`RESERVE_BYTES`]. Without
-    /// that half not even what cannot be refused is to be committed. If not, the log is
-    /// cleaned as on a full disk; else it leaves them to the caller, until the next call.
+    /// Whether the disk has this many bytes free, plus half of [`RESERVE_BYTES`]. Without that
+    /// half, nothing at all should be committed. If the space is lacking, the log is cleaned as on
+    /// a nearly full disk. Otherwise index files leave the bytes free, until the next call.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         let needed = bytes.saturating_add(RESERVE_BYTES / 2);
         let is_short = self.shared.directory.free_bytes().is_ok_and(|free| free < needed);
@@ -354,8 +354,8 @@ impl Log {
         self.shared.get(None, space, key)
     }
 
-    /// Has the disk begin to read the values of these keys, all at once. Who gets them one by
-    /// one then waits for it once, and not for each.
+    /// Starts reading ahead the values of these keys. A caller that then gets them one by one
+    /// waits for the disk only once.
     pub fn prefetch<'a>(&self, space: u32, keys: impl Iterator<Item = &'a [u8]>) {
         for key in keys {
             let readable = self.shared.readable();
@@ -383,18 +383,18 @@ impl Log {
         self.shared.readable().index.key_count(space)
     }
 
-    /// What its index has allocated, with the details of one space.
+    /// The memory that the index has allocated, with the details of one space.
     #[doc(hidden)]
     pub fn index_memory(&self, space: u32) -> crate::index::IndexMemory {
         self.shared.readable().index.memory(space)
     }
 
-    /// What the records take that count, in bytes.
+    /// The size of the live records, in bytes.
     pub fn live_bytes(&self) -> u64 {
         self.shared.readable().index.live_bytes()
     }
 
-    /// What the log takes of the disk.
+    /// The log's disk usage.
     pub fn usage(&self) -> Usage {
         let state = self.shared.lock();
         Usage {
@@ -404,36 +404,36 @@ impl Log {
         }
     }
 
-    /// Tells `observer` from now on how long each piece of work took. There can be one: the
-    /// first.
+    /// From now on, reports the duration of each sync and maintenance step to `observer`. Only the
+    /// first observer is kept.
     pub fn observe(&self, observer: impl Fn(Work, Duration) + Send + Sync + 'static) {
         let _ = self.shared.observer.set(Box::new(observer));
     }
 
-    /// All that is there now. While the view is open it sees no later changes.
+    /// A view of the current contents, which sees no later changes.
     pub fn view(&self) -> View {
         View::begin(&self.shared)
     }
 
-    /// Does one step of what is due beside reads and writes. False when nothing is.
+    /// Performs one step of background maintenance. Returns false if it could take none.
     pub fn tidy(&self) -> Result<bool, Error> {
         lock(&self.upkeep).tidy().map(|done| done.is_step())
     }
 
-    /// Notes in the manifest how far the log is durable, so that a loss of its end shows.
+    /// Records in the manifest how far the log is durable, so that a lost tail is detected.
     pub fn mark(&self) -> Result<(), Error> {
         lock(&self.upkeep).mark_periodically()
     }
 }
 
-/// What a log takes of the disk.
+/// A log's disk usage.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Usage {
-    /// Its files.
+    /// The number of segment files.
     pub segments: usize,
-    /// What was written to them, in bytes: what counts, and what cleaning will remove.
+    /// The bytes written to the segments: live records, and garbage that cleaning will remove.
     pub written_bytes: u64,
-    /// What the records take that count, in bytes.
+    /// The size of the live records, in bytes.
     pub live_bytes: u64,
 }
 

@@ -15,7 +15,7 @@ use crate::reading::{FIRST_READ_BYTES, SegmentReader};
 use crate::record::RECORD_BYTES;
 use crate::shared::{Pair, Shared};
 
-/// What a pair takes in memory besides its key and value, in bytes.
+/// A pair's memory overhead besides its key and value, in bytes.
 const PAIR_BYTES: usize = 64;
 /// How many keys are looked up under one lock, for which a commit may have to wait.
 const LOCKED_KEYS: usize = 128;
@@ -67,8 +67,7 @@ impl Shared {
         Ok(values)
     }
 
-    /// The pairs in a range of keys, as long as they take no more than `limit_bytes`; the
-    /// first one is given however large it is.
+    /// The pairs in a range of keys, up to `limit_bytes`. The first pair is always included.
     pub fn scan(
         &self,
         view: Option<ViewId>,
@@ -118,7 +117,7 @@ impl Shared {
         self.reader(&source, &|| ()).value(place).map_err(|error| self.fail_read(error))
     }
 
-    /// The same for numbered puts, whose values `take` gets in any order.
+    /// Like `value`, for numbered puts. `take` gets their values in any order.
     fn values(
         &self,
         readable: Guard<'_>,
@@ -130,7 +129,7 @@ impl Shared {
         let segments = puts.chunk_by(|one, other| one.0.segment == other.0.segment);
         let segments = Vec::from_iter(segments.map(|it| (it, readable.source(it[it.len() - 1].0))));
         drop(readable);
-        // At the first miss, the disk gets all requests at once.
+        // At the first cache miss, prefetch all the values together.
         let has_missed = Cell::new(false);
         let prefetch = || {
             for (puts, source) in segments.iter().filter(|_| !has_missed.get()) {

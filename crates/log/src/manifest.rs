@@ -1,21 +1,21 @@
-//! The manifest: which segments there must be, and how far the log was durable once.
+//! The manifest, which records the segments that must exist and a frame that was durable.
 //!
-//! Without it a deleted segment could not be told from one that never was. It has two
-//! slots, which are written in turn; turns that do not follow each other show a lost write.
+//! Without it, a lost segment would look like one that never existed. It has two slots, which are
+//! written alternately. Turn numbers that are not consecutive reveal a lost write.
 //!
 //! In the original layout the slots have 512 bytes and both must be valid. In an upgraded log
 //! each has a 4 KiB physical sector of its own, which a power cut may destroy, and one valid
-//! slot suffices. The size of the file tells the layout, so older releases reject the new one.
+//! slot suffices. The file's size identifies the layout, so older releases reject the new one.
 //!
 //! | bytes | field |
 //! |---|---|
 //! | 0..4 | magic `GLM1` |
 //! | 4..8 | bytes of a segment |
 //! | 8..16 | log id |
-//! | 16..24 | turn: the slot with the higher one counts |
+//! | 16..24 | turn: the slot with the higher turn is current |
 //! | 24..28 | first segment |
 //! | 28..32 | last segment |
-//! | 32..40 | a frame that was durable, and with it all before |
+//! | 32..40 | the sequence number of a frame that was durable, with all earlier frames |
 //! | 40..44 | CRC32C of all the above |
 
 use std::io;
@@ -28,20 +28,20 @@ use crate::frame::{MAX_SEQUENCE, PHYSICAL_SECTOR, SECTOR};
 pub const FILE: &str = "manifest";
 const MAGIC: &[u8; 4] = b"GLM1";
 
-/// What must be there.
+/// The contents of a manifest slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Manifest {
-    /// How long each segment is.
+    /// The size of each segment.
     pub segment_bytes: u32,
-    /// In each frame of this log.
+    /// The log's ID, which every frame repeats.
     pub log_id: u64,
-    /// How often it was written.
+    /// How often the manifest has been written.
     pub turn: u64,
     /// The oldest segment.
     pub first: u32,
     /// The newest segment, which may be empty.
     pub last: u32,
-    /// The log holds this frame at least.
+    /// The log must hold all frames up to this sequence number.
     pub durable: u64,
     /// Whether the log has the upgraded layout.
     pub is_upgraded: bool,
@@ -59,7 +59,7 @@ impl Manifest {
         self.write(file)
     }
 
-    /// Writes it over the older slot, and waits until it lasts.
+    /// Overwrites the older slot, and syncs the file.
     pub fn write(&self, file: &dyn File) -> io::Result<()> {
         let mut slot = Vec::with_capacity(SECTOR);
         slot.extend_from_slice(MAGIC);

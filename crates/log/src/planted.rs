@@ -1,5 +1,5 @@
-//! Bugs that a simulated directory plants, to show that tests find them. A real one
-//! plants none.
+//! Bugs that a simulated directory can plant, to show that the tests find them. A real directory
+//! never plants any.
 
 /// A way to break a rule of this crate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -10,14 +10,13 @@ pub enum Bug {
     NextFrameTooEarly,
     /// A segment is removed before what was moved out of it is durable.
     RemovedTooEarly,
-    /// An index file is complete before the changes are durable that replaced what it lacks.
+    /// An index file is completed before the changes that replaced its omitted puts are durable.
     IndexedTooEarly,
     /// A spare segment takes its place before its zeros are durable.
     SpareNotSynced,
     /// The directory is not synced when a segment is made.
     DirectoryNotSynced,
-    /// A frame that lacks sectors is taken for damage, and one that has them all for a
-    /// write that was cut off.
+    /// A frame that lacks sectors is treated as corrupt, and a corrupt frame as a torn write.
     TornRuleInverted,
     /// A start trusts the last frame that it reads, though its sync may have failed.
     LastFrameNotWrittenAgain,

@@ -68,7 +68,7 @@ impl Source {
         Source { file, unwritten: Vec::new() }
     }
 
-    /// Has the disk begin to read a record.
+    /// Starts reading a record ahead.
     pub fn prefetch(&self, place: Place) {
         self.file.prefetch(place.offset.into(), place.bytes.into());
     }

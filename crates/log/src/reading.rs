@@ -15,7 +15,7 @@ use crate::segment;
 pub const FIRST_READ_BYTES: u32 = 16 << 10;
 /// Reading over a gap of this size costs about as much as another system call.
 const MAX_GAP_BYTES: u32 = 4 << 10;
-/// The most that one read takes of neighboring records. It stays in the processor's cache.
+/// The maximum size of one read of neighboring records, so that it fits in the CPU cache.
 const MAX_RUN_BYTES: u32 = 64 << 10;
 
 /// Reads the puts of one segment.
@@ -116,7 +116,7 @@ impl SegmentReader<'_> {
     }
 }
 
-/// How many of the first puts one read takes, and its length. None if the first is large.
+/// How many leading puts one read covers, and its length. The count is 0 if the first is large.
 fn run(puts: &[(Place, usize)]) -> (usize, usize) {
     let start = puts[0].0.offset;
     let (mut count, mut end) = (0, start);

@@ -1,4 +1,4 @@
-//! Records: the changes in the body of a frame, one behind the other.
+//! Records, the encoded changes that follow each other in a frame's body.
 //!
 //! | bytes | field |
 //! |---|---|
@@ -9,8 +9,8 @@
 //! | 11..15 | bytes of the value |
 //! | 15.. | key, then value |
 //!
-//! The sum is for reads, which look at one record of a frame. A record that is found
-//! elsewhere than it was written to has another one.
+//! The checksum is for reads, which examine only one record of a frame. It covers the record's
+//! position, so a misplaced record fails the check.
 
 use crate::reference::Reference;
 
@@ -29,7 +29,7 @@ pub enum Change<'a> {
         space: u32,
         /// At most 65,535 bytes.
         key: &'a [u8],
-        /// What it is from now on.
+        /// The new value.
         value: &'a [u8],
     },
     /// Removes a key, whether it is there or not.
@@ -43,7 +43,7 @@ pub enum Change<'a> {
     RemoveBefore {
         /// The map that holds the keys.
         space: u32,
-        /// The least key that stays.
+        /// The smallest key that is kept.
         key: &'a [u8],
     },
     /// Removes all keys of a space.
@@ -69,7 +69,7 @@ impl<'a> Change<'a> {
         RECORD_BYTES + key.len() + value.len()
     }
 
-    /// Writes it behind what is there, as the record at an offset of a segment.
+    /// Appends the change to `to`, encoded as the record at this offset of a segment.
     ///
     /// # Panics
     ///
@@ -112,8 +112,8 @@ impl<'a> Change<'a> {
         to[begin..begin + 4].copy_from_slice(&sum.to_le_bytes());
     }
 
-    /// Reads the first record of some bytes, without its sum, and how long it is.
-    /// `None` when it is not all there or of no known kind. A reference is left encoded.
+    /// Parses the first record without verifying its checksum, and returns it with its length.
+    /// Returns `None` if it is incomplete or of an unknown kind. A reference is left encoded.
     pub(crate) fn read(bytes: &'a [u8]) -> Option<(Change<'a>, usize)> {
         let (head, rest) = bytes.split_at_checked(RECORD_BYTES)?;
         let space = u32::from_le_bytes(head[5..9].try_into().ok()?);
@@ -167,8 +167,8 @@ fn sum(rest: &[u8], segment: u32, offset: u32) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&place), rest)
 }
 
-/// Gives each record in the body of a frame: where it begins, its length with any reference
-/// resolved, and what it says. False when the body holds something else.
+/// Visits each record in a frame's body, with its offset, its length with any reference resolved,
+/// and its change. Returns false if the body is malformed.
 pub(crate) fn for_each<'a>(
     body: &'a [u8],
     mut visit: impl FnMut(usize, usize, Change<'a>),

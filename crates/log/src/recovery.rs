@@ -1,16 +1,16 @@
-//! Recovery: what a directory holds. It only reads.
+//! Recovery, which reads and validates a log's directory. Only `Recovered::mend` writes.
 //!
-//! | what is found | what it is |
+//! | finding | interpretation |
 //! |---|---|
-//! | the last frame lacks sectors, which are zero, and nothing follows | a torn tail: most likely the power failed before it was durable, and nobody was told |
-//! | a segment that the manifest does not list yet, with no frame in it | one that was being made |
-//! | a segment before the first one that is listed | one that was being removed |
-//! | a segment that has a deletes file | one that was being removed |
-//! | one invalid slot in an upgraded manifest | a torn write; the other slot counts |
+//! | the last frame has zeroed sectors, and nothing follows | a torn tail, likely unacknowledged |
+//! | a segment without frames that the manifest does not list yet | it was being created |
+//! | a segment before the first one that is listed | it was being removed |
+//! | a segment that has a deletes file | it was being removed |
+//! | one invalid slot in an upgraded manifest | a torn write; the other slot is used |
 //! | no manifest, and no frame, index file or deletes file | a log that was being created |
-//! | a frame that lacks sectors before another frame, or that the manifest calls durable | damage |
-//! | a frame with other bytes, of another log or segment, or out of order | damage |
-//! | a segment that is missing, or of another size; an invalid deletes file | damage |
+//! | a frame that lacks sectors but has a successor, or is recorded as durable | corruption |
+//! | a frame with wrong bytes, from another log or segment, or out of order | corruption |
+//! | a segment that is missing or has the wrong size; an invalid deletes file | corruption |
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -28,7 +28,7 @@ use crate::upkeep::{SPARE, TEMPORARY};
 
 /// A log as it was found.
 pub struct Recovered {
-    /// What the manifest says.
+    /// The manifest's newer slot.
     pub manifest: Manifest,
     /// Its file.
     pub manifest_file: Arc<dyn File>,
@@ -40,44 +40,44 @@ pub struct Recovered {
     pub index: Index,
     /// The segments by number.
     pub segments: BTreeMap<u32, Segment>,
-    /// Those that are to get an index file.
+    /// The segments that have no index file yet.
     pub unindexed: BTreeMap<u32, Unindexed>,
     /// The segment in which the log ends.
     pub last: u32,
-    /// Its last frame.
+    /// The log's last frame.
     pub link: FrameLink,
-    /// Files that are of no more use, or not yet.
+    /// Obsolete or unfinished files, which are to be removed.
     pub leftovers: Vec<String>,
 }
 
-/// A segment that is there.
+/// A segment that recovery has found.
 pub struct Segment {
     /// Its file.
     pub file: Arc<dyn File>,
-    /// What it holds.
+    /// The result of scanning its frames.
     pub scan: Scan,
-    /// What it takes on the disk.
+    /// Its disk usage.
     pub sizes: Sizes,
 }
 
-/// A write that the power cut: it was never acknowledged, and is gone.
+/// A write that a power cut left incomplete. It was never acknowledged, and is discarded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TornTail {
     /// The file.
     pub path: PathBuf,
     /// Where in it the write began.
     pub offset: u64,
-    /// How far it came.
+    /// How many bytes the incomplete write spans.
     pub bytes: u64,
     /// The sequence number that it had.
     pub sequence: u64,
 }
 
-/// How the index files of segments are taken.
+/// Whether recovery relies on index files.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Reading {
-    /// What a sealed segment holds is read from its index file, where there is one; the
-    /// sums of its records are checked when these are read.
+    /// Uses a sealed segment's index file if there is one. The records' checksums are then verified
+    /// when the records are read.
     Quick,
     /// Every byte of every segment is checked.
     Full,
@@ -149,14 +149,14 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
 }
 
 impl Recovered {
-    /// Removes what is of no use, among it the rest of a write that was cut off. What is
-    /// left is on the disk on return, whatever the program that wrote it waited for.
+    /// Removes leftover files and any torn tail. Everything that remains is durable on return, even
+    /// if the process that wrote it never synced it.
     pub fn mend(&mut self, directory: &dyn Directory) -> Result<Option<TornTail>, Error> {
         let name = segment::name(self.last);
         let Segment { file, scan, .. } = &self.segments[&self.last];
         let failed = |name: &str, error| Error::io(directory.path(name), "mending it", &error);
-        // After a sync that failed, reads show what the disk does not have, and another
-        // sync would not write it. So the last frame is written again.
+        // After a failed sync, reads return cached data that the disk lacks, and another sync would
+        // not write it. So the last frame is written again.
         let mut last = vec![0; (scan.end - scan.last_begin) as usize];
         let written = file.read_at(&mut last, scan.last_begin.into()).and_then(|()| {
             last.resize(last.len() + scan.torn_bytes as usize, 0);
@@ -166,7 +166,7 @@ impl Recovered {
             file.sync()
         });
         written.map_err(|error| failed(&name, error))?;
-        // So is what was read of the manifest, before the other half of it changes.
+        // For the same reason, rewrite the manifest's current slot before the other slot changes.
         if self.has_both_slots || directory.bug() == Some(Bug::IntactSlotRewritten) {
             let written = self.manifest.write(&*self.manifest_file);
             written.map_err(|error| failed(manifest::FILE, error))?;
@@ -179,14 +179,14 @@ impl Recovered {
         if self.manifest.is_upgraded {
             directory.sync().map_err(|error| failed("", error))?;
         }
-        // Not before the manifest that does without them lasts.
+        // Remove these only after the manifest that does not need them is durable.
         for name in &self.leftovers {
             directory.remove(name).map_err(|error| failed(name, error))?;
         }
         Ok(self.torn(directory))
     }
 
-    /// The write that was cut off, if one was.
+    /// The torn final write, if there is one.
     pub fn torn(&self, directory: &dyn Directory) -> Option<TornTail> {
         let scan = &self.segments[&self.last].scan;
         (scan.torn_bytes > 0).then(|| TornTail {
@@ -199,7 +199,7 @@ impl Recovered {
 
     fn read_segments(&mut self, directory: &dyn Directory, reading: Reading) -> Result<(), Error> {
         let Manifest { log_id, segment_bytes, .. } = self.manifest;
-        // Of the oldest segment nobody knows what came before.
+        // The frame before the oldest segment is unknown, unless that is the log's first segment.
         let mut before = (self.manifest.first == 1).then(FrameLink::default);
         let mut end: Option<u32> = None;
         let mut index = Builder::default();
@@ -325,7 +325,7 @@ impl Recovered {
     }
 }
 
-/// What shows that a directory has held frames, if anything does.
+/// Describes any evidence that the directory has held frames.
 fn sign_of_use(directory: &dyn Directory, names: &[String]) -> Result<Option<String>, Error> {
     let segments = names.iter().filter_map(|name| segment::number(name));
     if let Some(number) = first_used(directory, segments)? {

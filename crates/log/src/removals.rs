@@ -12,7 +12,7 @@ use crate::index::Place;
 use crate::record::{self, Change};
 use crate::segment::Flaw;
 
-/// The most that is read at once, unless it is one record.
+/// The approximate maximum size of one read. A single record may exceed it.
 const RUN_BYTES: u32 = 128 << 10;
 /// A larger gap between two removals is not read.
 const GAP_BYTES: u32 = 8 << 10;
@@ -26,7 +26,7 @@ pub struct Removal {
     pub cancelled: Option<Range<u32>>,
 }
 
-/// In the order of the log.
+/// A segment's removals, in log order.
 #[derive(Clone, Default)]
 pub struct Removals(Table<1, 5>);
 
@@ -48,7 +48,7 @@ impl Removals {
         })
     }
 
-    /// Takes the first removals, as far as they are close together, and reads them from their
+    /// Takes the first run of removals that are close together, and reads them from their
     /// sealed segment. Returns the number of bytes that it read.
     pub fn read_next(
         &mut self,

@@ -1,4 +1,4 @@
-//! Verifies a log that is open, so that damage does not wait for a read.
+//! Verifies an open log, so that corruption is found before a read needs the data.
 
 use std::sync::Mutex;
 
@@ -7,7 +7,7 @@ use crate::segment::{self, Expected};
 use crate::shared::Shared;
 use crate::upkeep::{Upkeep, lock};
 
-/// Index files are left out: a start verifies them, and can do without.
+/// Verifies the log's files, except for index files: startup checks those and can do without them.
 pub fn scrub(log: &Shared, upkeep: &Mutex<Upkeep>, pace: &dyn Fn(u64)) -> Result<(), Error> {
     let numbers = Vec::from_iter(log.lock().segments.keys().copied());
     numbers.into_iter().try_for_each(|number| scrub_segment(log, number, pace))?;
@@ -22,7 +22,7 @@ pub fn scrub(log: &Shared, upkeep: &Mutex<Upkeep>, pace: &dyn Fn(u64)) -> Result
 
 fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), Error> {
     let state = log.lock();
-    // While its file is held, it is not reused.
+    // Holding the file keeps cleaning from reusing it.
     let Some(_held) = state.segments.get(&segment).cloned() else { return Ok(()) };
     let end = state.durable_bytes(segment);
     drop(state);

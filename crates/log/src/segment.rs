@@ -1,4 +1,4 @@
-//! What a segment holds, read frame by frame or from its index file.
+//! Scans a segment frame by frame, and verifies the chain of frames.
 
 use std::io;
 
@@ -18,27 +18,27 @@ pub fn number(name: &str) -> Option<u32> {
     name.strip_suffix(".log")?.parse().ok()
 }
 
-/// Which frame comes next: the sequence number and the sum of the one before.
+/// A link in the chain of frames: the sequence number and checksum that the next frame must follow.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct FrameLink {
     /// The sequence number of the last frame; 0 before the first one.
     pub sequence: u64,
-    /// Its sum; 0 before the first one.
+    /// The last frame's header checksum; 0 before the first frame.
     pub sum: u32,
 }
 
-/// What was found in a segment.
+/// The result of scanning a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Scan {
     /// The frame before its first one.
     pub before: FrameLink,
     /// Its last frame.
     pub last: FrameLink,
-    /// Where its last frame begins, where that was read.
+    /// The offset of its last frame; 0 if the segment was read from its index file.
     pub last_begin: u32,
     /// Where its last frame ends.
     pub end: u32,
-    /// The bytes of a frame behind that of which only a part was written.
+    /// The size of a partly written frame after `end`.
     pub torn_bytes: u32,
 }
 
@@ -49,10 +49,10 @@ impl Scan {
     }
 }
 
-/// Why the content of a segment is not what was written: where, and what is there.
+/// The offset and description of corruption in a segment.
 pub type Flaw = (u32, String);
 
-/// What a segment must hold.
+/// The values that a segment's frames must match.
 #[derive(Clone, Copy, Debug)]
 pub struct Expected {
     /// The log that it belongs to.
@@ -61,12 +61,12 @@ pub struct Expected {
     pub segment: u32,
     /// The frame before the next one that is read, if that is known.
     pub before: Option<FrameLink>,
-    /// What is not looked at.
+    /// A planted bug that weakens the checks.
     pub bug: Option<Bug>,
 }
 
-/// Reads all frames of a segment and gives their records in order. `expected` moves on with
-/// each whole frame, so that after a flaw it tells which one was due.
+/// Reads all frames of a segment and visits their records in order. `expected` advances with each
+/// intact frame, so after an error it shows which frame was expected.
 pub fn scan(
     file: &dyn File,
     size_bytes: u32,
@@ -135,7 +135,7 @@ pub fn scan(
     }
     let torn_bytes = match rest {
         Rest::None => 0,
-        // Of a frame whose first sector is zero, others may be there.
+        // Later sectors of a torn frame may have been written even if its first is zero.
         Rest::Zeros | Rest::Torn => reader.used_bytes(at, log_id)?,
     };
     let (before, last) = (first.unwrap_or_default(), link.unwrap_or_default());
@@ -166,7 +166,7 @@ enum Rest {
     Torn,
 }
 
-/// The bytes of a segment, of which few are in memory at once.
+/// Reads a segment through a bounded buffer.
 struct Reader<'a> {
     file: &'a dyn File,
     size_bytes: usize,
@@ -176,7 +176,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// The bytes from an offset on that are read at once.
+    /// The size of one read.
     const PIECE_BYTES: usize = 1 << 20;
 
     fn get(&mut self, offset: usize, length: usize) -> Result<&[u8], Flaw> {
@@ -190,8 +190,8 @@ impl Reader<'_> {
         Ok(&self.bytes[offset - self.begin..][..length])
     }
 
-    /// How much of what begins at `from` was written, where the last frame of the log was
-    /// cut off or nothing is.
+    /// The length of the partly written data from `from` on, where the last intact frame ends.
+    /// Fails if another frame follows.
     fn used_bytes(&mut self, from: usize, log_id: u64) -> Result<u32, Flaw> {
         let mut used_bytes = 0;
         let mut at = from;
@@ -203,8 +203,8 @@ impl Reader<'_> {
                     let offset = at + number * SECTOR;
                     match FirstSector::read(sector) {
                         FirstSector::Zero => continue,
-                        // The next frame is written once this one is durable: it must be
-                        // the last.
+                        // A frame is written only after its predecessor is durable, so a torn frame
+                        // must be the last.
                         FirstSector::Header(header, _)
                             if header.log_id == log_id && offset > from =>
                         {

@@ -1,10 +1,10 @@
-//! Index files: what a start must know of a sealed segment, so that it need not read that.
-//! First come all its removals, in the order of the log. Then come its puts that still counted
-//! when the file was made, without their values. A start
-//! applies them in the order of the file, whatever that is: older programs mixed the two.
+//! Index files, which summarize a sealed segment so that startup need not read it. A file first
+//! lists all the segment's removals, in log order. Then it lists the puts that were still live when
+//! the file was made, without their values. Startup applies the records in file order, because
+//! older releases interleaved the two kinds.
 //!
-//! A segment gets its file once a frame of a later segment is durable. One that is
-//! missing or damaged is made again after the next start.
+//! A segment gets its index file once a frame of a later segment is durable. A missing or corrupt
+//! index file is rebuilt after the next start.
 //!
 //! | bytes | field |
 //! |---|---|
@@ -13,8 +13,8 @@
 //! | 8..16 | log id |
 //! | 16..20 | segment |
 //! | 20..24 | where its last frame ends |
-//! | 24..36 | the frame before its first one: sequence number, sum |
-//! | 36..48 | its last frame: the same |
+//! | 24..36 | the frame before its first one: sequence number, checksum |
+//! | 36..48 | its last frame: sequence number, checksum |
 //! | 48.. | for each record: offset, length, and the record with an empty value |
 //!
 //! The removal of one key may have eight bytes as its value: the range of the segments that may
@@ -51,7 +51,7 @@ pub fn number(name: &str) -> Option<u32> {
     name.strip_suffix(".index")?.parse().ok()
 }
 
-/// What is remembered of a segment for its index file, and for cleaning it.
+/// The in-memory summary of a segment, for writing its index file and for cleaning it.
 #[derive(Clone)]
 pub struct Unindexed {
     /// Its frames so far.
@@ -61,7 +61,7 @@ pub struct Unindexed {
     put_bytes: usize,
     max_put_bytes: usize,
     removals: Removals,
-    /// What they take in an index file.
+    /// The size of the removals in an index file.
     delete_bytes: u64,
 }
 
@@ -78,7 +78,7 @@ impl Unindexed {
         }
     }
 
-    /// Notes the next change in the segment, and where the puts are that it cancels, if that is known.
+    /// Records the segment's next change, and the segments of the puts that it cancels, if known.
     pub fn push(&mut self, change: &Change<'_>, place: Place, cancelled: Option<Range<u32>>) {
         let Change::Put { space, key, .. } = *change else {
             let note_bytes = if cancelled.is_some() { NOTE_BYTES } else { 0 };
@@ -110,7 +110,7 @@ impl Unindexed {
     }
 }
 
-/// What a segment takes on the disk.
+/// A segment's disk usage.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Sizes {
     /// Its frames.
@@ -143,7 +143,7 @@ fn write_record(
 
 type Listed<'a> = (Change<'a>, Place, Option<Range<u32>>);
 
-/// Takes what [`write_record`] wrote, if all of it is there. Values are empty.
+/// Parses one record that [`write_record`] wrote, if it is complete. Values are empty.
 fn take_record<'a>(bytes: &mut &'a [u8], segment: u32) -> Option<Listed<'a>> {
     let (place, rest) = bytes.split_at_checked(PLACE_BYTES)?;
     let (change, length) = Change::read(rest)?;
@@ -182,27 +182,27 @@ fn read_records(
     }
 }
 
-/// Writes an index file piece by piece. The header is last: until then the file does not count.
+/// Writes an index file in chunks. The header is written last, and the file is invalid until then.
 pub struct Writer {
-    /// Without its sum.
+    /// The header, without its checksum.
     header: Vec<u8>,
-    /// Those that have not been added to the records yet.
+    /// The removals that have not been added to `records` yet.
     removals: Removals,
-    /// The first `written` bytes of them are in the file.
+    /// Encoded records, of which the first `written` bytes are already in the file.
     records: Vec<u8>,
     written: usize,
-    /// Where the rest goes, and the sum of what is before it.
+    /// The file offset of the next write, and the checksum of everything before it.
     offset: u64,
     sum: u32,
 }
 
 impl Writer {
-    /// The [removals](Writer::read_removals) come first.
+    /// Starts an index file. Add the [removals](Writer::read_removals) before any put.
     pub fn new(log_id: u64, segment: u32, content: Unindexed) -> Writer {
         Writer::with_magic(MAGIC, log_id, segment, content)
     }
 
-    /// The same for another kind of file in this format.
+    /// Like `new`, for another kind of file in this format.
     pub fn with_magic(magic: &[u8; 4], log_id: u64, segment: u32, content: Unindexed) -> Writer {
         let Unindexed { scan, removals, .. } = content;
         let fields = [
@@ -244,18 +244,18 @@ impl Writer {
         Ok(())
     }
 
-    /// Adds the next put, which is without its value.
+    /// Adds the next put, whose value must be empty.
     pub fn push(&mut self, change: &Change<'_>, place: Place) {
         self.records.drain(..std::mem::take(&mut self.written));
         write_record(&mut self.records, change, place, None);
     }
 
-    /// What is in memory alone.
+    /// The size of the records that are not written yet.
     pub fn unwritten_bytes(&self) -> usize {
         self.records.len() - self.written
     }
 
-    /// Writes so many of those bytes.
+    /// Writes this many of the unwritten bytes.
     pub fn write(&mut self, file: &dyn File, bytes: usize) -> io::Result<()> {
         let piece = &self.records[self.written..][..bytes];
         file.write_at(piece, self.offset)?;
@@ -281,11 +281,11 @@ pub struct Indexed {
     /// Where the last of its records ends in the segment.
     records_end: u32,
     has_puts: bool,
-    /// What the segment holds.
+    /// The range of frames in the segment.
     pub scan: Scan,
 }
 
-/// Reads the index file of a segment, if there is one that is whole.
+/// Reads the index file of a segment, if it exists and is intact.
 pub fn read(directory: &dyn Directory, log_id: u64, segment: u32) -> Option<Indexed> {
     parse(directory.open(&name(segment)).ok()?, MAGIC, log_id, segment)
 }
@@ -333,7 +333,7 @@ impl Indexed {
         Ok(Sizes { used_bytes: self.scan.end.into(), delete_bytes, index_bytes })
     }
 
-    /// What cleaning needs to know of the segment, unless the file cannot be used.
+    /// The summary that cleaning needs, or `None` if the file is unusable.
     pub fn content(&self, segment_bytes: u32) -> Option<Unindexed> {
         let mut content = Unindexed { scan: self.scan, ..Unindexed::new(segment_bytes) };
         let read = read_records(&*self.file, &self.header, |(change, place, cancelled)| {

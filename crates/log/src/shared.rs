@@ -1,8 +1,8 @@
-//! The log that is open: changes go to its end, reads to where their record is.
+//! The shared state of an open log, and its append and sync paths.
 //!
-//! Changes collect in a frame while the one before is written. Whoever wants to know
-//! that its changes last writes the frames up to its own, unless another thread does
-//! so already: one write and one sync for all who wait.
+//! Changes collect in a frame while the previous frame is written. A thread that needs durability
+//! writes all frames up to its own, unless another thread is already doing so. This is group
+//! commit: one write and one sync serve all waiting threads.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -24,11 +24,11 @@ use crate::segment_index::{Sizes, Unindexed};
 use crate::sharing::{Match, Offers};
 use crate::throttle::Throttle;
 
-/// When changes survive a power failure.
+/// When a commit becomes durable.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Durability {
-    /// With the next ones that do [now](Durability::Now), or some time before. Until then
-    /// they are in memory alone.
+    /// No later than the next commit with [`Now`](Durability::Now). Until then, the changes may be
+    /// only in memory.
     Later,
     /// When the call returns.
     Now,
@@ -37,10 +37,10 @@ pub enum Durability {
 /// A key and its value.
 pub type Pair = (Vec<u8>, Vec<u8>);
 
-/// The bytes of changes in memory beyond which they are written, whoever waits.
+/// Once more than this many bytes are unwritten, even a `Durability::Later` commit syncs them.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 
-/// The memory of a larger frame is given back once it is written, unless most are large.
+/// A larger frame's buffer is freed once it is written, unless most frames are large.
 const MAX_BUFFER_BYTES: usize = 8 << 20;
 
 /// What all handles of a log share.
@@ -53,17 +53,17 @@ pub struct Shared {
     pub readable: RwLock<Readable>,
     /// The error after which nothing is served.
     pub failure: OnceLock<Error>,
-    /// Told when a frame is written.
+    /// Notified when a frame has been written.
     pub written: Condvar,
-    /// Whether the disk has less space left than is kept free.
+    /// Whether the free space is below the reserve.
     pub is_full: AtomicBool,
-    /// Whether cleaning was going to end that, as of the last time that the disk was full.
+    /// Whether cleaning was expected to free enough space, when the disk was last found full.
     pub frees_enough: AtomicBool,
-    /// What it takes to empty a segment.
+    /// The free space that cleaning a segment needs.
     pub cleaning_bytes: AtomicU64,
-    /// What somebody needs free who did not find it.
+    /// The free space that the latest call of `Log::has_space_for` needed but did not find.
     pub wanted_bytes: AtomicU64,
-    /// What somebody found free, and writes now.
+    /// The free space that the latest call of `Log::has_space_for` set aside for its caller.
     pub promised_bytes: AtomicU64,
     /// Whether the layout is to be upgraded, and whether that is durable.
     pub wants_upgrade: AtomicBool,
@@ -76,53 +76,53 @@ pub struct Shared {
     pub offers: Mutex<Offers>,
     /// Called by the worker once the log has failed.
     pub on_failure: OnceLock<Box<dyn Fn(Error) + Send + Sync>>,
-    /// Hears how long each piece of work took.
+    /// Called with the duration of each sync and maintenance step.
     pub observer: OnceLock<Box<dyn Fn(Work, Duration) + Send + Sync>>,
 }
 
-/// What a log does that takes time of the disk.
+/// The kinds of disk work whose duration is reported.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Work {
-    /// A write of changes, with its sync: somebody waits for it.
+    /// The write and sync of a frame, for which a caller waits.
     Sync,
-    /// A step of upkeep: space is prepared, or a segment emptied.
+    /// A step of background maintenance, such as preallocating space or cleaning a segment.
     Upkeep,
 }
 
-/// What is there, and what is being written. Readers do not need it.
+/// The writers' state: the segments and the frames in flight. Readers do not need it.
 pub struct State {
     pub segments: BTreeMap<u32, Arc<dyn File>>,
-    /// The sizes of those that hold frames.
+    /// The sizes of the segments that hold frames.
     pub sizes: BTreeMap<u32, Sizes>,
     /// The segment that is being cleaned.
     pub cleaning: Option<u32>,
     pub throttle: Throttle,
     /// How often the manifest was marked since the last commit.
     pub idle_marks: u8,
-    /// How often it was marked since writers were last busy, and what they wrote since the last mark.
+    /// The number of marks since writers were last busy, and the bytes committed since the last.
     pub quiet_marks: u8,
     pub committed_bytes: u64,
     /// Thorough cleaning was requested, for the segments up to this one.
     pub cleans_upto: Option<u32>,
-    /// Those that wait for their index files.
+    /// The segments that have no index file yet.
     pub unindexed: BTreeMap<u32, Unindexed>,
-    /// Those that are not durable yet, oldest first. Only the last one may be open.
+    /// The frames that are not durable yet, oldest first. Only the last one may be open.
     pub frames: VecDeque<Frame>,
-    /// The segment of the next frame, and where in it that begins unless the last one is
-    /// still open.
+    /// The segment of the next frame, and its offset. While the last frame is open, the offset is
+    /// that frame's.
     pub segment: u32,
     pub offset: u32,
-    /// Up to here, segment and offset, the disk has given space.
+    /// The segment and offset up to which space is preallocated.
     pub room: (u32, u32),
     /// The last frame that is closed.
     pub link: FrameLink,
     /// The newest frame that is durable, and its segment.
     pub durable: u64,
     pub durable_segment: u32,
-    /// About how long the last frames were.
+    /// A moving average of the frames' sizes.
     pub mean_frame_bytes: usize,
     pub is_writing: bool,
-    /// How many threads wait for a write to end. Waking none would cost a system call too.
+    /// How many threads wait for a write. Notifying when there are none would waste a system call.
     pub waiting: usize,
     /// The memory of a frame that was written, for the next one.
     pub buffer: Vec<u8>,
@@ -136,11 +136,11 @@ pub struct Frame {
     is_closed: bool,
 }
 
-/// Why changes cannot be appended yet: the disk has given no space for them.
+/// The error for an append that exceeds the preallocated space.
 pub struct NoRoom;
 
 impl State {
-    /// Adds changes to the end of the log, in memory, and gives their frame and their places.
+    /// Appends changes in memory, and returns their frame's sequence number and their places.
     /// [Publish](Shared::publish) them and add them to `unindexed` before releasing the state.
     pub fn append(
         &mut self,
@@ -150,7 +150,7 @@ impl State {
     ) -> Result<(u64, Vec<Place>), NoRoom> {
         let (log_id, segment_bytes) = log;
         let size_bytes: usize = changes.iter().map(Change::size_bytes).sum();
-        // Where a frame ends that has so much in it already.
+        // The end of a frame at `offset` that holds `bytes` plus these changes.
         let end = |offset: u32, bytes: usize| offset as usize + frame_bytes(bytes + size_bytes);
         let fits = |end: usize| end <= segment_bytes as usize;
         assert!(fits(end(0, 0)), "{size_bytes} bytes of changes are more than a segment holds");
@@ -201,7 +201,7 @@ impl State {
         Ok((frame.sequence, places))
     }
 
-    /// Has the next frame begin a new segment.
+    /// Makes the next frame begin a new segment.
     pub fn seal(&mut self, log: &Shared) {
         self.close_last(log.log_id);
         self.offset = log.segment_bytes;
@@ -239,18 +239,18 @@ impl State {
         frame.is_closed = true;
     }
 
-    /// For how many bytes the disk has given space already.
+    /// The size of the preallocated space that is still unused.
     pub fn room_bytes(&self, log: &Shared) -> u64 {
         let segments = u64::from(self.room.0 - self.segment) * u64::from(log.segment_bytes);
         (segments + u64::from(self.room.1)).saturating_sub(self.offset.into())
     }
 
-    /// The space that there should be for what comes next: for some seconds of small writes.
+    /// How much space to preallocate: enough for a few seconds of small writes.
     pub fn ahead_bytes(&self, log: &Shared) -> u64 {
         (self.written_bytes(log) / 8).clamp(2 << 20, 8 << 20).min(log.segment_bytes.into())
     }
 
-    /// What was written to the segments, the rest of those that are full included.
+    /// The bytes written to the segments, counting each sealed segment at its full size.
     pub fn written_bytes(&self, log: &Shared) -> u64 {
         let full_segments = self.segments.range(..self.segment).count() as u64;
         full_segments * u64::from(log.segment_bytes) + u64::from(self.offset)
@@ -285,23 +285,23 @@ impl State {
 }
 
 impl Shared {
-    /// The state. All of it changes while the lock is held, and no file is waited for.
+    /// Locks the state. The holder must not wait for file I/O.
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("nothing panics in the middle of a change")
     }
 
-    /// What readers see. Unless the caller holds the state, a commit may be waiting for the lock,
-    /// and other readers behind that: hold it briefly, and do not take it twice.
+    /// Locks the readers' data. Unless the caller holds the state, a commit may be waiting for the
+    /// lock, with other readers queued behind it. So hold it briefly, and do not take it twice.
     pub fn readable(&self) -> RwLockReadGuard<'_, Readable> {
         self.readable.read().expect("nothing panics in the middle of a change")
     }
 
-    /// The same, for the holder of the state to change it.
+    /// Locks the readers' data for writing. The caller must hold the state.
     pub fn readable_mut(&self, _held: &State) -> RwLockWriteGuard<'_, Readable> {
         self.readable.write().expect("nothing panics in the middle of a change")
     }
 
-    /// Shows readers, all at once, the appended records that `enter` puts into the index.
+    /// Atomically publishes to readers the appended records that `enter` puts into the index.
     pub fn publish(&self, state: &State, enter: impl FnOnce(&mut Index, &mut Garbage)) {
         let (mut readable, mut garbage) = (self.readable_mut(state), Garbage::default());
         let new_frames = state.frames.iter().skip(readable.unwritten.len());
@@ -336,7 +336,7 @@ impl Shared {
         }
     }
 
-    /// Frees what views that have ended kept. The next commit would, but may be far off.
+    /// Frees the memory of views that have ended. The next commit would too, but may be far off.
     pub fn free_ended_views(&self) {
         let has_any = self.readable().index.has_ended_views();
         if has_any {
@@ -344,12 +344,12 @@ impl Shared {
         }
     }
 
-    /// What [`State::append`] has to know of the log.
+    /// The log's ID and segment size, for [`State::append`].
     pub fn dimensions(&self) -> (u64, u32) {
         (self.log_id, self.segment_bytes)
     }
 
-    /// Waits until a frame is durable, and writes it if nobody does.
+    /// Waits until a frame, by default the newest, is durable. Writes it unless another thread is.
     pub fn sync(&self, sequence: Option<u64>) -> Result<(), Error> {
         let mut state = self.lock();
         let sequence = sequence.unwrap_or(state.newest());
@@ -414,7 +414,7 @@ impl Shared {
         }
     }
 
-    /// Whether so much is not written that it has to be.
+    /// Whether the unwritten changes exceed `MAX_UNWRITTEN_BYTES`.
     pub fn is_much_unwritten(&self) -> bool {
         self.lock().unwritten_bytes() > MAX_UNWRITTEN_BYTES
     }
@@ -424,7 +424,7 @@ impl Shared {
         self.failure.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// Has the log serve nothing more. Returns its first error.
+    /// Puts the log into the failed state, and returns its first error.
     pub fn fail(&self, error: Error) -> Error {
         self.failure.get_or_init(|| error).clone()
     }

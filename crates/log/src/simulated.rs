@@ -1,5 +1,5 @@
-//! Simulated files: they lose what was not synced when the power is cut, sector by
-//! sector, and fail or fill up when they are told to.
+//! Simulated files. A power cut loses unsynced data sector by sector, and tests can make the files
+//! fail or run out of space.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,14 +10,14 @@ use crate::files::{Directory, File};
 use crate::frame::{PHYSICAL_SECTOR, SECTOR};
 use crate::planted::Bug;
 
-/// Gives a number below another one: where the simulation takes its chances from.
+/// The simulation's source of randomness. It returns a number below its argument.
 pub type Dice<'a> = &'a mut dyn FnMut(usize) -> usize;
 
 /// A directory in memory. Clones share it.
 #[derive(Clone, Default)]
 pub struct SimulatedDirectory {
     disk: Arc<Mutex<Disk>>,
-    /// The life of the process that this handle belongs to.
+    /// The run of the simulated process that this handle belongs to.
     life: u64,
     bug: Option<Bug>,
 }
@@ -28,24 +28,24 @@ struct Disk {
     files: Vec<Content>,
     /// The number of each file, as the running system sees it.
     names: BTreeMap<String, usize>,
-    /// The same, as it was when the directory was synced.
+    /// The number of each file as of the last directory sync.
     durable_names: BTreeMap<String, usize>,
     life: u64,
     /// How many writes and syncs succeed before one fails.
     healthy_calls: Option<u64>,
     /// Whether a sync that fails forgets what it should have written.
     is_forgotten: bool,
-    /// What all files together may take.
+    /// The limit on the total size of all files.
     capacity_bytes: Option<usize>,
-    /// What was written to any of them.
+    /// The total bytes written to all files.
     written_bytes: usize,
 }
 
 #[derive(Clone, Default)]
 struct Content {
-    /// As the running system sees it.
+    /// The contents as the running system sees them.
     bytes: Vec<u8>,
-    /// As it was when it was synced.
+    /// The contents as of the last sync.
     durable: Vec<u8>,
     /// The sectors that were written since, in order: number and content.
     written: Vec<(usize, Vec<u8>)>,
@@ -67,9 +67,8 @@ impl SimulatedDirectory {
         SimulatedDirectory { disk: Arc::new(Mutex::new(disk)), life: 0, bug }
     }
 
-    /// Cuts the power. Of what was not synced, each sector and each name is lost or kept
-    /// by itself. All handles fail from now on; the one that is returned is for the
-    /// process that starts next.
+    /// Cuts the power. Each unsynced sector and name is lost or kept independently. All existing
+    /// handles fail from now on. Returns the handle for the next process.
     pub fn cut_power(&self, dice: Dice<'_>) -> SimulatedDirectory {
         let mut disk = self.lock();
         disk.life += 1;
@@ -126,35 +125,35 @@ impl SimulatedDirectory {
         SimulatedDirectory { disk: self.disk.clone(), life: disk.life, bug: self.bug }
     }
 
-    /// Has a write or a sync fail after so many that succeed, and all later ones. What a
-    /// failed sync should have written `is_forgotten`, as by Linux, which shows it to
-    /// readers and never writes it; or the power is about to fail, and some of it stays.
+    /// Makes all writes and syncs fail after `calls` more have succeeded. With `is_forgotten`, a
+    /// failed sync drops its data as Linux does: readers still see it, but it is never written.
+    /// Otherwise some of the data may survive, as when the power is about to fail.
     pub fn fail_after(&self, calls: u64, is_forgotten: bool) {
         let mut disk = self.lock();
         (disk.healthy_calls, disk.is_forgotten) = (Some(calls), is_forgotten);
     }
 
-    /// Whether the disk fails since then.
+    /// Whether the failure that `fail_after` scheduled has begun.
     pub fn has_failed(&self) -> bool {
         self.lock().healthy_calls == Some(0)
     }
 
-    /// Bounds what all files may take together.
+    /// Limits the total size of all files.
     pub fn set_capacity(&self, bytes: Option<usize>) {
         self.lock().capacity_bytes = bytes;
     }
 
-    /// What all files take together.
+    /// The total size of all files.
     pub fn size_bytes(&self) -> usize {
         self.lock().size_bytes()
     }
 
-    /// What was written to all files so far. Ranges that were cleared do not count.
+    /// The total bytes written to all files so far. Ranges that were cleared do not count.
     pub fn written_bytes(&self) -> usize {
         self.lock().written_bytes
     }
 
-    /// What all files hold, by name.
+    /// The contents of all files, by name.
     pub fn files(&self) -> BTreeMap<String, Vec<u8>> {
         let disk = self.lock();
         let file =
@@ -208,7 +207,7 @@ impl Content {
         if self.written.is_empty() && !self.has_forgotten {
             return;
         }
-        // A disk may write them in any order, so that an earlier content may win.
+        // A disk may reorder writes, so an earlier version of a sector may win.
         while !self.written.is_empty() {
             let sector = self.written.swap_remove(dice(self.written.len()));
             if dice(2) == 0 {

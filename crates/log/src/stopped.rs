@@ -10,7 +10,7 @@ use crate::recovery::{self, Reading, TornTail};
 use crate::upkeep::{SPARE, TEMPORARY};
 use crate::{deletes, manifest, segment, segment_index};
 
-/// What a log holds.
+/// A summary of a log's contents.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Contents {
     /// The sequence number of its last frame.
@@ -19,9 +19,9 @@ pub struct Contents {
     pub segments: usize,
     /// How many keys all spaces have together.
     pub keys: usize,
-    /// What their records take, in bytes.
+    /// The size of the live records, in bytes.
     pub live_bytes: u64,
-    /// A write that was cut off, which the next start removes.
+    /// A torn final write, which the next start removes.
     pub torn: Option<TornTail>,
 }
 
@@ -38,8 +38,8 @@ pub fn verify(directory: &dyn Directory) -> Result<Option<Contents>, Error> {
     }))
 }
 
-/// Checks a log in the same way, and gives the space and key of all that it holds, with
-/// the value. False when there is no log.
+/// Verifies a log like `verify`, and visits the space, key and value of every live record. Returns
+/// false if there is no log.
 pub fn dump(
     directory: &dyn Directory,
     mut visit: impl FnMut(u32, &[u8], &[u8]),

@@ -22,7 +22,7 @@ pub fn note(directory: &dyn Directory, is_torn: bool) -> io::Result<bool> {
     Ok(is_torn || exists(TRIPPED))
 }
 
-/// Forgets a recorded torn tail, and has the next one recorded.
+/// Forgets a recorded torn tail, and arms the guard to record the next one.
 pub fn arm(directory: &dyn Directory) -> io::Result<()> {
     if directory.rename(TRIPPED, ARMED).is_err() {
         directory.create(ARMED)?;
@@ -30,7 +30,7 @@ pub fn arm(directory: &dyn Directory) -> io::Result<()> {
     directory.sync()
 }
 
-/// Removes its file, under either name.
+/// Removes the guard's file, under either name.
 pub fn remove(directory: &dyn Directory) -> io::Result<()> {
     let names = directory.names()?;
     let mut own = names.iter().filter(|name| [ARMED, TRIPPED].contains(&name.as_str()));

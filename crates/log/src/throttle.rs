@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The longest delay of one commit.
 const MAX_DELAY: Duration = Duration::from_millis(20);
-/// A commit waits at most one millisecond for so many bytes.
+/// A commit waits at most one millisecond per this many bytes.
 const BYTES_PER_MS: u64 = 8 << 10;
 
 /// How much writers may append without waiting.
@@ -23,18 +23,18 @@ impl Throttle {
         Throttle { credit_bytes: None, max_credit_bytes: i64::from(segment_bytes / 4) }
     }
 
-    /// Turns it on or off.
+    /// Turns the throttle on while cleaning is behind, and off otherwise.
     pub fn set(&mut self, is_behind: bool) {
         self.credit_bytes = is_behind.then(|| self.credit_bytes.unwrap_or(self.max_credit_bytes));
     }
 
-    /// Cleaning copied live data. If it must copy all of it before it frees anything, the log
-    /// grows by an eighth of that.
+    /// Credits writers with an eighth of the live data that cleaning has copied. That bounds the
+    /// log's growth even if cleaning must copy everything before it frees anything.
     pub fn note_copied(&mut self, bytes: u64) {
         self.add(bytes as i64 / 8);
     }
 
-    /// Cleaning freed space. Writers get half, so that the log shrinks.
+    /// Credits writers with half of the space that cleaning has freed, so that the log shrinks.
     pub fn note_freed(&mut self, bytes: u64) {
         self.add(bytes as i64 / 2);
     }

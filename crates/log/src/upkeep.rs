@@ -1,10 +1,9 @@
-//! What is done beside reads and writes: the disk gives space before it is needed, and
-//! segments in which little counts are emptied and removed.
+//! Background maintenance (`Upkeep`): it preallocates space, writes index files, and cleans
+//! segments with little live data. Start reading at `Upkeep::tidy`.
 //!
-//! The file of a removed segment becomes that of a later one, once it is filled with zeros
-//! under another name. To give a file space, or to take it back, costs the file system a
-//! commit of its journal, for which every sync waits: up to 7 ms, and 40 ms for a whole
-//! segment.
+//! A removed segment's file is renamed, filled with zeros and reused for a later segment.
+//! Allocating or freeing a file's space costs a commit of the file system's journal, which delays
+//! every sync: by up to 7 ms, and by 40 ms for a whole segment.
 
 mod cleaning;
 mod indexing;
@@ -31,23 +30,22 @@ use crate::segment;
 use crate::segment_index::{Writer, limit_memory};
 use crate::shared::{Shared, Work};
 
-/// The space that is to be left free on a disk: for what is under way when it gets full,
-/// for records that are moved to clean a segment, and for a start.
+/// The disk space that is kept free for writes in flight when the disk fills up, for the records
+/// that cleaning moves, and for startup.
 pub const RESERVE_BYTES: u64 = 32 << 20;
 
-/// The zeros that are synced at once: a sync of what others write to the same file waits
-/// for them too.
+/// How many zeros are synced at once. A writer's sync of the same file waits for them too.
 const ROOM_BYTES: u32 = 512 << 10;
 
-/// The zeros of one write. Linux caches a file in pieces (folios) as large as the writes that
-/// made them, and each later write and sync looks at all blocks of its piece.
+/// The zeros for one write. Linux caches a file in folios as large as the writes that created them,
+/// and each later write and sync examines all blocks of its folio.
 static ZEROS: [u8; 32 << 10] = [0; _];
 
-/// What is cleared at once when frames are large.
+/// How much space is preallocated at once when frames are large.
 const CLEARED_BYTES: u32 = 8 << 20;
 
-/// From here on frames are large: to write zeros first takes the disk longer than the file
-/// system takes to note, at the sync of a frame, that there are none any more.
+/// From this mean frame size on, space is preallocated without writing zeros. Writing them would
+/// take longer than the metadata update that each frame's sync then needs.
 const LARGE_FRAME_BYTES: usize = 128 << 10;
 
 /// How much of an index or deletes file is synced at once: clients wait for the disk meanwhile.
@@ -56,11 +54,11 @@ const PIECE_BYTES: usize = 256 << 10;
 /// The name of a manifest or deletes file until it is complete.
 pub const TEMPORARY: &str = "incomplete";
 
-/// The name of a removed segment that will be a later one.
+/// The name of a removed segment's file while it waits to be reused.
 pub const SPARE: &str = "spare";
 
-/// What is done, and how far it is. Who holds its lock may take that of the state, but
-/// not the other way round.
+/// The state of background maintenance. Its lock must be taken before the lock on the log's state,
+/// never after.
 pub struct Upkeep {
     shared: Arc<Shared>,
     manifest: Manifest,
@@ -76,7 +74,7 @@ pub struct Upkeep {
     is_urgent: bool,
 }
 
-/// A removed segment, which is filled with zeros.
+/// A removed segment's file, which is being filled with zeros for reuse.
 struct Spare {
     file: Arc<dyn File>,
     zeros_end: u32,
@@ -89,17 +87,17 @@ struct Indexing {
     file: Arc<dyn File>,
 }
 
-/// What upkeep did, and so whether there may be more.
+/// The result of a maintenance step, which shows whether more work may be due.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Done {
     /// Nothing was due.
     Nothing,
     /// Cleaning waits for views to end.
     Blocked,
-    /// One step of some.
+    /// One step was taken.
     Step,
-    /// One that the next may follow at once: the log takes more space than it should or than
-    /// there is.
+    /// One step was taken, and the next should follow immediately: cleaning is behind, or the disk
+    /// is running out of space.
     UrgentStep,
 }
 
@@ -112,13 +110,13 @@ impl Done {
 /// Does one step of one kind of work, if that is due.
 type Task = fn(&mut Upkeep) -> Result<Done, Error>;
 
-/// Nobody else does anything while the lock is held.
+/// Locks the maintenance state, so that only one step runs at a time.
 pub fn lock(upkeep: &Mutex<Upkeep>) -> MutexGuard<'_, Upkeep> {
     upkeep.lock().expect("nothing panics in the middle of a step")
 }
 
 impl Upkeep {
-    /// For a log that was opened.
+    /// Creates the maintenance state for a log that was just opened.
     pub fn new(
         shared: Arc<Shared>,
         manifest: Manifest,
@@ -138,7 +136,7 @@ impl Upkeep {
         }
     }
 
-    /// Does one step of what is due.
+    /// Takes one step of the most important task that is due.
     pub fn tidy(&mut self) -> Result<Done, Error> {
         self.shared.check()?;
         self.shared.free_ended_views();
@@ -146,7 +144,7 @@ impl Upkeep {
         if self.upgrade()? {
             return Ok(Done::Step);
         }
-        // Writers wait for it when none is left.
+        // Preallocation goes first, because writers block when the space runs out.
         let room = self.make_room(false);
         self.is_urgent = self.census().is_urgent();
         // A fast writer always needs room, which must not starve urgent cleaning.
@@ -183,7 +181,7 @@ impl Upkeep {
         Ok(idle)
     }
 
-    /// Finds out whether the disk is full, and tells writers.
+    /// Checks whether the disk is full, and publishes the result for writers.
     fn check_fullness(&mut self) -> Result<(), Error> {
         self.shared.cleaning_bytes.store(self.cleaning_bytes(), Ordering::Relaxed);
         let reserved_bytes = self.reserved_bytes();
@@ -200,7 +198,7 @@ impl Upkeep {
         Ok(())
     }
 
-    /// What writers must leave, so that keys can still be deleted and their space freed.
+    /// The space that writers must leave, so that keys can still be deleted and their space freed.
     fn reserved_bytes(&self) -> u64 {
         let cleaning_bytes = self.shared.cleaning_bytes.load(Ordering::Relaxed);
         RESERVE_BYTES + cleaning_bytes + self.shared.readable().index.deletion_bytes()
@@ -245,12 +243,12 @@ impl Upkeep {
         }
     }
 
-    /// The space that is left on the disk. What that does not tell shows when it gives none.
+    /// The free disk space, or `u64::MAX` if unknown. A full disk then shows when a write fails.
     fn free_bytes(&self) -> u64 {
         self.shared.directory.free_bytes().unwrap_or(u64::MAX)
     }
 
-    /// Has the disk give space for what comes next, if little is left or more `is_needed`.
+    /// Preallocates space for later writes, if little is left or more `is_needed`.
     pub fn make_room(&mut self, is_needed: bool) -> Result<Done, Error> {
         let state = self.shared.lock();
         let (mut segment, mut offset) = state.room;
@@ -281,14 +279,14 @@ impl Upkeep {
             }
         }
         let name = segment::name(segment);
-        // Through a handle of its own: the system tells each handle once that what was
-        // written is lost, and who writes frames must hear of it too.
+        // Use a separate handle. The kernel reports a write-back error once per handle, and the
+        // writer of frames must see it too.
         let file = self.shared.directory.open(&name);
         let file = file.map_err(|error| failed(&*self.shared.directory, &name, &error))?;
         let filled = self.fill(&*file, offset);
         let end = filled.map_err(|error| failed(&*self.shared.directory, &name, &error))?;
         file.sync().map_err(|error| {
-            // Whatever the reason: frames may be lost with it.
+            // Any sync error is fatal, because frames in the same file may have been lost.
             let path = self.shared.directory.path(&name);
             let error = Error::io(path, "a write or fsync for more space", &error);
             self.shared.fail(error)
@@ -297,7 +295,7 @@ impl Upkeep {
         Ok(Done::Step)
     }
 
-    /// Fills a file with zeros from an offset on, and says how far.
+    /// Fills the next part of a file with zeros, from `offset` on, and returns where it stopped.
     fn fill(&self, file: &dyn File, offset: u32) -> io::Result<u32> {
         let end = |bytes| self.shared.segment_bytes.min(offset + bytes);
         let is_short = self.free_bytes() < RESERVE_BYTES + u64::from(CLEARED_BYTES);
@@ -328,25 +326,25 @@ impl Upkeep {
         });
         match filled {
             Ok(end) => self.spare = Some(Spare { file: file.clone(), zeros_end: end }),
-            // It holds nothing, and a new one does as well.
+            // The spare holds no data, and a new file works just as well.
             Err(_) => self.remove_spare()?,
         }
         Ok(Done::Step)
     }
 
-    /// Gives the space of the spare segment back.
+    /// Removes the spare segment to free its space.
     fn remove_spare(&mut self) -> Result<(), Error> {
         let directory = &*self.shared.directory;
         let removed = self.spare.take().map_or(Ok(()), |_| directory.remove(SPARE));
         removed.map_err(|error| Error::io(directory.path(SPARE), "removing it", &error))
     }
 
-    /// Tells who observes the log how long a step took.
+    /// Reports the duration of a step to the log's observer.
     pub fn note(&self, took: Duration) {
         self.shared.observer.get().iter().for_each(|observer| observer(Work::Upkeep, took));
     }
 
-    /// As [`Upkeep::mark`]. These calls are also the clock that tells when the log is idle.
+    /// Like [`Upkeep::mark`]. These calls also serve as the clock for detecting an idle log.
     pub fn mark_periodically(&mut self) -> Result<(), Error> {
         let mut state = self.shared.lock();
         state.idle_marks = state.idle_marks.saturating_add(1);
@@ -355,7 +353,7 @@ impl Upkeep {
         self.mark()
     }
 
-    /// Notes in the manifest how far the log is durable, if that does not say so.
+    /// Records in the manifest how far the log is durable, unless it is up to date.
     pub fn mark(&mut self) -> Result<(), Error> {
         let durable = self.shared.lock().durable;
         if durable > self.manifest.durable { self.write_manifest() } else { Ok(()) }
@@ -369,7 +367,7 @@ impl Upkeep {
 
     fn write_manifest(&mut self) -> Result<(), Error> {
         let state = self.shared.lock();
-        // One half of it may be lost already: the other one must stay.
+        // After a failure, one slot may be lost, so the other must not be overwritten.
         self.shared.check()?;
         assert!(self.manifest.durable <= state.durable, "a durable frame stays durable");
         self.manifest.durable = state.durable;
@@ -383,7 +381,7 @@ impl Upkeep {
     }
 }
 
-/// Creates a segment. It has its full length, and no space on the disk yet.
+/// Creates a segment as a sparse file of full length.
 pub fn create_segment(
     directory: &dyn Directory,
     number: u32,
@@ -401,7 +399,7 @@ pub fn create_segment(
     created.map_err(|error| failed(directory, &name, &error))
 }
 
-/// Makes the spare segment, which is all zeros, that of a number.
+/// Renames the spare file, which is all zeros, to the segment with this number.
 fn name_spare(
     directory: &dyn Directory,
     number: u32,
@@ -412,7 +410,7 @@ fn name_spare(
     named.map(|()| file).map_err(|error| failed(directory, &name, &error))
 }
 
-/// Why there is no more room. Nothing was written there yet, so it may be tried again.
+/// Wraps an error from allocating space. No data was written there, so it may be retried.
 fn failed(directory: &dyn Directory, name: &str, error: &io::Error) -> Error {
     let path = directory.path(name);
     match is_full(error) {

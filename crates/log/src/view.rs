@@ -46,8 +46,8 @@ impl View {
         self.shared.get_many(*self.id, space, keys)
     }
 
-    /// The pairs in a range of keys, in their order, until they take more than
-    /// `limit_bytes`. The first one is given however large it is.
+    /// The pairs in a range of keys, in order, up to `limit_bytes`. The first pair is always
+    /// included.
     pub fn scan(
         &self,
         space: u32,
@@ -69,11 +69,11 @@ impl View {
         found.take(limit).map(|(key, _)| key.into_owned()).collect()
     }
 
-    /// Gives `visit` the keys from `from` on, in order, with the lengths of their values. Reads
+    /// Calls `visit` with each key from `from` on, in order, and the length of its value. Reads
     /// nothing from the disk.
     #[doc(hidden)]
     pub fn sizes(&self, space: u32, from: &[u8], mut visit: impl FnMut(&[u8], usize)) {
-        /// A commit may have to wait for so many keys.
+        /// How many keys are visited under one lock, for which a commit may have to wait.
         const LOCKED_KEYS: usize = 1024;
         let mut next = Some(from.to_vec());
         while let Some(from) = next {

@@ -1,4 +1,4 @@
-//! The thread that looks after a log of real files.
+//! The background thread that maintains a log of real files.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,20 +9,20 @@ use crate::error::Error;
 use crate::shared::{Shared, State};
 use crate::upkeep::{Done, Upkeep, lock};
 
-/// How long the end of the log may be unknown to its manifest.
+/// How often the manifest records the durable end of the log.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 /// How often it checks whether the views that block cleaning have ended.
 const POLL_VIEWS_EVERY: Duration = Duration::from_millis(10);
 
-/// The thread. It ends when this is dropped.
+/// A handle to the thread, which stops when this is dropped.
 pub struct Worker {
     is_ending: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Worker {
-    /// Starts it.
+    /// Starts the thread.
     pub fn start(shared: Arc<Shared>, upkeep: Arc<Mutex<Upkeep>>) -> std::io::Result<Worker> {
         let is_ending = Arc::new(AtomicBool::new(false));
         let ends = is_ending.clone();
@@ -51,7 +51,7 @@ impl Worker {
                         let factor = pause_factor(&shared.lock(), has_readers);
                         thread::park_timeout(MARK_EVERY.min(began.elapsed() * factor));
                     }
-                    // Writers find out by themselves when they need space; it is tried again.
+                    // A full disk is retried later. Writers notice it themselves.
                     Ok(Done::Nothing) | Err(Error::Full { .. }) => thread::park_timeout(MARK_EVERY),
                     Err(error) => {
                         let error = shared.fail(error);
@@ -62,14 +62,14 @@ impl Worker {
                     }
                 }
             }
-            // It tells less than it could if that fails.
+            // If this fails, the manifest only records an earlier frame as durable.
             let _ = lock(&upkeep).mark();
         };
         let thread = thread::Builder::new().name("log upkeep".into()).spawn(run)?;
         Ok(Worker { is_ending, thread: Some(thread) })
     }
 
-    /// Has it look at once whether anything is due.
+    /// Wakes the thread, so that it checks immediately for work.
     pub fn wake(&self) {
         self.thread.iter().for_each(|thread| thread.thread().unpark());
     }
@@ -90,7 +90,7 @@ impl Drop for Worker {
     fn drop(&mut self) {
         self.is_ending.store(true, Ordering::Release);
         self.wake();
-        // It ends after the step that it is at. It has told what went wrong.
+        // The thread stops after its current step, and has already reported any error.
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }

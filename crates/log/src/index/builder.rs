@@ -7,18 +7,19 @@ use super::{Garbage, Index, Place, Places};
 use crate::key::IndexKey;
 use crate::record::Change;
 
-/// A start with many keys does little else. So changes are sorted and merged, many at once; to
-/// search for each would take three times as long. Packed keys mostly arrive in order anyway.
+/// Builds an index at startup, where it dominates the time for a large store. Changes are sorted
+/// and merged in bulk, which is three times as fast as inserting each. Packed keys are inserted
+/// directly, since they mostly arrive in order.
 #[derive(Default)]
 pub struct Builder {
     /// Its live bytes are counted at the end.
     index: Index,
-    /// What is not in the index yet, by space and in the order of the log; `None` removes.
+    /// The changes that are not in the index yet, by space and in log order; `None` removes.
     pending: BTreeMap<u32, Vec<(IndexKey, Option<Place>)>>,
 }
 
 impl Builder {
-    /// So many changes of a space are sorted at once, or a part of its keys if that is more.
+    /// A space's changes are merged in batches of this size, or a seventh of its keys if larger.
     const MIN_PENDING: usize = 1 << 15;
     const KEYS_PER_PENDING: usize = 7;
 
@@ -51,7 +52,7 @@ impl Builder {
         }
     }
 
-    /// Takes in all that is pending. Called behind each segment, it bounds what long keys take.
+    /// Merges all pending changes. Calling it after each segment bounds the memory for long keys.
     pub fn merge_all(&mut self) {
         while let Some(space) = self.pending.keys().next() {
             self.merge(*space);
@@ -60,7 +61,7 @@ impl Builder {
 
     fn merge(&mut self, space: u32) {
         let Some(mut changes) = self.pending.remove(&space) else { return };
-        // Of each key the newest comes first, and stays.
+        // Keep only the newest change of each key.
         changes.reverse();
         changes.sort_by(|one, other| one.0.cmp(&other.0));
         changes.dedup_by(|one, other| one.0 == other.0);

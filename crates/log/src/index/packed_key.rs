@@ -11,7 +11,7 @@ use super::place::Place;
 
 /// The head, the name's number, the key's length, the tail, and the place.
 pub type Record = [u64; FIELDS];
-/// The first bytes of a key, padded with zeros. Keys with different heads are in their order.
+/// The first bytes of a key, padded with zeros. Different heads sort like their keys.
 pub type Head = [u64; HEAD_FIELDS];
 
 pub const FIELDS: usize = 13;
@@ -55,8 +55,8 @@ pub fn head_of(key: &[u8]) -> Head {
     [head[0].into(), u64::from_be_bytes(padded(&head[1..])), u64::from_be_bytes(padded(&head[9..]))]
 }
 
-/// The tail of a put repeats its revision, doubled by the encoding. This cancels that, so that it
-/// takes no space, or restores it.
+/// A put's tail repeats its revision, doubled by the encoding. This XORs the revision out, so that
+/// it takes no space. A second call restores it.
 fn toggle_revision(head: &[u64], mut tail: Tail) -> Tail {
     let is_put = head[0] == u64::from(HISTORY_ROW) && head[2] as u32 == 0;
     if is_put {
@@ -66,7 +66,7 @@ fn toggle_revision(head: &[u64], mut tail: Tail) -> Tail {
 }
 
 impl<'a> PackedKey<'a> {
-    /// `None` for a key whose head would not tell it from its neighbors.
+    /// Returns `None` for a key whose head would not distinguish it from its neighbors.
     #[inline]
     pub fn new(key: &'a [u8]) -> Option<Self> {
         let is_numbered =

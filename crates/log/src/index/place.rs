@@ -7,9 +7,9 @@ pub struct Place {
     pub segment: u32,
     /// Where in the segment it begins.
     pub offset: u32,
-    /// How long it is, counting bytes that it refers to as if it contained them.
+    /// The record's length, including any bytes that it refers to instead of containing them.
     pub bytes: u32,
-    /// The oldest segment that may hold a put of its key since that was last absent; 0 if unknown.
+    /// The oldest segment that may hold a put of the key since it was last absent; 0 if unknown.
     pub(super) since: u32,
 }
 

@@ -16,7 +16,7 @@ use super::packed_key::{
 use super::place::Place;
 use crate::key::IndexKey;
 
-/// How many keys are passed in the hope of reaching the next one without a search.
+/// How many keys a finder steps over before it falls back to a search.
 const NEAR_KEYS: usize = 4;
 /// How many keys a full node of a `BTreeMap` has.
 const NODE_KEYS: usize = 11;
@@ -24,19 +24,19 @@ const NODE_KEYS: usize = 11;
 pub type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 pub type Entry<'a> = (Cow<'a, [u8]>, Place);
 
-/// Its packed keys hold references to their names, which must be released when it is dropped.
+/// The index of one space. Its packed keys hold name references, which its owner must release.
 #[derive(Default)]
 pub struct Places {
     whole: BTreeMap<IndexKey, Place>,
     /// The sum of [`whole_bytes`].
     whole_bytes: usize,
-    /// How many of those keys are in full nodes, and so take half as much of the tree. All are after
-    /// a bulk load. An insertion may split one such node, and a removal leaves a gap in one.
+    /// How many of those keys are in full B-tree nodes, and so take half the memory. After a bulk
+    /// load, all are. An insertion may split one such node, and a removal leaves a gap in one.
     dense_keys: usize,
     packed: Table<HEAD_FIELDS, FIELDS>,
 }
 
-/// What a key of this length takes if it is held whole.
+/// The memory for an unpacked key of this length.
 fn whole_bytes(length: usize) -> usize {
     tree_entry_bytes::<IndexKey, Place>() + IndexKey::heap_bytes(length)
 }
@@ -56,18 +56,18 @@ impl Places {
         self.whole.len() + self.packed.len()
     }
 
-    /// What it has allocated, apart from the names.
+    /// The allocated memory, excluding the interned names.
     pub fn memory_bytes(&self) -> usize {
         let saved_bytes = self.dense_keys * tree_entry_bytes::<IndexKey, Place>() / 2;
         self.whole_bytes - saved_bytes + self.packed.memory_bytes()
     }
 
-    /// What a key that is held whole allocates for itself, on average.
+    /// The average heap allocation for the bytes of an unpacked key.
     pub fn mean_name_bytes(&self) -> usize {
         (self.whole_bytes / self.whole.len().max(1)).saturating_sub(whole_bytes(0))
     }
 
-    /// How many keys are packed, and what those have allocated.
+    /// The number of packed keys, and the memory that they take.
     pub fn packed_memory(&self) -> (usize, usize) {
         (self.packed.len(), self.packed.memory_bytes())
     }

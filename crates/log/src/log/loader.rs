@@ -10,8 +10,8 @@ use crate::upkeep::lock;
 pub struct Loader(Log);
 
 impl Loader {
-    /// Nothing else may use the log until it is opened again, because upkeep would take the
-    /// records for garbage.
+    /// Wraps an empty log. Nothing else may use it until it is reopened, because maintenance would
+    /// treat the unindexed records as garbage.
     pub fn new(log: Log) -> Loader {
         assert!(log.worker.is_none() && log.live_bytes() == 0, "the log is in use");
         Loader(log)

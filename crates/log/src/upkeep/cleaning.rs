@@ -16,19 +16,19 @@ use crate::segment::{self, Expected, Flaw};
 use crate::segment_index::{self, Unindexed, Writer};
 use crate::shared::NoRoom;
 
-/// The bytes that are moved at once: they are written with what others wait for.
+/// The bytes that are moved per step. They share a frame with commits, which wait for them.
 const MOVED_BYTES: usize = 128 << 10;
 
-/// Urgent cleaning syncs only after so many bytes.
+/// Urgent cleaning syncs only after this many bytes.
 const URGENT_SYNC_BYTES: usize = 1 << 20;
 
-/// How many records are looked up at once: writers wait for that.
+/// How many records are looked up under one lock, which blocks writers.
 const MAX_LOOKED_AT: usize = 1_000;
 
-/// Found records are moved once there is one for so many bytes of the segment. That bounds their
-/// memory, and they are then close enough to be read together.
+/// The records found are moved once there is one per this many bytes of the segment. That bounds
+/// their memory, and they are then close enough to be read together.
 const SEGMENT_BYTES_PER_FOUND: u32 = 4 << 10;
-/// They are moved sooner if their keys are long.
+/// The records found are moved sooner if their keys reach this total size.
 const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
 
 impl Upkeep {
@@ -71,7 +71,7 @@ impl Upkeep {
         }
     }
 
-    /// The space that it takes to empty the fullest sealed segment.
+    /// The free space needed to clean the fullest sealed segment.
     pub fn cleaning_bytes(&self) -> u64 {
         let state = self.shared.lock();
         let index = &self.shared.readable().index;
@@ -83,7 +83,7 @@ impl Upkeep {
             .saturating_sub(state.room_bytes(&self.shared))
     }
 
-    /// Goes on with cleaning a segment, or begins if that is due.
+    /// Continues cleaning a segment, or begins if that is due.
     pub fn clean(&mut self) -> Result<Done, Error> {
         let done = match self.cleaning.take() {
             Some(cleaning) => self.continue_cleaning(cleaning),
@@ -96,7 +96,7 @@ impl Upkeep {
     fn begin_cleaning(&mut self) -> Result<Done, Error> {
         let census = self.census();
         let Some(segment) = census.choose() else {
-            // Who still needs it asks again.
+            // A caller that still needs the space will ask again.
             self.shared.wanted_bytes.store(0, Ordering::Relaxed);
             let requested = census.thorough_upto;
             let done = self.seal_if_due(census)?;
@@ -134,7 +134,7 @@ impl Upkeep {
             }
             Stage::Moving(search, _) if !search.is_over() => self.search(search, Vec::new()),
             Stage::Moving(..) => {
-                // What replaced its other records must be durable too.
+                // The changes that replaced its other records must be durable too.
                 if self.shared.directory.bug() != Some(Bug::RemovedTooEarly) {
                     self.shared.sync(None)?;
                 }
@@ -183,7 +183,7 @@ impl Upkeep {
         self.shared.sync(None).map(|()| Done::Step)
     }
 
-    /// What a segment holds, from memory or its index file.
+    /// Loads a segment's summary from memory or from its index file.
     fn recall(&self, segment: u32) -> Option<Unindexed> {
         let remembered = self.shared.lock().unindexed.get(&segment).cloned();
         remembered.or_else(|| {
@@ -192,7 +192,7 @@ impl Upkeep {
         })
     }
 
-    /// What a segment holds, from its frames.
+    /// Rebuilds a segment's summary by reading its frames.
     fn rescan(&self, segment: u32) -> Result<Unindexed, Error> {
         let (log_id, segment_bytes) = self.shared.dimensions();
         let state = self.shared.lock();
@@ -231,7 +231,7 @@ impl Upkeep {
         if !search.is_over() && found.len() < max_found && key_bytes < MAX_FOUND_KEY_BYTES {
             return Stage::Searching(search, found);
         }
-        // As they lie on the disk.
+        // Read the records in disk order.
         found.sort_unstable_by_key(|(.., place)| place.offset);
         Stage::Moving(search, found.into_iter())
     }

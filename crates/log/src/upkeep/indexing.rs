@@ -1,5 +1,5 @@
-//! Index files get their puts from the index in memory, a piece at a time. To read the whole
-//! segment again would take a tenth of a second, on all nodes of a cluster at the same moment.
+//! Writes index files in chunks, taking their puts from the in-memory index. Rereading the whole
+//! segment would take a tenth of a second, on all nodes of a cluster at the same moment.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -11,12 +11,12 @@ use crate::record::Change;
 use crate::segment_index::{self, Writer};
 
 impl Upkeep {
-    /// Goes on with an index file, or begins the next one that is due.
+    /// Continues writing an index file, or begins the next one that is due.
     pub fn make_index_file(&mut self) -> Result<Done, Error> {
         self.index_segment_with(0)
     }
 
-    /// The same while cleaning is urgent: only for segments that it is unlikely to remove soon.
+    /// Like `make_index_file`, but skips segments that urgent cleaning is likely to remove soon.
     pub fn index_lasting_segment(&mut self) -> Result<Done, Error> {
         self.index_segment_with(u64::from(self.shared.segment_bytes) / 4)
     }
@@ -27,9 +27,9 @@ impl Upkeep {
             return Ok(Done::Nothing);
         };
         if let Err(error) = self.index_some(segment) {
-            // Where the log itself has failed, that is the error to tell.
+            // If the log itself has failed, report that error.
             self.shared.check()?;
-            // It only spares time. Without it the next start reads the segment.
+            // An index file only saves time. Without it, the next start reads the segment.
             let name = segment_index::name(segment);
             let _ = self.shared.directory.remove(&name);
             if !is_full(&error) {
@@ -39,7 +39,7 @@ impl Upkeep {
         Ok(Done::Step)
     }
 
-    /// The oldest segment without an index file, if the log went on behind it and there is space.
+    /// The oldest sealed segment that needs an index file, if there is space for one.
     fn next_to_index(&self, min_live_bytes: u64) -> Option<u32> {
         let state = self.shared.lock();
         let mut sealed = state.unindexed.range(..state.durable_segment).map(|(number, _)| *number);
@@ -48,7 +48,7 @@ impl Upkeep {
         let is_sealed_alone = state.segments.range(..state.durable_segment).nth(1).is_none();
         drop(state);
         self.check_space().ok()?;
-        // It would go with its segment. A start before that reads one segment more.
+        // Skip a sole sealed segment that is about to be cleaned. At worst, a start reads it.
         (!is_sealed_alone || !self.census().has_excess_garbage()).then_some(segment)
     }
 
@@ -68,8 +68,8 @@ impl Upkeep {
                 writer.push(&Change::Put { space, key: &key, value: &[] }, place);
             }
         } else {
-            // It lacks the puts that were replaced. What replaced them must last, and its loss
-            // must show: else a key would get back a value from before this segment.
+            // The file omits replaced puts. Their replacements must be durable, and their loss
+            // must be detected, or a key could revert to a value from before this segment.
             if self.shared.directory.bug() != Some(Bug::IndexedTooEarly) {
                 self.shared.sync(None).and_then(|()| self.mark()).map_err(io::Error::other)?;
             }
@@ -92,7 +92,7 @@ impl Upkeep {
         })
     }
 
-    /// Fails when another piece would take space that is kept free or promised.
+    /// Fails if another chunk would use space that is reserved or set aside for a caller.
     fn check_space(&self) -> io::Result<()> {
         let promised_bytes = self.shared.promised_bytes.load(Ordering::Relaxed);
         let needed_bytes = self.reserved_bytes() + PIECE_BYTES as u64;

@@ -6,7 +6,7 @@
 //! second turn once deletes files pile up.
 //!
 //! Under load, garbage may reach half the live data. While the log rests, or on request, it is
-//! cleaned *thoroughly*: every segment goes of which an eighth is garbage.
+//! cleaned *thoroughly*: every segment that is at least one eighth garbage is cleaned.
 
 use crate::segment_index::Sizes;
 
@@ -31,17 +31,17 @@ impl Segment {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Pressure {
     None,
-    /// It will be full soon.
+    /// The disk will be full soon.
     Short,
     /// Writes are rejected.
     Full,
 }
 
-/// What the decisions are based on.
+/// The inputs of the cleaning policy.
 #[derive(Clone, Debug)]
 pub struct Census {
     pub segment_bytes: u64,
-    /// Oldest first.
+    /// The sealed segments, oldest first.
     pub sealed: Vec<Segment>,
     pub active: Segment,
     pub live_bytes: u64,
@@ -129,7 +129,7 @@ impl Census {
         self.garbage_bytes() >= self.lasting_garbage_bytes() + bytes && self.choose().is_some()
     }
 
-    /// Without the unused ends of segments, which cleaning would only reproduce.
+    /// The total garbage, excluding the unused ends of segments, which cleaning would reproduce.
     fn garbage_bytes(&self) -> u64 {
         self.sealed.iter().map(Segment::garbage_bytes).sum::<u64>() + self.deletes_bytes
     }
@@ -139,7 +139,7 @@ impl Census {
         self.min_gain_bytes() + self.live_bytes / 16
     }
 
-    /// Whether cleaning must go before writers: the disk is running out, or the log grows faster
+    /// Whether cleaning has priority over writers: the disk is running out, or the log grows faster
     /// than it is cleaned.
     pub fn is_urgent(&self) -> bool {
         self.pressure != Pressure::None || self.is_behind()
@@ -160,7 +160,7 @@ impl Census {
     fn tolerated_bytes(&self) -> u64 {
         let allowed = match self.is_upgraded {
             true => (self.live_bytes / 2).max(self.live_bytes.min(2 * self.segment_bytes)),
-            // Cold data is copied too.
+            // In the original layout, cleaning copies cold data too, so allow more garbage.
             false => self.live_bytes,
         };
         let index_bytes: u64 = self.sealed.iter().map(|segment| segment.sizes.index_bytes).sum();
@@ -169,7 +169,7 @@ impl Census {
         allowed - overhead.min(allowed * 2 / 5).min(allowed - self.live_bytes * 2 / 5)
     }
 
-    /// What cleaning a segment writes.
+    /// The bytes that cleaning a segment writes.
     fn cost(&self, segment: &Segment) -> u64 {
         let is_oldest = segment.number == self.sealed[0].number;
         segment.live_bytes + if is_oldest { 0 } else { segment.sizes.delete_bytes }
@@ -180,7 +180,7 @@ impl Census {
         cost == 0 || cost + self.min_gain_bytes() <= segment.sizes.used_bytes
     }
 
-    /// More than the padding of the copied frames, or cleaning would never end.
+    /// The least gain worth cleaning for. It exceeds the copies' padding, so that cleaning ends.
     fn min_gain_bytes(&self) -> u64 {
         match self.pressure {
             Pressure::None | Pressure::Short => self.segment_bytes / 4,

@@ -89,7 +89,7 @@ impl Upkeep {
             }
         }
         let name = segment::name(number);
-        // Nobody gets hold of it any more. Who reads from it yet must find what was there.
+        // No new reader can get the file. Reuse it only if no existing reader holds it.
         if self.spare.is_none() && Arc::strong_count(&file) == 1 {
             directory.rename(&name, SPARE).map_err(|error| failed(&name, error))?;
             self.spare = Some(Spare { file, zeros_end: 0 });

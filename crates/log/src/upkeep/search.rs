@@ -4,15 +4,15 @@
 use crate::index::{Put, SearchPosition};
 use crate::shared::Shared;
 
-/// How many keys of the index are passed at once: writers wait for that.
+/// How many index keys are examined under one lock, which blocks writers.
 const MAX_KEYS: u32 = 8_000;
-/// Fewer are passed if they are long, because those that are found are copied.
+/// Limits a step's total key size, because the keys that are found are copied.
 const MAX_KEY_BYTES: usize = 512 << 10;
-/// A lookup takes as long as passing so many keys.
+/// One lookup takes as long as iterating over this many keys.
 const KEYS_PER_LOOKUP: usize = 16;
 
-/// How far a search has come. Nothing is written to the segment any more, so none of its
-/// records can turn up in a part of the index that was passed.
+/// The progress of a search. The segment is sealed, so none of its records can appear in a part of
+/// the index that was already searched.
 pub struct Search {
     pub segment: u32,
     rest: Option<Rest>,

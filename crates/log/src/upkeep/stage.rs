@@ -19,11 +19,11 @@ pub struct Cleaning {
 }
 
 pub enum Stage {
-    /// Its live records are searched for, and these were found so far.
+    /// The search for live records is running, and has found these so far.
     Searching(Search, Vec<Put>),
-    /// These puts in it are left to look at, before the search goes on.
+    /// These puts remain to be moved before the search continues.
     Moving(Search, IntoIter<Put>),
-    /// Nothing in it is live, but views that are older than this one may see it.
+    /// The segment has no live records, but views older than this one may still read it.
     Emptied(ViewId),
     SavingDeletes(DeletesFile),
     Removable,
