@@ -38,7 +38,7 @@ pub struct LevelTooLow {
 impl FeatureLevel {
     /// The level of a cluster that has never recorded one.
     pub const BASE: FeatureLevel = FeatureLevel(1);
-    /// From this level on, a cluster can be told to continue its indices above a floor.
+    /// From this level on, a cluster can be made to continue its indices above a floor.
     pub const INDEX_FLOOR: FeatureLevel = FeatureLevel(2);
     /// The highest level of this release. New clusters start here.
     pub const NEWEST: FeatureLevel = FeatureLevel(6);

@@ -286,7 +286,7 @@ impl Round<'_> {
         if is_late || !(is_full || reading.can_still_be_held_by(accept, &work.lost)) {
             return self.begin_change();
         }
-        // The newest value may be on its way to the others, who get time for a round trip. A
+        // The newest value may be on its way to the other acceptors, so wait a round trip. A
         // write-back would take the key from its writer and make other readers disagree too.
         let timeout = context.settings.read_timeout.max((context.now - work.began_at) * 3 / 2);
         if reading.read_deadline.is_none() {
