@@ -42,7 +42,7 @@ impl From<SavedUser> for User {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SavedRole {
     v3_role: String,
-    /// As etcd's gateway writes them.
+    /// In the JSON format of etcd's gateway.
     #[serde(deserialize_with = "strict_permissions")]
     permissions: Vec<Permission>,
 }

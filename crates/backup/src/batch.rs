@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
 
-/// Few enough entries for one entry of a Raft log.
+/// A group of backup entries that is small enough for one Raft log entry.
 #[derive(Default)]
 #[doc(hidden)]
 pub struct Batch {
@@ -14,7 +14,7 @@ pub struct Batch {
 
 impl Batch {
     const MAX_ENTRIES: usize = 1024;
-    /// Of names and values. A larger entry forms its own batch.
+    /// The limit on the total size of names and values. A larger entry forms its own batch.
     const MAX_BYTES: usize = 256 << 10;
 
     pub fn parse(lines: &[u8]) -> Result<Batch, String> {
@@ -50,8 +50,8 @@ impl Batch {
     }
 }
 
-/// What became of the keys of a batch. Those that are not mentioned existed and were kept, or
-/// their lease has expired.
+/// The result of loading a batch. Keys that are neither written nor skipped already existed and
+/// were kept, or their lease has expired.
 #[derive(Default, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct Loaded {

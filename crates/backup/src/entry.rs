@@ -36,16 +36,16 @@ pub enum Entry {
     },
 }
 
-// JSON may write each byte of a v2 key and value in six.
+// JSON escaping may expand each byte of a v2 key and value to six bytes.
 const _: () = assert!(6 * (MAX_VALUE_BYTES + Key::MAX_BYTES) + 1024 < Entry::MAX_LINE_BYTES);
 
 impl Entry {
-    /// The longest line: the largest v3 key and value, which JSON at most doubles, and the rest.
+    /// The longest line: the largest v3 key and value, which JSON at most doubles, plus metadata.
     pub const MAX_LINE_BYTES: usize = 2 * Entry::MAX_V3_BYTES + 1024;
-    /// The largest v3 key with its value: the highest limit on a request.
+    /// The maximum size of a v3 key with its value, which is the highest request size limit.
     pub const MAX_V3_BYTES: usize = mvcc::RequestLimits::HIGHEST.bytes;
 
-    /// The lines of users and roles; none if there are none.
+    /// Returns the entries for the users and roles, or no entries if `data` is empty.
     pub fn of_auth(data: AuthData) -> impl Iterator<Item = Entry> {
         let last = Entry::Auth { enabled: data.enabled, revision: data.revision.max(1) };
         let last = (!data.is_empty()).then_some(last);
@@ -140,7 +140,7 @@ impl Entry {
     }
 }
 
-/// The field that says what a line is. It comes first unless somebody has reordered the fields.
+/// Finds the field that identifies a line's kind. It comes first unless the line was edited.
 fn kind_of(line: &str) -> serde_json::Result<Option<&'static str>> {
     const KINDS: [&str; 8] = [
         "v3Key",

@@ -1,4 +1,4 @@
-//! What a node says about the etcd snapshot that it sends.
+//! The metadata that a node sends with an etcd snapshot.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 pub struct EtcdHeading {
     /// The length of the snapshot.
     pub size_bytes: u64,
-    /// Its revision.
+    /// The revision of the snapshot.
     pub revision: i64,
-    /// Whether a quorum confirmed that it has all acknowledged writes.
+    /// Whether a quorum confirmed that the snapshot has all acknowledged writes.
     pub is_current: bool,
     /// Whether the cluster has raw or v2 keys, which the snapshot lacks.
     pub has_v2_keys: bool,

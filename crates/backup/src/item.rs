@@ -29,11 +29,11 @@ pub enum Format {
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Item {
-    /// Its name.
+    /// The name of the key or directory.
     pub key: Key,
     /// `None` for a directory.
     pub value: Option<Bytes>,
-    /// The time it had left, rounded up to seconds. `None` if it is permanent.
+    /// The remaining time to live, rounded up to seconds. `None` if the item is permanent.
     pub ttl: Option<Duration>,
     /// Whether U+FFFD in its name or value may stand for other bytes.
     pub is_lossy: bool,
@@ -67,7 +67,7 @@ impl Item {
     }
 }
 
-/// The line of an [`Item`]. A node of the v2 API is such a line too.
+/// The JSON form of an [`Item`]. It also parses a node in a v2 API response.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Saved {
@@ -86,7 +86,7 @@ pub(super) struct Saved {
     created_index: u64,
     #[serde(default)]
     modified_index: u64,
-    /// Of a v2 node. It repeats `ttl`, by the clock of another machine.
+    /// Present in v2 API nodes. It duplicates `ttl`, but depends on another machine's clock.
     #[serde(default, skip_serializing)]
     expiration: Option<IgnoredAny>,
     /// The children of a v2 directory. Each needs a line of its own.

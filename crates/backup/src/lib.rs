@@ -1,4 +1,5 @@
-//! A backup: all keys of a cluster as lines of JSON.
+//! The backup file format: all keys of a cluster as JSON lines. Start here, at `Writer` and
+//! `Reader`.
 //!
 //! ```text
 //! {"backup":1,"cluster":"demo","clusterId":"178273c747ff094f","protocol":"raft","index":9}
@@ -8,11 +9,11 @@
 //! {"keys":2,"checksum":"9a3c…","complete":true,"logIndex":41}
 //! ```
 //!
-//! Lines of keys alone can be read too, for those that somebody has written or picked out.
+//! Key lines without a header or checksums can be read too, for hand-written or filtered input.
 //!
-//! A value that is no text is in base64. After each part there is a line with the XXH3 of
-//! all that stands before it, so that damage shows and is found; the last one says that
-//! nothing is missing. Keys come in their order.
+//! Binary values are base64-encoded. Each part is followed by a line with the XXH3 checksum of
+//! everything before it, which detects and locates corruption. The last such line marks the backup
+//! as complete. Keys are sorted.
 //!
 //! Format 2 adds `"ttl"` (seconds left), `"dir":true` and `"lossy":true`. It has its own number
 //! because readers of format 1 ignore unknown fields and would make expiring keys permanent.
@@ -68,7 +69,7 @@ use kv::{Key, Record};
 const NEWEST_FORMAT: u32 = Format::WithAuth as u32;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// The first line: of what a backup is one.
+/// The header line, which names the format version and the source cluster.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Heading {
@@ -89,7 +90,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Begins one of this cluster.
+    /// Starts a backup of the given cluster. Returns the writer and the header line.
     pub fn begin(cluster: &str, cluster_id: String, protocol: &str) -> (Writer, Vec<u8>) {
         Writer::begin_at(cluster, cluster_id, protocol, None, Format::Plain)
     }
@@ -114,13 +115,13 @@ impl Writer {
         self.format
     }
 
-    /// The lines of the next keys.
+    /// Encodes the next keys, followed by a checksum line.
     pub fn part(&mut self, records: Vec<(Key, Record)>) -> Vec<u8> {
         let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
         self.items(nodes.filter_map(Item::from_node).collect())
     }
 
-    /// The lines of the next nodes. Fails if the format cannot express one of them.
+    /// Encodes the next nodes. Fails if the format cannot express one of them.
     #[doc(hidden)]
     pub fn nodes(&mut self, nodes: Vec<Node>) -> Result<Vec<u8>, &'static str> {
         let items: Vec<Item> = nodes.into_iter().filter_map(Item::from_node).collect();
@@ -130,13 +131,13 @@ impl Writer {
         Ok(self.items(items))
     }
 
-    /// The lines of the next items, which must fit the format.
+    /// Encodes the next items, which must fit the format.
     #[doc(hidden)]
     pub fn items(&mut self, items: Vec<Item>) -> Vec<u8> {
         self.entries(items.into_iter().map(Entry::Node))
     }
 
-    /// The lines of the next entries, which must fit the format.
+    /// Encodes the next entries, which must fit the format, followed by a checksum line.
     #[doc(hidden)]
     pub fn entries(&mut self, entries: impl IntoIterator<Item = Entry>) -> Vec<u8> {
         let mut lines = Vec::new();
@@ -150,7 +151,7 @@ impl Writer {
         lines
     }
 
-    /// The last line.
+    /// Returns the final checksum line, which marks the backup as complete.
     pub fn end(mut self, log_index: Option<u64>) -> Vec<u8> {
         let check = self.check(true, log_index);
         self.lines(&[check])
@@ -175,35 +176,35 @@ impl Writer {
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// It cannot be read.
+    /// Reading the input failed.
     #[error("it cannot be read: {0}")]
     Unreadable(#[from] io::Error),
-    /// It is none.
+    /// The input does not start with a backup header.
     #[error("not a gryadkactl backup: invalid header")]
     Foreign,
-    /// Its format is another one.
+    /// The format version is not supported.
     #[error("it is in format {0}, and this program reads formats 1 to {NEWEST_FORMAT} only")]
     OtherFormat(u32),
-    /// It ends too soon.
+    /// The backup is truncated.
     #[error("it is cut off after line {0}")]
     CutOff(u64),
-    /// There is something after its end.
+    /// There is data after the end of the backup.
     #[error("unexpected line {0} after the end of the backup; were several backups concatenated?")]
     TooLong(u64),
-    /// A line of those without checksums makes no sense.
+    /// A line of input without checksums is invalid, or the method cannot return a line's entry.
     #[error("line {line}: {why}")]
     BadLine {
-        /// Which one, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What is wrong with it.
+        /// The reason.
         why: String,
     },
-    /// Something is wrong with it.
+    /// The backup is corrupt.
     #[error("it is damaged between lines {from} and {to}")]
     Damaged {
-        /// The last line that is whole for sure.
+        /// The last line that is known to be intact.
         from: u64,
-        /// Where it shows.
+        /// The line at which the corruption was detected.
         to: u64,
     },
 }
@@ -212,9 +213,9 @@ pub enum BackupError {
 pub struct Reader<R> {
     input: R,
     checksum: Xxh3,
-    /// Where there are no checksums, the [`Entry::fingerprint`]s so far: each may occur once.
+    /// For input without checksums, the [`Entry::fingerprint`]s so far, to reject duplicates.
     seen: Option<HashSet<u128>>,
-    /// The lines that were read, and those of them that are whole for sure.
+    /// The number of lines read. The first `checked` of them have passed a checksum.
     line: u64,
     checked: u64,
     keys: u64,
@@ -222,7 +223,7 @@ pub struct Reader<R> {
     origin: Origin,
 }
 
-/// What a backup shows of the cluster that it was taken from.
+/// Information about the cluster that a backup was taken from.
 #[derive(Default)]
 #[doc(hidden)]
 pub struct Origin {
@@ -234,7 +235,7 @@ pub struct Origin {
 }
 
 impl<R: BufRead> Reader<R> {
-    /// Begins to read one.
+    /// Reads the header, and returns a reader for the rest of the backup.
     pub fn begin(input: R) -> Result<Reader<R>, BackupError> {
         let mut reader = Reader { seen: None, ..Reader::of_lines(input) };
         let first = reader.line()?;
@@ -253,7 +254,7 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// Reads lines that are keys and nothing else, without checksums.
+    /// Creates a reader for plain key lines, without a header or checksums.
     pub fn of_lines(input: R) -> Reader<R> {
         let (line, checked, keys, is_complete) = (0, 0, 0, false);
         let (checksum, seen) = (Xxh3::new(), Some(HashSet::new()));
@@ -282,8 +283,8 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// The next key with its value; `None` when all have come. What has come since the last
-    /// check is known to be right only when there is no error later.
+    /// Returns the next key with its value, or `None` at the end. Keys are returned before their
+    /// checksum is verified, so a later error invalidates those since the previous checksum line.
     ///
     /// It skips directories, and fails rather than drop a TTL: see [`Reader::next_item`].
     pub fn next_key(&mut self) -> Result<Option<(Key, Bytes)>, BackupError> {
@@ -344,7 +345,7 @@ impl<R: BufRead> Reader<R> {
         self.keys
     }
 
-    /// The origin, as far as it was read.
+    /// Returns the origin, based on the lines that have been read so far.
     #[doc(hidden)]
     pub fn into_origin(self) -> Origin {
         Origin { digest: self.checksum.digest(), ..self.origin }
@@ -368,7 +369,7 @@ impl<R: BufRead> Reader<R> {
     fn line(&mut self) -> Result<Vec<u8>, BackupError> {
         loop {
             let mut line = self.any_line()?;
-            // Editors start a file with it, and `cat` moves it to any line.
+            // Editors start a file with a byte order mark, and `cat` can move it to any line.
             if self.seen.is_some() && line.starts_with(BYTE_ORDER_MARK) {
                 line.drain(..BYTE_ORDER_MARK.len());
             }
@@ -378,7 +379,7 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    /// The next line with its end; a longer one than there can be is cut.
+    /// Reads the next line with its terminator, up to the maximum line length.
     fn any_line(&mut self) -> Result<Vec<u8>, BackupError> {
         let mut line = Vec::new();
         let read =
@@ -389,7 +390,7 @@ impl<R: BufRead> Reader<R> {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 Err(BackupError::CutOff(self.line - 1))
             }
-            // It cannot be unpacked.
+            // An error that does not come from the OS comes from decompression.
             Err(error) if error.raw_os_error().is_none() => Err(self.damaged()),
             Err(error) => Err(error.into()),
         }
@@ -489,7 +490,7 @@ mod tests {
             for bit in 0..8 {
                 let mut damaged = whole.clone();
                 damaged[at] ^= 1 << bit;
-                // The last line is under no checksum: it may say the same in another way.
+                // No checksum covers the last line, so a harmless change there may pass.
                 let found = read(&damaged);
                 assert!(found.is_err() || found.unwrap() == keys, "bit {bit} of byte {at}");
             }

@@ -25,19 +25,19 @@ const HEADING: &[u8] = b"gryadka-changes 1\n";
 pub struct Segment {
     #[prost(uint64, tag = "1")]
     pub cluster_id: u64,
-    /// It has all changes after this revision, up to that of its last change.
+    /// The segment has all changes after this revision, up to the revision of its last change.
     #[prost(int64, tag = "2")]
     pub after: i64,
-    /// In the order in which they happened. A deletion has version 0.
+    /// The changes, in the order in which they happened. A deletion has version 0.
     #[prost(message, repeated, tag = "3")]
     pub changes: Vec<KeyValue>,
-    /// The first one covers the first change.
+    /// The times of the revisions. The first mark covers the first change.
     #[prost(message, repeated, tag = "4")]
     pub times: Vec<TimeMark>,
     /// The granted TTLs of the changes' leases, in seconds, unless they had ended already.
     #[prost(btree_map = "int64, int64", tag = "5")]
     pub leases: BTreeMap<i64, i64>,
-    /// Set if its times say only when the changes arrived, and they may be as old as this.
+    /// Set if `times` are only arrival times. The changes may then be as old as this Unix time.
     #[prost(int64, optional, tag = "6")]
     pub late_since_ms: Option<i64>,
     /// The ID in the name of its file; 0 in format 1.
@@ -74,7 +74,7 @@ impl Segment {
         bytes
     }
 
-    /// Appends it to a file of format 2.
+    /// Appends this part to a file of format 2.
     pub fn write_part(&self, output: &mut dyn Write) -> io::Result<()> {
         let bytes = self.to_bytes();
         let length = u32::try_from(bytes.len()).ok().filter(|it| *it <= MAX_PART_BYTES);

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-/// Describes everything before it.
+/// A checksum line. It covers everything before it.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Check {
@@ -13,7 +13,7 @@ pub(super) struct Check {
     pub checksum: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub complete: bool,
-    /// The entry up to which the log was applied, where all keys are of one moment.
+    /// The applied Raft log index, if the backup is a point-in-time snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_index: Option<u64>,
 }
@@ -22,18 +22,18 @@ impl Check {
     pub const START: &[u8] = b"{\"keys\":";
     const MAX_BYTES: usize = 256;
 
-    /// Parses a line that has this checksum.
+    /// Parses a checksum line. Returns `None` if it is invalid or does not match `checksum`.
     pub fn verify(line: &[u8], checksum: &Xxh3) -> Option<Check> {
         let check: Check = serde_json::from_slice(line).ok()?;
         (check.checksum == format!("{:016x}", checksum.digest())).then_some(check)
     }
 }
 
-/// Verifies the backup that is written to it by the last line, without parsing the others.
+/// A sink that verifies a backup against its last checksum line, without parsing other lines.
 #[derive(Default)]
 #[doc(hidden)]
 pub struct Trailer {
-    /// Of everything before the tail.
+    /// The checksum of everything before `tail`.
     checksum: Xxh3,
     tail: Vec<u8>,
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 /// etcd's limit on the TTL of a lease.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 
-/// A positive number. The default maximum leaves room to count on.
+/// A positive number. The default maximum leaves room for increments without overflow.
 #[derive(Serialize, Deserialize)]
 #[serde(try_from = "i64")]
 pub struct Count<const MAX: i64 = { 1 << 60 }>(pub i64);
@@ -25,7 +25,7 @@ impl<const MAX: i64> TryFrom<i64> for Count<MAX> {
     }
 }
 
-/// Hexadecimal, as in `etcdctl`. Many JSON tools would round it as a number.
+/// A lease ID, in hexadecimal as in `etcdctl`. Many JSON tools would round a number this large.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct LeaseId(pub i64);
