@@ -1,10 +1,9 @@
-//! What a node does to its own messages where its deployment allows chaos.
+//! Network fault injection inside a node, if its deployment file allows it. Start at `Chaos`.
 //!
-//! Each node has the whole [`ConnectionMatrix`] and applies it to the calls that
-//! it makes: its row to the calls, its column to their replies. So nobody else has
-//! to know of it.
+//! Each node holds the whole [`ConnectionMatrix`] and applies it to its outgoing calls: its row to
+//! the requests, and its column to the replies. So the called node does not need the matrix.
 //!
-//! It is kept in memory alone, so a node that is started again is healthy.
+//! The matrix is kept only in memory, so a restart clears all faults.
 
 mod matrix;
 
@@ -21,8 +20,8 @@ pub use matrix::{
     BadMatrix, ConnectionMatrix, Delay, Delivery, MAX_MATRIX_NODES, MatrixNode, Probability, Square,
 };
 
-/// The chaos of a node; clones share it. The default is none: everything
-/// arrives, and that cannot be changed.
+/// A node's fault injection state, shared by clones. The default is permanently disabled, and
+/// delivers every message.
 #[derive(Clone, Default)]
 pub struct Chaos(Option<Arc<State>>);
 
@@ -30,24 +29,24 @@ struct State {
     node: String,
     from_anywhere: bool,
     matrix: RwLock<Option<Arc<Installed>>>,
-    /// No message leaves or comes in, and clients' connections end.
+    /// Whether the node is isolated: all messages are dropped, and client connections are closed.
     is_cut: AtomicBool,
     clients: Mutex<Clients>,
 }
 
-/// The connections of clients, so that they can be ended.
+/// The open client connections, which are closed when the node is isolated.
 #[derive(Default)]
 struct Clients {
     sockets: HashMap<u64, Socket>,
     last: u64,
 }
 
-/// A matrix in force.
+/// The active matrix.
 struct Installed {
     matrix: ConnectionMatrix,
     /// The row of this node.
     own: usize,
-    /// By place of the other node.
+    /// Indexed by the other node's position in the matrix.
     counts: Vec<Counts>,
 }
 
@@ -58,50 +57,50 @@ struct Counts {
     received: AtomicU64,
 }
 
-/// The calls between this node and another since the matrix is in force. Replies
-/// are not counted: their fate is known to the caller alone.
+/// The calls between this node and another since the matrix was installed. Replies are not
+/// counted, because only the caller knows whether they were dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct MessageCounts {
-    /// That were to be sent there.
+    /// Calls to the other node, including dropped ones.
     pub sent: u64,
-    /// Of those, dropped.
+    /// Calls to the other node that were dropped.
     pub dropped: u64,
-    /// That came from there.
+    /// Calls received from the other node.
     pub received: u64,
 }
 
-/// Why a matrix was not taken.
+/// Why a fault injection request was rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChaosError {
-    /// The deployment does not allow it.
+    /// The deployment file does not enable chaos.
     #[error("chaos is off at this node; set \"chaos\": true in its deployment file and restart it")]
     IsOff,
-    /// Only who asks from the same machine may have it.
+    /// The request came from another machine, but only local requests are allowed.
     #[error(
         "chaos is allowed only from this machine, not from {0}; set \"chaos\": \"anywhere\" in \
          the deployment file and restart the node"
     )]
     NotFromThere(IpAddr),
-    /// It says nothing of this node.
+    /// The matrix does not list this node.
     #[error("node {0} is not in the matrix")]
     Stranger(String),
-    /// It has a newer one, or another of this version.
+    /// The node already has a matrix with the same or a higher version.
     #[error("the node has version {found} already; read it, and send a higher one")]
     Outdated {
-        /// The version in force.
+        /// The version of the active matrix.
         found: u64,
     },
 }
 
-/// A client's connection, for as long as it lasts.
+/// Keeps a client connection registered until this guard is dropped.
 pub struct ClientConnection {
     chaos: Arc<State>,
     number: u64,
 }
 
 impl Chaos {
-    /// For a node where chaos is allowed; from this machine alone, unless from
-    /// anywhere.
+    /// Enables fault injection for a node. Only local requests may control it, unless
+    /// `from_anywhere` is set.
     pub fn allowed(node: &str, from_anywhere: bool) -> Chaos {
         Chaos(Some(Arc::new(State {
             node: node.to_owned(),
@@ -116,7 +115,7 @@ impl Chaos {
         self.0.as_ref().ok_or(ChaosError::IsOff)
     }
 
-    /// Whether who asks from an address may have it.
+    /// Checks that a request from this address may control fault injection.
     pub fn check(&self, from: Option<IpAddr>) -> Result<(), ChaosError> {
         let state = self.state()?;
         match from.map(|ip| ip.to_canonical()) {
@@ -127,7 +126,7 @@ impl Chaos {
         }
     }
 
-    /// Puts a matrix in force.
+    /// Activates a matrix. It must list this node and be newer than the active one.
     pub fn install(&self, matrix: ConnectionMatrix) -> Result<(), ChaosError> {
         let state = self.state()?;
         let stranger = || ChaosError::Stranger(state.node.clone());
@@ -143,8 +142,8 @@ impl Chaos {
         Ok(())
     }
 
-    /// The matrix in force, if there is one, and the messages since then by
-    /// place of the other node.
+    /// Returns the active matrix, if any, and the message counts since it was installed, in the
+    /// order of its nodes.
     pub fn matrix(&self) -> Result<Option<(ConnectionMatrix, Vec<MessageCounts>)>, ChaosError> {
         let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
         Ok(self.state()?.installed().map(|installed| {
@@ -157,8 +156,7 @@ impl Chaos {
         }))
     }
 
-    /// Cuts the node off from the other nodes and from its clients, or ends
-    /// that.
+    /// Isolates the node from the other nodes and from its clients, or ends the isolation.
     pub fn cut(&self, is_cut: bool) -> Result<(), ChaosError> {
         let state = self.state()?;
         state.is_cut.store(is_cut, Ordering::SeqCst);
@@ -169,19 +167,19 @@ impl Chaos {
         Ok(())
     }
 
-    /// Whether the node is cut off.
+    /// Whether the node is isolated.
     pub fn is_cut(&self) -> bool {
         self.0.as_ref().is_some_and(|state| state.is_cut())
     }
 
-    /// Whether anything can happen to messages.
+    /// Whether any message may be dropped or delayed.
     pub fn is_in_force(&self) -> bool {
         let Some(state) = &self.0 else { return false };
         state.is_cut() || state.installed().is_some_and(|on| !on.matrix.is_healthy())
     }
 
-    /// What becomes of a call to the node whose peer listener is at this base URL;
-    /// `None` is this node.
+    /// Decides whether to deliver, delay or drop a call. `to` is the base URL of the target's peer
+    /// listener, or `None` for this node.
     pub fn call_delivery(&self, to: Option<&str>) -> Delivery {
         self.delivery(to, |installed, to| {
             let delivery = installed.matrix.delivery(installed.own, to, rand::random());
@@ -196,7 +194,7 @@ impl Chaos {
         })
     }
 
-    /// What becomes of the reply to such a call.
+    /// Decides whether to deliver, delay or drop a reply. `from` is `None` for this node.
     pub fn reply_delivery(&self, from: Option<&str>) -> Delivery {
         self.delivery(from, |installed, from| {
             installed.matrix.delivery(from, installed.own, rand::random())
@@ -228,8 +226,8 @@ impl Chaos {
         }
     }
 
-    /// Takes a client's connection in, which ends when the node is cut off.
-    /// Nothing where there is no chaos.
+    /// Registers a client connection, so that isolating the node closes it. Returns `None` if chaos
+    /// is disabled. If the node is already isolated, it closes the connection and returns `None`.
     pub fn note_client(&self, stream: &TcpStream) -> Option<ClientConnection> {
         let state = self.0.as_ref()?;
         let socket = SockRef::from(stream).try_clone().ok()?;
@@ -248,7 +246,7 @@ impl Chaos {
 const UNPOISONED: &str = "nothing panics while it holds the lock";
 
 fn end(socket: &Socket) {
-    // One that has ended by itself cannot be ended.
+    // This fails if the connection is already closed.
     let _ = socket.shutdown(Shutdown::Both);
 }
 

@@ -1,9 +1,8 @@
-//! The connection matrix: what becomes of the messages between nodes.
+//! The `ConnectionMatrix`, which decides whether messages between nodes are dropped or delayed.
 //!
-//! Row i, column j says with what probability a message from node i to node j
-//! is dropped, and how long it takes besides. A request from i to j passes
-//! `[i][j]`, its reply `[j][i]`; what a node says to itself passes `[i][i]`.
-//! Pure: the dice are passed in.
+//! Row i, column j holds the drop probability and the added delay for messages from node i to node
+//! j. A request from i to j uses `[i][j]`, its reply uses `[j][i]`, and a node's messages to itself
+//! use `[i][i]`. The module is pure: the caller supplies the random numbers.
 
 mod entry;
 #[cfg(test)]
@@ -17,57 +16,57 @@ use serde::{Deserialize, Serialize};
 
 pub use entry::{Delay, Probability};
 
-/// The most nodes of a matrix.
+/// The maximum number of nodes in a matrix.
 pub const MAX_MATRIX_NODES: usize = 64;
 
-/// What becomes of a message.
+/// How a message is treated.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Delivery {
-    /// It arrives.
+    /// The message is delivered immediately.
     Deliver,
-    /// It arrives so much later.
+    /// The message is delivered after this delay.
     Delay(Duration),
-    /// It never arrives, and nobody is told.
+    /// The message is dropped silently.
     Drop,
 }
 
-/// Why something is not a matrix. Rows and columns count from 0.
+/// Why a matrix is invalid. Rows and columns are numbered from 0.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadMatrix {
     /// The wrong number of rows.
     #[error("{found} rows, not {expected}: one for each node")]
     Rows {
-        /// How many there are.
+        /// The number of rows.
         found: usize,
-        /// How many nodes there are.
+        /// The number of nodes.
         expected: usize,
     },
     /// A row of the wrong length.
     #[error("row {row} has {found} values, not {expected}: one for each node")]
     Row {
-        /// Which row.
+        /// The index of the row.
         row: usize,
-        /// How many values it has.
+        /// The number of values in the row.
         found: usize,
-        /// How many nodes there are.
+        /// The number of nodes.
         expected: usize,
     },
-    /// A value that is none.
+    /// An invalid value.
     #[error("row {row}, column {column}: {value} {why}")]
     Value {
-        /// Which row.
+        /// The index of the row.
         row: usize,
-        /// Which column.
+        /// The index of the column.
         column: usize,
-        /// What stands there.
+        /// The value as it was written.
         value: String,
-        /// What is wrong with it.
+        /// Why the value is invalid.
         why: &'static str,
     },
-    /// JSON, but not a list of lists.
+    /// The input starts like JSON, but is not a list of lists.
     #[error("not a list of rows, each a list of values: {0}")]
     Json(String),
-    /// Nodes that cannot be told apart, or too many of them.
+    /// The node list is empty, is too long, or has duplicate names.
     #[error("nodes: {0}")]
     Nodes(String),
 }
@@ -78,7 +77,7 @@ pub enum BadMatrix {
 pub struct Square<T>(Vec<Vec<T>>);
 
 impl<T: Copy> Square<T> {
-    /// The same value everywhere.
+    /// Creates a matrix with the same value in every cell.
     pub fn filled(size: usize, value: T) -> Self {
         Square(vec![vec![value; size]; size])
     }
@@ -88,12 +87,12 @@ impl<T: Copy> Square<T> {
         &self.0
     }
 
-    /// What stands at a row and a column; both must be there.
+    /// Returns a value. Panics if the row or column is out of range.
     pub fn get(&self, row: usize, column: usize) -> T {
         self.0[row][column]
     }
 
-    /// Changes a value; row and column must be there.
+    /// Sets a value. Panics if the row or column is out of range.
     pub fn set(&mut self, row: usize, column: usize, value: T) {
         self.0[row][column] = value;
     }
@@ -110,9 +109,8 @@ impl<T: Copy> Square<T> {
 }
 
 impl<T: Copy + FromStr<Err = &'static str>> Square<T> {
-    /// Reads the matrix of `size` nodes: a line for each row, its values apart
-    /// by spaces or commas, lines that begin with `#` aside; or a JSON list of
-    /// lists.
+    /// Parses a matrix of `size` nodes, from either a JSON list of lists or one line per row.
+    /// Values are separated by spaces or commas, and lines that start with `#` are ignored.
     pub fn read(text: &str, size: usize) -> Result<Self, BadMatrix> {
         let words: Vec<Vec<String>> = match text.trim_start().starts_with('[') {
             true => {
@@ -148,7 +146,7 @@ impl<T: Copy + FromStr<Err = &'static str>> Square<T> {
     }
 }
 
-/// Values apart by spaces, a row a line.
+/// Writes one row per line, with spaces between the values.
 impl<T: Copy + fmt::Display> fmt::Display for Square<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for row in &self.0 {
@@ -163,24 +161,24 @@ impl<T: Copy + fmt::Display> fmt::Display for Square<T> {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MatrixNode {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Where others reach it, as their deployment files say: `http://HOST:PORT`.
+    /// The node's peer URL, as in the other nodes' deployment files: `http://HOST:PORT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
 }
 
-/// What becomes of the messages of all nodes.
+/// The drop probability and the added delay for every pair of nodes.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(try_from = "MatrixFields")]
 pub struct ConnectionMatrix {
-    /// Grows with each change, so that one sees who has which.
+    /// Increases with each change, which shows whether a node has the latest matrix.
     pub version: u64,
     /// In the order of rows and columns.
     nodes: Vec<MatrixNode>,
-    /// With what probability messages are dropped.
+    /// The probability that a message is dropped.
     pub drop: Square<Probability>,
-    /// How long they take besides.
+    /// The delay that is added to a message.
     pub delay: Square<Delay>,
 }
 
@@ -225,7 +223,7 @@ where
 }
 
 impl ConnectionMatrix {
-    /// One that does nothing.
+    /// Creates a matrix that neither drops nor delays messages.
     pub fn healthy(version: u64, nodes: Vec<MatrixNode>) -> Result<Self, BadMatrix> {
         let size = nodes.len();
         let drop = Square::filled(size, Probability::NEVER);
@@ -251,30 +249,30 @@ impl ConnectionMatrix {
         self.delay.check_size(size)
     }
 
-    /// In the order of rows and columns.
+    /// The nodes, in the order of rows and columns.
     pub fn nodes(&self) -> &[MatrixNode] {
         &self.nodes
     }
 
-    /// Whether it does nothing.
+    /// Whether the matrix neither drops nor delays messages.
     pub fn is_healthy(&self) -> bool {
         let never = |row: &Vec<Probability>| row.iter().all(|p| *p == Probability::NEVER);
         let none = |row: &Vec<Delay>| row.iter().all(|delay| *delay == Delay::NONE);
         self.drop.rows().iter().all(never) && self.delay.rows().iter().all(none)
     }
 
-    /// The row and column of the node of this name.
+    /// Returns the row and column index of the node with this name.
     pub fn place_of(&self, name: &str) -> Option<usize> {
         self.nodes.iter().position(|node| node.name == name)
     }
 
-    /// The row and column of the node that is reached there.
+    /// Returns the row and column index of the node with this peer URL.
     pub fn place_of_peer(&self, url: &str) -> Option<usize> {
         self.nodes.iter().position(|node| node.peer.as_deref() == Some(url))
     }
 
-    /// What becomes of a message from one node to another, both by their place;
-    /// the dice are numbers from 0 to 1, 1 not included.
+    /// Decides how to treat a message between two nodes, which are given by index. `dice` holds two
+    /// random numbers in `[0, 1)`: one for the drop and one for the jitter.
     pub fn delivery(&self, from: usize, to: usize, dice: [f64; 2]) -> Delivery {
         if dice[0] < self.drop.get(from, to).get() {
             return Delivery::Drop;
@@ -285,7 +283,7 @@ impl ConnectionMatrix {
         }
     }
 
-    /// Cuts a node off: nothing leaves it, and nothing comes in.
+    /// Drops all messages between the node at this index and the other nodes.
     pub fn isolate(&mut self, place: usize) {
         for other in (0..self.nodes.len()).filter(|other| *other != place) {
             self.drop.set(place, other, Probability::ALWAYS);
@@ -293,8 +291,8 @@ impl ConnectionMatrix {
         }
     }
 
-    /// Groups that hear nothing of each other, and within which all is well. A
-    /// node that is in no group hears nobody.
+    /// Drops all messages between groups, and none within a group. A node that is in no group is
+    /// isolated.
     pub fn partition(&mut self, groups: &[Vec<usize>]) {
         let size = self.nodes.len();
         for (from, to) in (0..size).flat_map(|from| (0..size).map(move |to| (from, to))) {
@@ -306,7 +304,7 @@ impl ConnectionMatrix {
         }
     }
 
-    /// Lets everything through at once.
+    /// Removes all drops and delays.
     pub fn heal(&mut self) {
         let size = self.nodes.len();
         self.drop = Square::filled(size, Probability::NEVER);

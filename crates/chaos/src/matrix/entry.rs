@@ -1,4 +1,4 @@
-//! What stands in a matrix: a probability, or a delay.
+//! The values in a matrix: probabilities and delays.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 pub struct Probability(f64);
 
 impl Probability {
-    /// It never happens.
+    /// Probability 0.
     pub const NEVER: Probability = Probability(0.0);
-    /// It always does.
+    /// Probability 1.
     pub const ALWAYS: Probability = Probability(1.0);
 
-    /// As a number.
+    /// Returns the probability as a number.
     pub fn get(self) -> f64 {
         self.0
     }
@@ -42,14 +42,14 @@ impl FromStr for Probability {
     }
 }
 
-/// To two places.
+/// Writes two decimal places.
 impl fmt::Display for Probability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:.2}", self.0)
     }
 }
 
-/// How long a message takes: between `ms - jitter_ms` and `ms + jitter_ms`,
+/// The delay that is added to a message: between `ms - jitter_ms` and `ms + jitter_ms`,
 /// in milliseconds. Written as `20~5`, or `20` without jitter.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -59,12 +59,12 @@ pub struct Delay {
 }
 
 impl Delay {
-    /// The longest that can be asked for.
+    /// The maximum delay, before jitter.
     pub const MAX_MS: u32 = 60_000;
-    /// None at all.
+    /// No delay.
     pub const NONE: Delay = Delay { ms: 0, jitter_ms: 0 };
 
-    /// What it is for one message; the roll is from 0 to 1.
+    /// Returns the delay for one message. `roll` is a random number from 0 to 1.
     pub(super) fn drawn(self, roll: f64) -> Duration {
         let ms = f64::from(self.ms) + f64::from(self.jitter_ms) * (2.0 * roll - 1.0);
         Duration::from_secs_f64(ms.max(0.0) / 1000.0)
