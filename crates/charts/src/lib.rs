@@ -1,4 +1,5 @@
-//! Charting shared by the dashboard, load reports and the laboratory.
+//! Charting shared by the dashboard, load reports and the laboratory. `picture` has helpers for
+//! SVG charts, and `uplot` embeds the library for interactive charts.
 
 pub mod picture;
 pub mod uplot;

@@ -1,11 +1,11 @@
-//! What all pictures share: their colours, and that they become text.
+//! Helpers for SVG charts: colours, legends and rendering to a string.
 
 use std::error::Error;
 
 use plotters::coord::Shift;
 use plotters::prelude::*;
 
-/// A part of a picture.
+/// A drawing area in an SVG image.
 pub type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
 /// The colours of curves, in their order.
@@ -19,10 +19,10 @@ pub const COLOURS: [RGBColor; 7] = [
     RGBColor(127, 127, 127),
 ];
 
-/// The pixels that the names of curves take beside a chart.
+/// The width of the legend, in pixels.
 const NAMES_WIDTH: i32 = 90;
 
-/// Writes the names of curves to the right of a chart; gives the area that is left for it.
+/// Draws a legend at the right of `area`, and returns the remaining area for the chart.
 pub fn beside_names<'a, N: AsRef<str>>(
     area: &Area<'a>,
     names: impl IntoIterator<Item = N>,
@@ -36,7 +36,7 @@ pub fn beside_names<'a, N: AsRef<str>>(
     Ok(chart)
 }
 
-/// A picture of this width and height as SVG.
+/// Renders an image of the given width and height, and returns it as SVG.
 pub fn svg(
     size: (u32, u32),
     draw: impl FnOnce(&Area<'_>) -> Result<(), Box<dyn Error>>,
