@@ -1,4 +1,7 @@
-//! Backups: all keys of a running cluster in a file, and back.
+//! Saves the keys of a running cluster to a file, and restores them.
+//!
+//! `download` takes a backup, `follow` maintains an archive, and `archive` reads one. For restores,
+//! start with `restoring`, which reads an `Input` into a `Plan` and then chooses a `Method`.
 
 mod archive;
 mod batched;

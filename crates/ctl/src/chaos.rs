@@ -1,8 +1,8 @@
-//! What is done on purpose to the connections and nodes of a running cluster.
+//! Injects network and node faults into a running cluster.
 //!
-//! Every node has the whole matrix. A change is read from the newest that any node has,
-//! and goes to all of them under a higher version; a node that was started again gets
-//! it with the next change.
+//! Every node holds the whole connection matrix. A change starts from the newest matrix on any
+//! node, and is sent to all nodes with a higher version. A restarted node gets the matrix with the
+//! next change.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,23 +16,23 @@ use ::chaos::{BadMatrix, ConnectionMatrix, Delay, MatrixNode, Probability, Squar
 use client::{Operator, OperatorError};
 use config::{ChaosNode, Cluster};
 
-/// What was done, in words.
+/// The result of a command, as a message for the operator.
 type Done = Result<String, ControlError>;
 
-/// The nodes of a cluster whose connections are to be upset.
+/// Injects faults into a cluster through the admin listeners of its nodes.
 pub struct ChaosControl {
     nodes: Vec<MatrixNode>,
-    /// In the same order.
+    /// The admin listeners, in the same order as `nodes`.
     admins: Vec<Operator>,
 }
 
 impl ChaosControl {
-    /// How long a node may take to answer.
+    /// How long a node may take to respond.
     const TIMEOUT: Duration = Duration::from_secs(3);
-    /// How often a change is made anew that somebody else's overtook.
+    /// The maximum attempts for a change that conflicts with concurrent changes.
     const TRIES: usize = 5;
 
-    /// Reads a cluster file. It belongs to an actix system.
+    /// Reads a cluster file. Must be called within an actix system.
     pub fn load(file: &Path) -> Result<ChaosControl, ControlError> {
         let cluster = Cluster::load(file)?;
         let mut places = Vec::new();
@@ -53,8 +53,8 @@ impl ChaosControl {
         Ok(ChaosControl::of(&places, None))
     }
 
-    /// Of the nodes at these places, on behalf of who has sent this `Authorization`. It
-    /// belongs to an actix system.
+    /// Controls the given nodes, and forwards `authorization` as the `Authorization` header. Must
+    /// be called within an actix system.
     pub fn of(places: &[ChaosNode], authorization: Option<&str>) -> ChaosControl {
         let node =
             |place: &ChaosNode| MatrixNode { name: place.name.clone(), peer: place.peer.clone() };
@@ -64,13 +64,12 @@ impl ChaosControl {
         ChaosControl { nodes, admins }
     }
 
-    /// How many nodes there are.
+    /// The number of nodes.
     pub fn size(&self) -> usize {
         self.nodes.len()
     }
 
-    /// The place of a node: by its name, or by its index from 0, in the order of
-    /// the cluster file.
+    /// Resolves a node's name, or its zero-based position in the cluster file, to its index.
     pub fn place(&self, node: &str) -> Result<usize, ControlError> {
         let by_name = self.nodes.iter().position(|each| each.name == node);
         let by_index = || node.parse().ok().filter(|place| *place < self.nodes.len());
@@ -123,7 +122,7 @@ impl ChaosControl {
             Some(error) if silent == self.size() => {
                 Err(ControlError::NotNow(format!("no node answers; start them: {error}")))
             }
-            // Of other nodes than this file's.
+            // The matrix lists different nodes than the cluster file, so start from a healthy one.
             _ if newest.nodes() != self.nodes => self.healthy(newest.version),
             Some(_) | None => Ok(newest),
         }
@@ -133,7 +132,7 @@ impl ChaosControl {
         ConnectionMatrix::healthy(version, self.nodes.clone()).map_err(bad)
     }
 
-    /// Changes the matrix at all nodes, and says which version it has then.
+    /// Applies a change to the matrix on all nodes. The message has the new version.
     pub async fn change(&self, change: impl Fn(&mut ConnectionMatrix)) -> Done {
         self.change_in(&self.open().await?, change).await
     }
@@ -154,7 +153,7 @@ impl ChaosControl {
         Err(ControlError::NotNow("concurrent changes to the matrix; try again".into()))
     }
 
-    /// Sends a matrix to all nodes; false when one of them has a newer one.
+    /// Sends a matrix to all nodes. Returns false if a node has the same or a newer version.
     async fn install(
         &self,
         cluster: &ClusterHandle,
@@ -181,7 +180,7 @@ impl ChaosControl {
         }
     }
 
-    /// Replaces all probabilities.
+    /// Replaces all drop probabilities.
     pub async fn upload(&self, text: &str) -> Done {
         let drop: Square<Probability> = Square::read(text, self.size()).map_err(bad)?;
         self.change(|matrix| matrix.drop = drop.clone()).await
@@ -193,7 +192,7 @@ impl ChaosControl {
         self.change(|matrix| matrix.delay = delay.clone()).await
     }
 
-    /// Changes one value.
+    /// Sets one drop probability, or with `is_delay` one delay.
     pub async fn edit(&self, row: &str, column: &str, value: &str, is_delay: bool) -> Done {
         let (row, column) = (self.place(row)?, self.place(column)?);
         let wrong = |why| bad(BadMatrix::Value { row, column, value: value.to_owned(), why });
@@ -205,8 +204,8 @@ impl ChaosControl {
         self.change(|matrix| matrix.drop.set(row, column, drop)).await
     }
 
-    /// Splits the nodes into groups that hear nothing of each other: names apart
-    /// by commas, groups by slashes.
+    /// Partitions the nodes into groups that cannot reach each other. In `groups`, commas separate
+    /// names and slashes separate groups.
     pub async fn partition(&self, groups: &str) -> Done {
         let names = |group: &str| -> Result<Vec<usize>, ControlError> {
             let names = group.split([',', ' ']).filter(|name| !name.is_empty());
@@ -223,26 +222,26 @@ impl ChaosControl {
         self.change(|matrix| matrix.partition(&groups)).await
     }
 
-    /// Cuts a node off from all others.
+    /// Partitions a node from all others.
     pub async fn isolate(&self, node: &str) -> Done {
         let place = self.place(node)?;
         self.change(|matrix| matrix.isolate(place)).await
     }
 
-    /// Lets everything through at once, and revives the nodes that were killed.
+    /// Removes all drops and delays, and revives the nodes whose crash was simulated.
     pub async fn heal(&self) -> Done {
         let (cluster, nothing) = (self.open().await?, json!({}));
         let healed = self.change_in(&cluster, ConnectionMatrix::heal).await;
         let revive =
             async |admin: &Node| admin.post("/chaos/revive", &nothing, Self::TIMEOUT).await;
         let revived = cluster.ask_all(revive).await;
-        // A dead node does not stop the others.
+        // Checked only here, so that a dead node does not keep the others from being revived.
         let done = healed?;
         revived.into_iter().try_for_each(|answer| answer.map(drop).map_err(refused))?;
         Ok(done)
     }
 
-    /// The matrix of a node, or the newest of all, as a text.
+    /// Formats the drop probabilities or delays of a node's matrix, or of the newest on any node.
     pub async fn get(&self, node: Option<&str>, is_delay: bool) -> Done {
         let matrix = match node {
             None => self.newest().await?,
@@ -259,11 +258,11 @@ impl ChaosControl {
         Ok(text.trim_end().to_owned())
     }
 
-    /// Cuts a node off from the others and from its clients; or makes its
-    /// process abort.
+    /// Simulates a crash by isolating a node from its peers and clients. With `process`, aborts
+    /// the node's process instead.
     pub async fn kill(&self, node: &str, process: bool) -> Done {
         let place = self.place(node)?;
-        // One that does not answer now cannot be told from one that is killed.
+        // Check first: afterwards, an unreachable node is indistinguishable from a killed one.
         Self::matrix_of(&self.admins[place]).await.map_err(explain).map_err(refused)?;
         let kill = json!({ "process": process });
         match self.admins[place].post("/chaos/kill", &kill, Self::TIMEOUT).await {
@@ -273,7 +272,7 @@ impl ChaosControl {
         Ok(format!("{} is killed", self.nodes[place].name))
     }
 
-    /// Ends that, but for a process that is gone.
+    /// Ends a simulated crash. It cannot restart a process that was aborted.
     pub async fn revive(&self, node: &str) -> Done {
         let place = self.place(node)?;
         let name = &self.nodes[place].name;

@@ -17,7 +17,7 @@ use client::{Operator, OperatorError};
 pub const CLIENTS_PATH: &str = "/v2/admin/clients";
 const TIMEOUT: Duration = Duration::from_secs(5);
 const SHOWN_PREFIXES: usize = 3;
-/// The figures of a client, and how much of each is as heavy as one request per second.
+/// The metrics of a client, each with the amount that weighs as much as one request per second.
 const FIGURES: [(&str, f64); 7] = [
     ("connections", 1.0),
     ("requestsPerSecond", 1.0),
@@ -52,7 +52,7 @@ pub fn merge_clients(reports: Vec<(String, Result<Value, String>)>) -> Value {
             Err(error) => failures.push(json!({ "node": node, "error": error })),
         }
     }
-    // So each client's prefixes come first from the node that it uses most.
+    // Sort first, so that a client's prefixes come first from the node that it uses most.
     sort_clients(&mut each);
     let mut merged = BTreeMap::<[String; 2], Value>::new();
     for client in each {

@@ -1,4 +1,4 @@
-//! Tells a missing login from a wrong one, in the same words for every API.
+//! Explains whether a login is missing or wrong, in the same words for every API.
 //!
 //! If the user lacks only a permission, the node says which one, so that message stays as it is.
 
@@ -37,13 +37,13 @@ pub fn explain_v2(mut error: ClientError) -> ClientError {
     error
 }
 
-/// The message of a gRPC status, with the same explanation.
+/// Returns the message of a gRPC status, with a missing or wrong login explained.
 pub fn explain_call(url: &str, status: &Status) -> String {
     if lacks_login(status) { describe(url, status.message()) } else { status.message().into() }
 }
 
 fn describe(url: &str, reason: &str) -> String {
-    // The rest tells other clients which header to send.
+    // The later sentences advise other clients which header to send.
     let reason = reason.split(". ").next().unwrap_or_default();
     match Security::sends_token_to(url) {
         true => format!("the login is wrong ({reason}); check the name and password, or the token"),

@@ -1,5 +1,5 @@
-//! Where a tool writes its result: `-` is standard output, and a file is replaced only by one of
-//! the same kind.
+//! The output files of tools. `-` is standard output, and an existing file is overwritten only by
+//! a file of the same kind.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Write};
@@ -9,17 +9,17 @@ use serde_json::Value;
 
 use crate::ControlError;
 
-/// Covers a configuration file, and the first block of a compressed one.
+/// How much of a file is inspected: enough for a configuration file or a first compressed block.
 const START_BYTES: u64 = 1 << 20;
 
-/// What a tool writes.
+/// The kinds of file that the tools write.
 #[derive(Clone, Copy, Debug)]
 pub enum FileKind {
-    /// Of `gryadkactl backup`.
+    /// The output of `gryadkactl backup`.
     Backup,
-    /// Of `gryadkactl export-etcd`.
+    /// The output of `gryadkactl export-etcd`.
     EtcdSnapshot,
-    /// Of `gryadkactl deploy`.
+    /// The output of `gryadkactl deploy`.
     Deployment,
     /// An SVG image.
     Plot,
@@ -63,7 +63,7 @@ impl FileKind {
         }
     }
 
-    /// Lets `save` write a binary file. For standard output that is a temporary one, so that
+    /// Calls `save` to write a binary file. Standard output is staged in a temporary file, so that
     /// nothing is sent before it is complete and verified.
     pub async fn save<T>(
         self,

@@ -1,4 +1,4 @@
-//! Shows every proposer's configuration and how every acceptor stands.
+//! Shows every proposer's configuration and every acceptor's status.
 
 use std::str::FromStr;
 
@@ -12,16 +12,16 @@ use super::survey::Survey;
 use super::{AcceptorControl, ControlError};
 use caspaxos::AcceptorId;
 
-/// How things are shown.
+/// An output format.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Format {
-    /// For people.
+    /// A human-readable table.
     Table,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
 }
 
-/// A text that names no format.
+/// The error for an unknown format name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("there is no format \"{0}\"; choose table or json")]
 pub struct UnknownFormat(String);
@@ -39,7 +39,7 @@ impl FromStr for Format {
 }
 
 impl AcceptorControl {
-    /// Shows all of it. A node that does not answer is shown as that.
+    /// Prints all proposers and acceptors. Unresponsive nodes are marked as such.
     pub async fn dump(&self, format: Format) -> Result<(), ControlError> {
         let survey = Survey::of(&self.cluster).await;
         let acceptors = self.acceptors(&survey).await;
@@ -60,8 +60,8 @@ impl AcceptorControl {
         }
     }
 
-    /// Every acceptor of the file or of the newest lists, as the proposer that
-    /// has them sees it.
+    /// Returns the status of every acceptor in the cluster file or the newest configuration, as
+    /// seen by a proposer with that configuration.
     async fn acceptors(&self, survey: &Survey) -> Vec<Value> {
         let Some((index, newest)) = survey.up().max_by_key(|(_, lists)| lists.epoch) else {
             return Vec::new();
@@ -84,7 +84,7 @@ impl AcceptorControl {
             shown
         });
         let mut shown = join_all(each).await;
-        // Before a cluster is founded it has no members.
+        // A cluster has no members until it is bootstrapped.
         let is_founded = shown.iter().any(|acceptor| acceptor["status"]["isMember"] == true);
         for acceptor in &mut shown {
             let is_listed = acceptor["prepares"] == true || acceptor["accepts"] == true;
@@ -171,7 +171,7 @@ pub(super) fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
     cells.map(str::to_owned).to_vec()
 }
 
-/// The lines of a table, its columns to the left.
+/// Formats a table as lines with left-aligned columns.
 pub(super) fn aligned(table: &[Vec<String>]) -> Vec<String> {
     let width = |column: usize| {
         let cells = table.iter().filter(|row| row.len() > column + 1).map(|row| &row[column]);

@@ -1,29 +1,29 @@
-//! Why something was not done, and the exit code that says so.
+//! The errors of operator commands, and their exit codes.
 
 use super::denial::is_denied;
 use super::plan::PlanError;
 use client::OperatorError;
 use config::ConfigError;
 
-/// Why something was not done.
+/// Why an operator command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ControlError {
-    /// The cluster file is bad.
+    /// The cluster file is unreadable or invalid.
     #[error(transparent)]
     File(#[from] ConfigError),
-    /// The arguments name something that is not there.
+    /// The arguments, or an input that they name, are invalid.
     #[error("{0}")]
     Arguments(String),
-    /// It would be unsafe, or makes no sense now.
+    /// The operation is unsafe or does not apply to the cluster's state. Retrying does not help.
     #[error("refused: {0}")]
     Refused(String),
-    /// The cluster did not do it, now; the same may succeed later.
+    /// A temporary failure. The same command may succeed later.
     #[error("{0}")]
     NotNow(String),
 }
 
 impl ControlError {
-    /// The status that the program ends with.
+    /// The process exit code for this error.
     pub fn exit_status(&self) -> i32 {
         match self {
             ControlError::NotNow(_) => 1,
@@ -45,8 +45,7 @@ impl From<PlanError> for ControlError {
 }
 
 impl From<OperatorError> for ControlError {
-    /// What a node refuses for good is told from what may succeed later by the
-    /// kind of its refusal.
+    /// Uses the node's error code to distinguish permanent rejections from temporary failures.
     fn from(error: OperatorError) -> Self {
         match &error {
             OperatorError::Refused { code, message, .. } => match code.as_str() {

@@ -1,4 +1,4 @@
-//! The one way in which a command reaches its cluster.
+//! The connection layer through which every command reaches its cluster.
 //!
 //! A [`ClusterHandle`] checks that the nodes are one cluster, remembers which of them hang, and
 //! chooses the node for each request.
@@ -23,7 +23,7 @@ use crate::error::ControlError;
 use client::{ClusterPin, Connection, Endpoint, Operator, OperatorError};
 
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Longer than a node works on a request.
+/// Exceeds the time that a node spends on a request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The code of [`OperatorError::Refused`] for a node of another cluster.
 const OTHER_CLUSTER: &str = "OtherCluster";
@@ -44,7 +44,7 @@ impl Default for Timeouts {
 }
 
 impl Timeouts {
-    /// A node that hangs leaves most of `request` to the others.
+    /// Timeouts with which one hung node leaves most of `request` for the other nodes.
     pub fn within(request: Duration) -> Timeouts {
         Timeouts { dial: Timeouts::default().dial.min(request / 10), request }
     }
@@ -65,7 +65,7 @@ pub struct ClusterHandle {
 struct Identity {
     /// For the clients of the HTTP API, which expect every node to repeat its ID.
     pin: ClusterPin,
-    /// Also has the ID of an etcd that tells it only over gRPC.
+    /// Also holds the ID of an etcd that reports it only over gRPC.
     any_pin: ClusterPin,
     id: OnceCell<String>,
     is_checked: Cell<bool>,
@@ -80,7 +80,7 @@ pub async fn require_one_cluster(
 }
 
 impl ClusterHandle {
-    /// Sends no request yet.
+    /// Creates a handle without sending a request.
     pub fn new(endpoints: &[Endpoint], timeouts: Timeouts) -> ClusterHandle {
         let nodes = endpoints.iter().map(|it| (it.name().to_owned(), Operator::new(it.url())));
         ClusterHandle::of(nodes).with_new_pin().with_timeouts(timeouts)
@@ -116,7 +116,7 @@ impl ClusterHandle {
         Ok(self)
     }
 
-    /// The same nodes, which may now belong to another cluster than before.
+    /// Returns the same nodes without the pinned cluster ID, so they may belong to a new cluster.
     pub(crate) fn with_new_pin(&self) -> ClusterHandle {
         let identity = Rc::<Identity>::default();
         let nodes = self.nodes.iter().map(|node| node.with_pin(&identity.pin)).collect();
@@ -165,7 +165,7 @@ impl ClusterHandle {
         self.nodes.len() < 2 || self.identity.is_checked.get()
     }
 
-    /// The cluster's ID; `None` if no node tells it. A cluster that is starting gets a moment.
+    /// Returns the cluster's ID, or `None` if no node reports it within the dial timeout.
     pub async fn id(&self) -> Option<String> {
         let (began, timeout) = (Instant::now(), self.probe_timeout());
         while self.identity.id.get().is_none() && began.elapsed() < self.timeouts.dial {
@@ -199,7 +199,7 @@ impl ClusterHandle {
         Ok(())
     }
 
-    /// Makes sure that a node belongs to the cluster, unless it has just shown that.
+    /// Checks that a node belongs to the cluster, unless that was confirmed very recently.
     pub(crate) async fn verify(&self, index: usize) -> Result<(), OperatorError> {
         let node = &self.nodes[index];
         if node.is_confirmed() {
@@ -219,7 +219,7 @@ impl ClusterHandle {
         timeout / self.nodes.len().clamp(1, 3) as u32
     }
 
-    /// Why a node is not asked: it still hangs, and another one responds.
+    /// Returns the node's last error if it should be skipped: it hangs, and another node responds.
     fn reason_to_skip(&self, node: &Node) -> Option<OperatorError> {
         node.hang().filter(|_| self.nodes.iter().any(Node::has_responded))
     }
@@ -240,7 +240,7 @@ impl ClusterHandle {
         self.current.get()
     }
 
-    /// Asks all nodes at once. One that is skipped fails as it did before.
+    /// Queries all nodes concurrently. A skipped node yields its previous error.
     pub(crate) async fn ask_all<T>(
         &self,
         ask: impl AsyncFn(&Node) -> Result<T, OperatorError>,
@@ -252,8 +252,8 @@ impl ClusterHandle {
         .await
     }
 
-    /// Asks the nodes in turn while an error `may_pass`, until `within` is over and each was asked.
-    /// One that hangs is asked only as a last resort.
+    /// Tries the nodes in turn while errors are retryable (`may_pass`), until `within` has passed
+    /// and every node was tried. A hung node is tried only as a last resort.
     pub(crate) async fn ask_any<T>(
         &self,
         within: Duration,
@@ -281,7 +281,7 @@ impl ClusterHandle {
                     Err(error) => return Err(error),
                 },
                 Err(error) if mismatch_in(&error).is_some() => return Err(error),
-                // What became of the last request says more than a node that was not reached.
+                // The error of the last request sent is more useful than a connection failure.
                 Err(error) => last_sent.clone().unwrap_or(error),
             };
             untried.remove(&index);
@@ -319,7 +319,7 @@ impl ClusterHandle {
         response.map_err(|error| unknown.unwrap_or(error))
     }
 
-    /// Like [`Self::request`], where a conflict is final.
+    /// Like [`Self::request`], but treats a conflict (409) as a permanent error.
     pub(crate) async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value, ControlError> {
         self.request(path, body).await.map_err(|error| match error {
             OperatorError::Refused { status: 409, message, .. } => ControlError::Refused(message),
@@ -327,7 +327,7 @@ impl ClusterHandle {
         })
     }
 
-    /// A connection to the v2 API. Those with different numbers begin at different nodes.
+    /// Opens a v2 connection. `number` selects the node that it tries first.
     pub(crate) fn connect(&self, number: usize, request_timeout: Duration) -> Connection {
         let order = self.order_from(self.current.get() + number);
         let mut urls = order.into_iter().map(|index| self.nodes[index].url());
@@ -348,7 +348,7 @@ pub(crate) fn mismatch_in(error: &OperatorError) -> Option<&str> {
     }
 }
 
-/// Whether another node, or the same one later, may succeed.
+/// Whether an error is retryable: another node, or the same one later, may succeed.
 pub(crate) fn may_pass(error: &OperatorError) -> bool {
     is_unknown(error) || matches!(error, OperatorError::Refused { status: 408 | 429 | 503, .. })
 }

@@ -1,9 +1,8 @@
-//! Keys of the original, Gryadka in JavaScript, for a cluster of this program.
+//! Imports the keys of Gryadka JS, the upstream JavaScript project.
 //!
-//! The original's acceptors are read, each by itself; of each key the value of the
-//! highest ballot among a majority of them is taken, which is the one that a proposer
-//! of the original would find (no proposer may run meanwhile). It is written where the
-//! key does not exist yet, so that an import can be repeated.
+//! Its acceptors are read directly, while none of its proposers may run. For each key, the import
+//! takes the value with the highest ballot in a quorum, as a Gryadka JS proposer would. Only absent
+//! keys are written, so an import can be repeated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,13 +20,13 @@ use config::RedisAddress;
 use kv::{Key, MAX_VALUE_BYTES};
 use store::{OriginalAcceptor, OriginalRegister, RedisError};
 
-/// What is to be imported.
+/// The parameters of an import from Gryadka JS.
 pub struct Import {
-    /// All acceptors of the original.
+    /// All acceptors of the source cluster.
     pub acceptors: Vec<RedisAddress>,
-    /// How many of them must answer; a majority unless given.
+    /// How many acceptors must respond. The default is a majority.
     pub quorum: Option<usize>,
-    /// Whether nothing is to be written.
+    /// Whether this is a dry run, which writes nothing.
     pub is_dry: bool,
 }
 
@@ -53,13 +52,13 @@ enum Skipped {
 }
 
 impl Skipped {
-    /// Whether something is lost that the original has.
+    /// Whether skipping the key loses data that the source has.
     fn is_loss(&self) -> bool {
         !matches!(self, Skipped::Empty | Skipped::Null)
     }
 }
 
-/// How many keys came to what.
+/// The number of keys with each outcome.
 #[derive(Default)]
 struct Tally {
     imported: usize,
@@ -71,8 +70,8 @@ struct Tally {
 type Found = BTreeMap<Vec<u8>, Result<String, Skipped>>;
 
 impl Import {
-    /// Reads the original, writes to the nodes, and prints what became of the keys. It
-    /// belongs to an actix system.
+    /// Reads the source, writes to the nodes, and prints the skipped keys and a summary. Must be
+    /// called within an actix system.
     pub async fn perform(
         self,
         endpoints: &[Endpoint],
@@ -132,7 +131,7 @@ impl Import {
         }
     }
 
-    /// The values of all keys.
+    /// Reads the values of all keys from the source acceptors.
     fn read(&self) -> Result<Found, ControlError> {
         let all: BTreeSet<String> = self.acceptors.iter().map(ToString::to_string).collect();
         let count = self.acceptors.len();
@@ -215,8 +214,7 @@ async fn create_missing(
     Ok(missing.into_iter().map(|(name, _)| name.into()).collect())
 }
 
-/// Writes a key that is not there: true when it is written, false when it is there with
-/// this value.
+/// Creates a key. Returns true if it was written, and false if it already had this value.
 async fn write(
     nodes: &mut Connection,
     name: &str,
@@ -247,7 +245,7 @@ fn failed(name: &str) -> impl Fn(ClientError) -> ControlError {
     }
 }
 
-/// The value of the highest ballot, as it is written here.
+/// Returns the value with the highest ballot, converted for this cluster.
 fn newest(registers: &[OriginalRegister]) -> Result<String, Skipped> {
     let ballots = registers.iter().map(|register| register.ballot.as_ref());
     let ballots: Vec<_> = ballots.collect::<Option<_>>().ok_or(Skipped::Ballot)?;
@@ -277,7 +275,7 @@ struct Stored<'a> {
     value: Option<&'a RawValue>,
 }
 
-/// What the original's etcd-like server keeps of a key.
+/// The record that the etcd-like server of Gryadka JS stores for a key.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EtcdLike {
@@ -288,8 +286,8 @@ struct EtcdLike {
     value: String,
 }
 
-/// From the text in Redis to the value here: JSON as it is, which `/change` shows so;
-/// of the etcd-like server the value that its clients know.
+/// Converts the text stored in Redis. JSON is kept verbatim, so `/change` returns it unchanged.
+/// A record of the etcd-like server is reduced to the value that its clients see.
 fn convert(text: &[u8]) -> Result<String, Skipped> {
     let stored: Result<Stored, _> = serde_json::from_slice(text);
     let stored = stored.map_err(|error| Skipped::Value(error.to_string()))?;
@@ -301,7 +299,7 @@ fn convert(text: &[u8]) -> Result<String, Skipped> {
     })
 }
 
-/// A key that the APIs here would call otherwise would be another one.
+/// Rejects names that the APIs would normalize, because they would then address a different key.
 fn check_name(name: &[u8]) -> Result<(), Skipped> {
     let named = |why: &str| Skipped::Name(why.to_owned());
     let text = std::str::from_utf8(name).map_err(|_| named("it is not UTF-8"))?;

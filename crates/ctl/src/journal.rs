@@ -4,8 +4,8 @@ use std::os::fd::AsFd;
 
 use log::Level;
 
-/// Whether `stream` leads to the journal. The variable alone does not tell, because a process
-/// whose output is redirected inherits it too.
+/// Whether `stream` leads to the journal. `JOURNAL_STREAM` alone does not show that, because a
+/// process whose output is redirected inherits it too.
 pub fn is_journal(stream: impl AsFd) -> bool {
     std::env::var("JOURNAL_STREAM").is_ok_and(|journal| {
         rustix::fs::fstat(stream).is_ok_and(|it| journal == format!("{}:{}", it.st_dev, it.st_ino))

@@ -1,5 +1,5 @@
-//! Keys, as a person asks for them: at whichever node answers, again until the
-//! outcome is known, and told as what it is when it stays unknown.
+//! The v2 key commands of `gryadkactl`; start at `Keys`. They fail over between nodes, retry until
+//! the outcome is known or time runs out, and report an unknown outcome as such.
 
 pub(super) mod directory;
 
@@ -15,31 +15,31 @@ use super::output::{print, print_value, say};
 use super::{KeyFormat, listing};
 use client::{ClientError, Connection, Endpoint, Entry, Expected, KeyNode, Retries, Written};
 
-/// Why there is nothing to print.
+/// Why a key command failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// No node did it; nothing was changed.
+    /// The command failed without changing anything.
     #[error("failed, and nothing was changed: {0}")]
     Failed(String),
-    /// No node tells it, or it is not done to the end.
+    /// No node responded, or the command was only partly completed.
     #[error("{0}")]
     Silent(String),
-    /// It makes no sense.
+    /// The arguments are invalid.
     #[error("{0}")]
     Arguments(String),
     /// The key is absent.
     #[error("key {0:?} does not exist")]
     Absent(String),
-    /// The key is not as it should be.
+    /// A precondition on the key does not hold.
     #[error("the key is not as expected: {0}")]
     Unexpected(String),
-    /// It may have been done, or may be yet.
+    /// The outcome is unknown: the write may have taken effect, or may still do so.
     #[error("the outcome is unknown, so it may have been done: {0}")]
     Unknown(String),
 }
 
 impl KeyError {
-    /// The status that the program ends with.
+    /// The process exit code for this error.
     pub fn exit_status(&self) -> i32 {
         match self {
             KeyError::Failed(_) | KeyError::Silent(_) => 1,
@@ -52,7 +52,7 @@ impl KeyError {
 }
 
 impl From<crate::ControlError> for KeyError {
-    /// For work that has changed nothing.
+    /// Use this only for errors of work that has changed nothing.
     fn from(error: crate::ControlError) -> Self {
         match error {
             crate::ControlError::NotNow(why) => KeyError::Failed(why),
@@ -70,40 +70,40 @@ impl From<ClientError> for KeyError {
     }
 }
 
-/// What is asked for.
+/// A command on v2 keys.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyCommand {
-    /// The value of a key.
+    /// Prints the value of a key.
     Get(String),
-    /// The value of a key is to be the content of a file.
+    /// Writes the value of a key to a file.
     Save(String, PathBuf),
-    /// A key is to have a value.
+    /// Sets a key.
     Put(String, Bytes),
-    /// A key that has the first value is to have the second.
+    /// Sets a key to the second value if it has the first.
     Swap(String, Bytes, Bytes),
-    /// A key is to be no more.
+    /// Deletes a key.
     Delete(String),
-    /// The keys in a directory and in those in it are to be no more.
+    /// Deletes the keys in a directory, recursively.
     DeleteAll {
-        /// Its name.
+        /// The directory's name.
         directory: String,
-        /// Nobody is asked whether that is meant.
+        /// Skips the confirmation prompt.
         is_confirmed: bool,
     },
-    /// The keys in a directory and in those in it.
+    /// Lists the keys in a directory, recursively.
     List {
-        /// Its name; empty for all keys.
+        /// The directory's name; empty for all keys.
         directory: String,
-        /// Also those that are hidden.
+        /// Includes hidden keys.
         all: bool,
-        /// No more than so many, the first ones.
+        /// The maximum number of keys to list.
         limit: Option<u64>,
     },
-    /// A key that holds a number is to hold the next one; an absent one, 1.
+    /// Increments an integer value. An absent key is set to 1.
     Increment(String),
 }
 
-/// A connection to the first node that answers, until a time.
+/// Opens a connection that fails over and retries until `deadline`.
 fn connect(cluster: &ClusterHandle, deadline: Instant) -> Connection {
     let timeout = cluster.timeouts().request;
     let connection = cluster.connect(0, timeout.min(Keys::NODE_TIMEOUT));
@@ -112,7 +112,7 @@ fn connect(cluster: &ClusterHandle, deadline: Instant) -> Connection {
         .with_deadline(deadline)
 }
 
-/// Keys of a cluster.
+/// Runs key commands against a cluster.
 pub struct Keys {
     connection: Connection,
     cluster: ClusterHandle,
@@ -123,11 +123,11 @@ pub struct Keys {
 
 impl Keys {
     const RETRY_AFTER: Duration = Duration::from_millis(100);
-    /// How long a node may take to answer while others could be asked.
+    /// How long one node may take to respond before another is tried.
     const NODE_TIMEOUT: Duration = Duration::from_secs(4);
 
-    /// The keys that these nodes serve; at least one. After `timeout` from now it is
-    /// tried no more. It belongs to an actix system.
+    /// Creates a client for a non-empty list of nodes. It stops retrying `timeout` after this
+    /// call. Must be called within an actix system.
     pub fn new(endpoints: &[Endpoint], timeout: Duration, format: KeyFormat) -> Keys {
         Keys::of(&ClusterHandle::new(endpoints, Timeouts::within(timeout)), format)
     }
@@ -154,7 +154,7 @@ impl Keys {
     async fn check_cluster(&mut self) -> Result<(), KeyError> {
         if !self.cluster.is_checked() {
             self.cluster.check().await.map_err(KeyError::Failed)?;
-            // It now begins at a node that responds.
+            // Reconnect, so that the connection starts at a node that responds.
             self.connection = connect(&self.cluster, self.deadline);
         }
         Ok(())
@@ -162,11 +162,11 @@ impl Keys {
 
     fn time_left(&self) -> Duration {
         let left = self.deadline.saturating_duration_since(Instant::now());
-        // Part of messages.
+        // Rounded, because it appears in messages.
         Duration::from_millis(left.as_millis() as u64)
     }
 
-    /// Does it, and prints the answer.
+    /// Runs a command and prints its result.
     pub async fn perform(&mut self, command: KeyCommand) -> Result<(), KeyError> {
         self.check_cluster().await?;
         match command {
@@ -178,7 +178,7 @@ impl Keys {
         }
     }
 
-    /// Tries again what changed nothing, as long as there is time.
+    /// Retries attempts that failed without effect, until the deadline.
     async fn until_done<T>(
         &mut self,
         attempt: impl AsyncFn(&mut Keys) -> Result<T, Trial>,
@@ -262,7 +262,7 @@ impl Keys {
                     self.connection.compare_and_swap(key, read, &next.to_string()).await?
                 }
             };
-            // Somebody else was faster.
+            // Otherwise another client changed the key first, and the loop retries.
             if let Written::Done { after: node, .. } = written {
                 self.show(key, &node, true);
                 return Ok(());
@@ -274,7 +274,7 @@ impl Keys {
         if self.format == KeyFormat::Simple { print_value(value) } else { print(value) }
     }
 
-    /// `asks_for_value`: whether the value is what was asked for.
+    /// Prints a write's result. With `asks_for_value`, plain formats show the value instead of OK.
     fn show(&self, key: &str, node: &KeyNode, asks_for_value: bool) {
         match self.format {
             KeyFormat::Simple | KeyFormat::Raw if asks_for_value => say(&node.value),
@@ -298,11 +298,11 @@ fn done(key: &str, written: Written) -> Result<KeyNode, KeyError> {
     }
 }
 
-/// Why one try came to nothing.
+/// Why one attempt failed.
 enum Trial {
-    /// Another one may do better; nothing was changed.
+    /// Nothing was changed, and a retry may succeed.
     Again(String),
-    /// It would not.
+    /// The error is final.
     Over(KeyError),
 }
 

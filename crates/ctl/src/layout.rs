@@ -1,4 +1,4 @@
-//! What the cluster file says: where the acceptors and the proposers are.
+//! The addresses of the acceptors and proposers, from the cluster file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,26 +10,26 @@ use caspaxos::AcceptorId;
 use client::{ClusterPin, Operator};
 use config::{AcceptorPlace, Cluster};
 
-/// A proposer, as an operator reaches it.
+/// A proposer and its admin listener.
 #[derive(Clone)]
 pub struct ProposerAt {
-    /// Its name in the cluster file.
+    /// The proposer's name in the cluster file.
     pub name: String,
     /// The admin listener of its node.
     pub admin: Operator,
 }
 
-/// Where the acceptors and the proposers of a cluster are.
+/// The addresses of a cluster's acceptors and proposers.
 pub struct Layout {
     file: PathBuf,
-    /// As the nodes want it: `{"id", "peer"}` or `{"id", "host", "port"}`.
+    /// In the admin API's form: `{"id", "peer"}` or `{"id", "host", "port"}`.
     acceptors: BTreeMap<AcceptorId, Value>,
-    /// In the order of their names; at least one.
+    /// The proposers, sorted by name. Never empty.
     pub proposers: Vec<ProposerAt>,
 }
 
 impl Layout {
-    /// Reads a cluster file. It belongs to an actix system.
+    /// Reads a cluster file. Must be called within an actix system.
     pub fn load(file: &Path) -> Result<Layout, ControlError> {
         let cluster = Cluster::load(file)?;
         let bad = |why: String| ControlError::Arguments(format!("{}: {why}", file.display()));
@@ -55,7 +55,7 @@ impl Layout {
         Ok(Layout { file: file.to_path_buf(), acceptors, proposers })
     }
 
-    /// The acceptor of this name, as the nodes want it.
+    /// Looks up an acceptor by name. Returns its ID and its description for the admin API.
     pub fn acceptor(&self, name: &str) -> Result<(AcceptorId, Value), ControlError> {
         let id = AcceptorId::from(name);
         match self.acceptors.get(&id) {
@@ -69,17 +69,17 @@ impl Layout {
         }
     }
 
-    /// How the nodes are told of an acceptor: by its place, where that is known.
+    /// Describes an acceptor for the admin API, with its address if the cluster file has one.
     pub fn describe(&self, id: &AcceptorId) -> Value {
         self.acceptors.get(id).cloned().unwrap_or_else(|| json!({ "id": id }))
     }
 
-    /// All acceptors of the file.
+    /// All acceptors in the cluster file.
     pub fn acceptors(&self) -> impl Iterator<Item = (&AcceptorId, &Value)> {
         self.acceptors.iter()
     }
 
-    /// The proposer of this name.
+    /// Looks up a proposer by name.
     pub fn proposer(&self, name: &str) -> Result<&ProposerAt, ControlError> {
         self.proposers.iter().find(|proposer| proposer.name == name).ok_or_else(|| {
             let known: Vec<&str> = self.proposers.iter().map(|each| each.name.as_str()).collect();
@@ -108,7 +108,7 @@ fn place_of(cluster: &Cluster, id: &AcceptorId, place: &AcceptorPlace) -> Result
         AcceptorPlace::Node { node } => {
             match cluster.deployments()[node].peer_url() {
                 Some(peer) => Ok(json!({ "id": id, "peer": peer })),
-                // Alone on its node, an acceptor needs no peer listener.
+                // A single-node cluster needs no peer listener.
                 None if cluster.deployments().len() == 1 => Ok(json!({ "id": id })),
                 None => Err(format!(
                     "nodes.{node}.listen.peer is missing; proposers reach {id} there; add IP:PORT"

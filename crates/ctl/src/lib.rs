@@ -1,24 +1,23 @@
-//! How an operator changes the acceptors of a running cluster, and upsets its
-//! connections.
+//! The commands of `gryadkactl`: membership changes, keys, backups, status and fault injection.
+//! Start with `handle.rs`, through which commands reach a cluster; `boxed.rs` lists the commands.
 //!
-//! The nodes guard themselves: a step that could hide a value is refused, and
-//! a proposer that missed a step is turned away by the acceptors and learns it from
-//! them. So nothing here is needed for safety; this layer is there to make the
-//! right steps in the right order, and to say what happens.
+//! The nodes enforce the safety of acceptor changes: they reject a step that could hide a value,
+//! and a proposer that missed a step is rejected by the acceptors and learns the step from them.
+//! So this crate is not needed for safety. It takes the steps in order and reports progress.
 //!
-//! - [`plan`] and [`single`] are pure: from the lists in force to the next ones.
-//! - [`Layout`] is what the cluster file says: where acceptors and proposers are.
-//! - [`ChaosControl`] puts connection matrices in force and kills nodes.
-//! - [`Keys`] gets and puts keys for people.
+//! - [`plan`] and [`single`] are pure: they compute the next acceptor lists from the current ones.
+//! - [`Layout`] has the addresses of acceptors and proposers, from the cluster file.
+//! - [`ChaosControl`] installs connection matrices and kills nodes.
+//! - [`Keys`] runs the v2 key commands.
 //! - [`back_up`] saves all keys to a file, and [`restore`] writes them back.
 //! - [`show_store`] shows what a stopped node has on its disk.
-//! - [`found_anew`] makes a new cluster of what one node has, when most others are lost.
-//! - [`replace_member`] gives a member of a Raft cluster a successor without data.
-//! - [`Import`] copies the keys of the original, Gryadka in JavaScript.
-//! - [`AcceptorControl`] asks the proposers, makes steps and rescans.
+//! - [`found_anew`] bootstraps a new cluster from one node's data, after a majority is lost.
+//! - [`replace_member`] replaces a member of a Raft cluster with an empty one.
+//! - [`Import`] copies the keys of Gryadka JS, the upstream JavaScript project.
+//! - [`AcceptorControl`] surveys the proposers, and runs configuration steps and rescans.
 //!
-//! Nothing is kept between runs. What an interrupted operation has done is in
-//! the configuration, and the next run reads it there.
+//! Acceptor changes keep no state between runs. The progress of an interrupted operation is in
+//! the cluster's configuration, where the next run finds it.
 
 mod backup;
 #[doc(hidden)]

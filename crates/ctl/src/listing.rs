@@ -6,16 +6,16 @@ use super::dump::{aligned, row};
 use super::output::{escaped, print, say, warn};
 use client::Entry;
 
-/// How an answer is printed.
+/// The output format of key commands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyFormat {
-    /// The value, and the end of the line if it is a text.
+    /// The value, followed by a newline if it is text.
     Simple,
     /// The value, and nothing else.
     Raw,
-    /// An object of JSON.
+    /// A JSON object.
     Json,
-    /// A table with its indices.
+    /// A table that includes the indices.
     Table,
 }
 

@@ -1,4 +1,5 @@
-//! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal.
+//! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal. Start at
+//! `contend`. `guard`, `launcher` and `witness` are helper processes that supervise the command.
 
 mod contender;
 mod guard;
@@ -78,7 +79,7 @@ pub(crate) fn contend(
     command: &[OsString],
 ) -> Result<i32, KeyError> {
     let mut signals = Signals::block().map_err(|error| failure(key, error))?;
-    // Dropping it would wait for a name that is still being resolved.
+    // Dropping the runtime would wait for any DNS lookup that is still in progress.
     let system = std::mem::ManuallyDrop::new(actix::System::new());
     let exit = system.block_on(async {
         actix::spawn(crate::reload_certificates());
@@ -160,7 +161,7 @@ async fn supervise(
     signals: &mut Signals,
     witness: &mut Witness,
 ) -> io::Result<Exit> {
-    // As a stream, the inquiry neither delays a renewal nor is canceled by one.
+    // As a stream, a query to the witness neither delays a renewal nor is canceled by one.
     let mut arrivals = pin!(
         stream::unfold((signals, witness), |(signals, witness)| async move {
             let signal = signals.next().await.ok()?;

@@ -27,7 +27,7 @@ impl Metrics {
         Ok(Metrics::parse(&String::from_utf8_lossy(&text)))
     }
 
-    /// Parses Prometheus's text format, and skips the lines that are no samples.
+    /// Parses Prometheus's text format, and skips lines that are not samples.
     pub fn parse(text: &str) -> Metrics {
         Metrics(text.lines().filter(|it| !it.starts_with('#')).filter_map(Sample::parse).collect())
     }

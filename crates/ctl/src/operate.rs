@@ -1,4 +1,4 @@
-//! Makes steps, and whole operations of them.
+//! Runs acceptor membership changes: single configuration steps, and whole operations.
 
 use std::time::{Duration, Instant};
 
@@ -14,12 +14,12 @@ use super::{ControlError, Layout, ProposerAt};
 use caspaxos::{AcceptorId, Quorum};
 use client::OperatorError;
 
-/// Through which proposer a step is made.
+/// The proposer through which a step is made.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum At {
-    /// Any that answers: the others learn of it from the acceptors.
+    /// Any proposer that responds. The others learn of the step from the acceptors.
     All,
-    /// This one.
+    /// The proposer with this name.
     Proposer(String),
 }
 
@@ -34,20 +34,20 @@ impl std::str::FromStr for At {
     }
 }
 
-/// How fast keys are rescanned.
+/// The rate limit of a rescan.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Pace {
-    /// No more keys a second than this; as fast as it goes unless given.
+    /// The maximum rate; `None` means unlimited.
     pub keys_per_second: Option<u32>,
 }
 
 impl Pace {
-    /// The most keys of a page: a tenth of a second's.
+    /// The page size: the number of keys in a tenth of a second.
     pub(super) fn page(self) -> Option<u32> {
         self.keys_per_second.map(|rate| rate.div_ceil(10))
     }
 
-    /// How long so many keys take at least.
+    /// The minimum time that this many keys take.
     pub(super) fn time_of(self, keys: u64) -> Duration {
         match self.keys_per_second {
             None => Duration::ZERO,
@@ -56,29 +56,28 @@ impl Pace {
     }
 }
 
-/// The operator's hand on a cluster.
+/// Changes the acceptors of a CASPaxos cluster through its proposers.
 pub struct AcceptorControl {
-    /// Where everybody is.
     pub(super) layout: Layout,
-    /// The admin listeners of the proposers, in the same order.
+    /// The admin listeners of the proposers, in the layout's order.
     #[doc(hidden)]
     pub cluster: ClusterHandle,
-    /// How long what fails is tried again.
+    /// How long temporary failures are retried.
     timeout: Duration,
 }
 
 impl AcceptorControl {
     /// How long a node may take for a step.
     const STEP_TIMEOUT: Duration = Duration::from_secs(10);
-    /// How long a node may take to ask an acceptor.
+    /// How long a node may take to query an acceptor.
     pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
     /// How long a node may take to wipe an acceptor.
     const WIPE_TIMEOUT: Duration = Duration::from_secs(65);
-    /// After so long what failed is tried again.
+    /// The pause before a retry.
     pub(super) const RETRY_AFTER: Duration = Duration::from_millis(300);
 
-    /// A hand on the cluster of this layout. What fails because somebody does
-    /// not answer is tried again for as long as `timeout`.
+    /// Creates a controller for the cluster in `layout`. Temporary failures, such as an
+    /// unresponsive node, are retried for up to `timeout`.
     pub fn new(layout: Layout, timeout: Duration) -> AcceptorControl {
         let admins = layout.proposers.iter().map(|it| (it.name.clone(), it.admin.clone()));
         AcceptorControl { cluster: ClusterHandle::of(admins), layout, timeout }
@@ -88,8 +87,8 @@ impl AcceptorControl {
         &self.layout.proposers
     }
 
-    /// Does an operation to its end: each time the next step from whatever
-    /// configuration is in force. `pace` is that of its rescans.
+    /// Runs an operation to completion, deriving each step from the active configuration. `pace`
+    /// limits its rescans.
     pub async fn operate(&self, operation: &Operation, pace: Pace) -> Result<(), ControlError> {
         self.check_names(operation).await?;
         let mut told_down = Vec::new();
@@ -114,7 +113,7 @@ impl AcceptorControl {
         }
     }
 
-    /// One step of an operation; true when it is done.
+    /// Takes the next step of an operation. Returns true if the operation is complete.
     async fn advance(
         &self,
         operation: &Operation,
@@ -138,14 +137,14 @@ impl AcceptorControl {
             }
             Next::Rescan => self.rescan_and_settle(lists, &up, pace).await?,
             Next::Step(step) => {
-                // Also when the old one goes first, the new one must be there.
+                // The new acceptor must be available even if the old one is removed first.
                 let newcomer = operation.newcomer().filter(|new| !lists.has(new));
                 if let Some(new) = newcomer {
                     self.check_newcomer(proposer, new).await?;
                 }
                 let made = self.make(proposer, lists, &step, false, &describe(lists, &step)).await;
                 made.map_err(|error| match (error, newcomer) {
-                    // The step does not say where it looked.
+                    // The step's error does not include the address that was tried.
                     (ControlError::NotNow(why), Some(new)) => {
                         let place = at(&self.layout.describe(new));
                         ControlError::NotNow(format!("{why}; {new} is configured at {place}"))
@@ -157,7 +156,7 @@ impl AcceptorControl {
         Ok(false)
     }
 
-    /// One single step, or the word that it is done already.
+    /// Takes a single step, or reports that it is already done.
     pub async fn step(
         &self,
         single: SingleStep,
@@ -187,7 +186,7 @@ impl AcceptorControl {
         }
     }
 
-    /// Removes what an acceptor holds that is in no list.
+    /// Erases the data of an acceptor that is in neither the prepare nor the accept list.
     pub async fn wipe(&self, acceptor: &str) -> Result<(), ControlError> {
         let started = Instant::now();
         loop {
@@ -243,7 +242,7 @@ impl AcceptorControl {
         }
     }
 
-    /// Makes a step at one proposer, and waits until all that answer follow.
+    /// Takes a step at one proposer, and waits until all responding proposers have adopted it.
     pub(super) async fn make(
         &self,
         proposer: &ProposerAt,
@@ -275,7 +274,7 @@ impl AcceptorControl {
         Survey::agreed(&self.cluster).await.map(drop)
     }
 
-    /// That an acceptor in the lists has not lost its data: it would never serve.
+    /// Fails if a listed acceptor has lost its data, because it would never serve.
     async fn check_member(
         &self,
         proposer: &ProposerAt,
@@ -283,7 +282,7 @@ impl AcceptorControl {
     ) -> Result<(), ControlError> {
         let all = proposer.admin.get("/acceptors", Self::STATUS_TIMEOUT).await?;
         let all = all.as_array().map(Vec::as_slice).unwrap_or_default();
-        // Before a cluster is founded it has no members.
+        // A cluster has no members until it is bootstrapped.
         let is_founded = all.iter().any(|it| it["status"]["isMember"] == true);
         let is_lost = |it: &Value| it["id"] == json!(id) && it["status"]["isMember"] == false;
         match is_founded && all.iter().any(is_lost) {
@@ -295,8 +294,8 @@ impl AcceptorControl {
         }
     }
 
-    /// That the acceptor to come answers and is empty, unless the proposer does not
-    /// know the place yet. The step itself checks both again.
+    /// Checks that the new acceptor responds and is empty, unless the proposer does not know its
+    /// address yet. The step itself checks both again.
     async fn check_newcomer(
         &self,
         proposer: &ProposerAt,
@@ -326,7 +325,8 @@ impl AcceptorControl {
         }
     }
 
-    /// Who is named is in the cluster file, or in the lists still.
+    /// Checks that the named acceptors are in the cluster file. A leaving one may be only listed
+    /// in the active configuration.
     async fn check_names(&self, operation: &Operation) -> Result<(), ControlError> {
         if let Some(new) = operation.newcomer() {
             self.layout.acceptor(&new.to_string())?;
@@ -356,12 +356,12 @@ impl AcceptorControl {
     }
 }
 
-/// Whether a node did not ask an acceptor at a place that it does not know.
+/// Whether a node declined to query an acceptor because it does not know that address.
 pub(super) fn is_unknown_place(asked: &Result<Value, OperatorError>) -> bool {
     matches!(asked, Err(OperatorError::Refused { code, .. }) if code == "UnknownPlace")
 }
 
-/// Where an acceptor is, in the words of a node.
+/// Formats the address in an acceptor's description.
 pub(super) fn at(place: &Value) -> String {
     match (place["peer"].as_str(), place["host"].as_str()) {
         (Some(url), _) => url.to_owned(),
@@ -380,7 +380,7 @@ fn settled(lists: &Lists) -> String {
     )
 }
 
-/// Both lists in a few words.
+/// Summarizes the accept and prepare lists.
 pub(super) fn shown(lists: &Lists) -> String {
     let quorum = |quorum: &Quorum| format!("{} of {}", quorum.size, listed(&quorum.acceptors));
     format!("accept {}, prepare {}", quorum(&lists.accept), quorum(&lists.prepare))

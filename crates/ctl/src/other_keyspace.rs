@@ -61,8 +61,8 @@ pub async fn hint_at_v2(cluster: &ClusterHandle, key: &str) -> Option<String> {
     .await
 }
 
-/// Says that no v3 key has one of these names or prefixes, and how to undo a change of a v2 or Redis
-/// key that has.
+/// Returns the message that no v3 key matches these names or prefixes. If a v2 or Redis key does,
+/// the message explains how to restore it.
 pub(crate) async fn explain_no_match(
     cluster: &ClusterHandle,
     names: &[Bytes],
@@ -88,7 +88,7 @@ pub(crate) async fn explain_no_match(
     format!("no v3 key matches{}", found.await.unwrap_or_default())
 }
 
-/// `None` if the node does not tell.
+/// Returns `None` if the lookup fails.
 async fn has_v2_key(connection: &mut Connection, name: &str, is_prefix: bool) -> Option<bool> {
     if !name.is_empty() && connection.entry(name).await.ok()?.is_some() {
         return Some(true);

@@ -1,4 +1,4 @@
-//! What the operator reads on standard output.
+//! Writes to standard output and standard error without panicking, and escapes text for terminals.
 
 use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
@@ -10,20 +10,20 @@ use crate::journal::{is_journal, with_priority};
 
 static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
 
-/// The first thing that went wrong.
+/// The first error in writing to standard output.
 static FAILURE: OnceLock<io::Error> = OnceLock::new();
 
-/// Prints a line. That it cannot be written stops no step: [`output_failure`] tells
-/// it at the end. On a terminal, control characters other than newline and tab are escaped.
+/// Prints a line. A write error does not stop the command; [`output_failure`] reports it at the
+/// end. On a terminal, control characters other than newline and tab are escaped.
 pub fn say(line: &str) {
     let line = if *IS_TERMINAL { for_terminal(line) } else { line.into() };
     print(format!("{line}\n").as_bytes());
 }
 
-/// Puts the cursor of a terminal at its upper left, and clears it.
+/// Moves the cursor to the top left, and clears the terminal.
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
-/// Prints lines that will be printed again: on a terminal in the place of all others.
+/// Prints one frame of a refreshing display. A terminal is cleared first.
 pub(super) fn say_anew(lines: &[String]) {
     if *IS_TERMINAL {
         print(CLEAR.as_bytes());
@@ -42,7 +42,7 @@ pub(super) fn print_value(value: &[u8]) {
     }
 }
 
-/// Prints these bytes and nothing else, as [`say`] does.
+/// Prints exactly these bytes. Errors are handled as in [`say`].
 pub(super) fn print(bytes: &[u8]) {
     let mut output = io::stdout().lock();
     if let Err(error) = output.write_all(bytes).and_then(|()| output.flush()) {
@@ -50,13 +50,13 @@ pub(super) fn print(bytes: &[u8]) {
     }
 }
 
-/// Why not all could be printed; `None` when it was, or when its reader has left,
-/// who had what he wanted.
+/// Returns the first error in writing to standard output. A broken pipe is not an error, because
+/// it only means that the reader has had enough.
 pub fn output_failure() -> Option<&'static io::Error> {
     FAILURE.get().filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
 }
 
-/// Whether standard output has failed or its reader has left.
+/// Whether standard output has failed or was closed by its reader.
 pub(super) fn is_output_closed() -> bool {
     FAILURE.get().is_some()
 }

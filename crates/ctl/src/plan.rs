@@ -1,4 +1,4 @@
-//! Whole changes of the acceptors, as one safe step after the other: see [`next`].
+//! Plans a change of acceptors as a sequence of safe steps: see [`next`].
 
 #[doc(inline)]
 pub use caspaxos::plan::{

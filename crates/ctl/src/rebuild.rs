@@ -1,9 +1,8 @@
-//! A member of a Raft cluster that has lost its data, or cannot trust it, begins anew.
+//! Replaces a Raft member whose data is lost or corrupt.
 //!
-//! It must not come back as who it was: it would have forgotten votes that it gave and
-//! entries that it acknowledged (Alagappan et al., *Protocol-Aware Recovery for
-//! Consensus-Based Storage*). So it leaves the cluster, and joins it under an id that was
-//! never used.
+//! The member must not return under its old ID, because it would have forgotten its votes and the
+//! entries that it acknowledged (Alagappan et al., *Protocol-Aware Recovery for Consensus-Based
+//! Storage*). So it leaves the cluster, and rejoins under an ID that was never used.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,54 +15,53 @@ use client::{Operator, OperatorError, peer_url};
 use config::HttpUrl;
 use identity::ReplicaId;
 
-/// How long a change of members may take.
+/// How long a membership change may take.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How many ids are tried: those of members that were removed are taken.
+/// How many further IDs are tried, because the IDs of removed members cannot be reused.
 const MAX_IDS: u64 = 64;
 
 /// Why a member was not rebuilt.
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
-    /// The cluster refuses, or nobody can tell what came of it.
+    /// The cluster rejected a request, or its outcome is unknown.
     #[error("{0}; rerunning the command resumes here")]
     Refused(#[from] OperatorError),
-    /// It was another one that was asked, or this member is elsewhere.
+    /// The contacted node belongs to another cluster, or lists this member at another address.
     #[error(
         "{asked} does not belong to the cluster of member {id} at {url}: its members are {members}; \
          to move this member to a new address, remove it first (DELETE /{id})"
     )]
     AnotherCluster {
-        /// Who was asked.
+        /// The URL of the contacted node.
         asked: String,
-        /// Who is to be replaced.
+        /// The member to replace.
         id: ReplicaId,
-        /// Where its peers reach it.
+        /// That member's peer URL.
         url: String,
-        /// Who is there instead.
+        /// The members that the contacted node lists.
         members: String,
     },
-    /// The other member answers in another way than this version.
+    /// The contacted node's member list has an unexpected format.
     #[error("{url} does not list its members as expected: {answer}")]
     Unusable {
-        /// Who was asked.
+        /// The URL of the contacted node.
         url: String,
-        /// What it said.
+        /// The node's response.
         answer: Value,
     },
-    /// What it had stored is still there.
+    /// The member's data could not be removed.
     #[error("{0}; the cluster has removed the member, and rerunning the command resumes here")]
     DataRemains(#[from] io::Error),
 }
 
-/// Who belongs to a cluster, with the URLs that their peers reach them at.
+/// The members of a cluster, with their peer URLs.
 type Members = BTreeMap<ReplicaId, String>;
 
-/// Replaces a member of a cluster by one that has nothing stored: removes it, then its
-/// data, and adds a member with an id that was never used at the same URL. `known` are the
-/// members that its command line names, and `cluster` is another one of them.
+/// Replaces a member with an empty one: removes the member, deletes its data, and adds a member
+/// with an unused ID at the same URL. `known` lists the members on its command line, and `cluster`
+/// is any other member.
 ///
-/// Gives the new member's id and all members. A run that was interrupted is gone on with
-/// where it was.
+/// Returns the new member's ID and all members. Calling it again resumes an interrupted run.
 pub async fn replace_member(
     cluster: &Operator,
     former: ReplicaId,
@@ -78,7 +76,7 @@ pub async fn replace_member(
 pub struct RebuildPlan {
     former: ReplicaId,
     url: String,
-    /// Without `former`.
+    /// The members other than `former`.
     members: Members,
 }
 
@@ -129,7 +127,7 @@ impl RebuildPlan {
         if let Some(id) = self.added() {
             return Ok((id, self.members.clone()));
         }
-        // Even if the member is gone, this proves the right to add one before data is deleted.
+        // Even if the member is gone, this checks the permission to add one before deleting data.
         match cluster.delete(&format!("/{}", self.former), TIMEOUT).await {
             Ok(_) | Err(OperatorError::Refused { status: 404, .. }) => remove_data()?,
             Err(error) => return Err(error.into()),
@@ -145,15 +143,15 @@ impl RebuildPlan {
     }
 }
 
-/// Members as `--cluster` takes them.
+/// Formats members in the syntax of `--cluster`.
 pub fn write_members(members: &Members) -> String {
     let members: Vec<String> = members.iter().map(|(id, url)| format!("{id}={url}")).collect();
     members.join(",")
 }
 
-/// The members of a cluster: all changes that were made before count.
+/// Reads the members of a cluster, including all membership changes that have completed.
 async fn members(cluster: &Operator) -> Result<Members, RebuildError> {
-    // A member lists what it has applied, and has applied all before it answers this.
+    // A member lists what it has applied, and it catches up before it responds to `/readyz`.
     cluster.get("/readyz", TIMEOUT).await?;
     let answer = cluster.get("/v2/members", TIMEOUT).await?;
     let member = |member: &Value| {

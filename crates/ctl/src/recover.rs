@@ -1,5 +1,5 @@
-//! A new cluster from what one node has stored, when a majority of the former one is lost
-//! for good.
+//! Disaster recovery: bootstraps a new cluster from one node's data, after a majority of the
+//! previous cluster is permanently lost.
 
 use std::error::Error;
 use std::path::Path;
@@ -16,7 +16,7 @@ use store::{
     StoppedStore, StoredConfiguration, claim, decode, sync_directory, write_configuration,
 };
 
-/// What an operator must know before.
+/// The warning that an operator must see before a recovery.
 pub const WHAT_MAY_BE_LOST: &str = "\
 this creates a new cluster from this node's data. Writes stored only on other nodes are lost,
 acknowledged or not, and an unacknowledged write may take effect. Nodes of the previous cluster
@@ -36,8 +36,8 @@ pub fn describe_loss(deployment: &Deployment) -> Option<String> {
     ))
 }
 
-/// Makes the node of a deployment, which does not run, the only one of a new cluster. Gives
-/// its id, and who is left behind.
+/// Makes a stopped node the only member of a new cluster. Returns the new cluster ID, and the
+/// previous members that are left out.
 pub fn found_anew(deployment: &Deployment) -> Result<(ClusterId, Vec<String>), Box<dyn Error>> {
     recover(deployment, DEFAULT_INDEX_BUMP)
 }
@@ -147,7 +147,7 @@ fn roles(Deployment { cluster, actors, .. }: &Deployment) -> Vec<Owner> {
     acceptor.chain(replica.map(Owner::from)).collect()
 }
 
-/// Whose data a store holds. Verifies every checksum.
+/// Returns the roles whose data a store holds. Verifies every checksum.
 fn owners(store: &StoppedStore) -> Result<Vec<Owner>, OpenError> {
     let mut owners = Vec::new();
     store.dump(|space, key, value| {

@@ -25,11 +25,10 @@ struct Page {
 impl AcceptorControl {
     /// How long a node may take for a page.
     const PAGE_TIMEOUT: Duration = Duration::from_secs(60);
-    /// How long a page that fails is tried again, at one proposer after the
-    /// other.
+    /// How long a failing page is retried, at each proposer in turn.
     const PAGE_RETRIES: Duration = Duration::from_secs(10);
 
-    /// Rescans every key and tells the cluster so. Repeated, it does it anew.
+    /// Rescans every key, and records that in the configuration. Each call starts from scratch.
     pub async fn rescan(&self, pace: Pace) -> Result<(), ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
         self.tell_down(&survey, &mut Vec::new());
@@ -37,8 +36,8 @@ impl AcceptorControl {
         self.rescan_and_settle(survey.newest().expect("one answered"), &up, pace).await
     }
 
-    /// Rescans every key through these proposers under this configuration, and
-    /// makes the step that says so.
+    /// Rescans every key through the proposers `up`. If `lists` needed the rescan, it then takes
+    /// the step that records it.
     pub(super) async fn rescan_and_settle(
         &self,
         lists: &Lists,
@@ -58,7 +57,7 @@ impl AcceptorControl {
             return Ok(());
         }
         let step = NextLists { prepare: lists.prepare.clone(), accept: lists.accept.clone() };
-        // The pages may have taken long, and the first proposer be gone since.
+        // The rescan may have been slow, and the first proposer may have gone down meanwhile.
         let survey = Survey::agreed(&self.cluster).await?;
         let (index, _) = survey.up().next().expect("one answered");
         self.make(&self.proposers()[index], lists, &step, true, &words).await
@@ -93,7 +92,7 @@ impl AcceptorControl {
         }
     }
 
-    /// One page, at the first proposer that does it.
+    /// Rescans one page, at the first proposer that succeeds.
     async fn rescan_page(
         &self,
         up: &ClusterHandle,
@@ -119,8 +118,7 @@ impl AcceptorControl {
             .map_err(|error| ControlError::NotNow(format!("invalid response: {error}")))
     }
 
-    /// Shows on a terminal how far it is; the number of keys is that of the
-    /// acceptor that holds most.
+    /// Creates a progress bar. Its length is the highest key count of any acceptor.
     async fn progress_bar(&self, up: &[usize]) -> ProgressBar {
         let proposer = &self.proposers()[up[0]];
         let acceptors = proposer.admin.get("/acceptors", Self::STATUS_TIMEOUT).await;
@@ -133,7 +131,7 @@ impl AcceptorControl {
     }
 }
 
-/// Whether the configuration is another one by now.
+/// Whether the error says that the configuration has changed.
 fn is_changed(error: &OperatorError) -> bool {
     matches!(error, OperatorError::Refused { code, .. } if code == "ConfigVersionMismatch")
 }

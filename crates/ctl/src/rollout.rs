@@ -1,7 +1,7 @@
-//! The next step of an installation, a scale or an upgrade of the Helm chart. No I/O and no clock.
+//! Plans the next step of a Helm install, scale or upgrade, without I/O or a clock.
 //!
 //! A hook reads [`Facts`], asks [`next_step`], executes that step, and repeats. It stores nothing, so
-//! another hook goes on wherever one was killed. Members are known by their pod's ordinal.
+//! another hook resumes where one was killed. Members are identified by their pod's ordinal.
 //!
 //! Members are removed last, because everything before that can still fail. Until then the
 //! StatefulSet keeps their pods.
@@ -27,11 +27,11 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 pub struct Kind {
     pub is_raft: bool,
     pub has_tls: bool,
-    /// They may be added, but not taken away.
+    /// Users may be added to a cluster, but not removed.
     pub has_users: bool,
 }
 
-/// What the values say.
+/// The desired state, from the Helm values.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
     pub name: String,
@@ -42,7 +42,7 @@ pub struct Wanted {
     pub finished_release: String,
 }
 
-/// A pod, or the lack of one.
+/// The observed state of a pod, which may not exist.
 #[derive(Clone, Debug, Default)]
 pub struct Pod {
     /// Also false while it is being deleted.
@@ -53,7 +53,7 @@ pub struct Pod {
     /// Whether its server has passed the startup probe.
     pub has_started: bool,
     pub has_restarted: bool,
-    /// According to Kubernetes, which lags.
+    /// The readiness according to Kubernetes, which lags behind.
     pub is_ready: bool,
     /// Whether it has the label that the clients' Service selects.
     pub is_serving: bool,
@@ -63,7 +63,7 @@ pub struct Pod {
     pub since: Duration,
     /// Its release and wire version, if it has responded.
     pub version: Option<(String, u64)>,
-    /// The ID of its cluster, if it has told one.
+    /// The ID of its cluster, if it has reported one.
     pub cluster: Option<String>,
     /// The size that its volume claim requests.
     pub claim_bytes: u64,
@@ -71,19 +71,19 @@ pub struct Pod {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
-    /// Whether they come from a quorum.
+    /// Whether a quorum has confirmed this list.
     pub are_confirmed: bool,
     pub all: BTreeSet<Ordinal>,
-    /// Those of them that are being added or removed.
+    /// The members that are being added or removed.
     pub unsettled: BTreeSet<Ordinal>,
     pub needs_rescan: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
-    /// Those of the StatefulSet.
+    /// The StatefulSet's replica count.
     pub replicas: Ordinal,
-    /// Whether a hook is recorded as the manager of that field, which would block Helm's next apply.
+    /// Whether a hook is the field manager of `replicas`, which would block Helm's next apply.
     pub owns_replicas: bool,
     /// By ordinal, for each wanted pod and each member.
     pub pods: Vec<Pod>,
@@ -92,7 +92,7 @@ pub struct Facts {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// The reason is the error once the hook has waited for too long.
+    /// Waits. The reason becomes the error if the hook times out.
     Wait(String),
     Fail(String),
     Scale(Ordinal),
@@ -120,9 +120,9 @@ pub enum Reason {
     IsDown,
     /// It is outdated and no pod is ready, so no client can lose anything.
     NoneIsReady,
-    /// It is no member, and may run on data that only a new start sets aside.
+    /// It is not a member, and may run on stale data that only a restart sets aside.
     HasLeftovers,
-    /// A server that stops closes its clients' connections between two requests.
+    /// A restart moves its clients: a stopping server closes connections between requests.
     MovesClients,
     /// An eviction respects the disruption budget, so it never coincides with the drain of a node.
     Update { evicts: bool },
@@ -184,7 +184,7 @@ pub fn next_step(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Step {
 
 fn scale(wanted: &Wanted, facts: &Facts) -> Option<Step> {
     let (members, target) = (&facts.members, wanted.replicas.max(facts.needed_replicas()));
-    // A tool has deleted the pods of members. They come back unless their removal is all that is left.
+    // A tool has deleted members' pods. Recreate them, unless only their removal is left to do.
     let is_last_step = members.are_confirmed
         && facts.outdated(wanted).is_empty()
         && (0..wanted.replicas).all(|n| members.all.contains(&n));
@@ -199,7 +199,7 @@ fn scale(wanted: &Wanted, facts: &Facts) -> Option<Step> {
 fn mend_pods(wanted: &Wanted, facts: &Facts) -> Option<Step> {
     (0..facts.replicas).find_map(|n| match facts.pod(n) {
         Pod { exists: false, .. } => None,
-        // One that is to leave gets no new template, unless the quorum may need it.
+        // A pod that is about to leave is not updated, unless the quorum may need it.
         _ if n >= wanted.replicas && facts.members.are_confirmed => None,
         Pod { is_outdated: true, is_running: false, .. } => Some(Step::Replace(n, Reason::IsDown)),
         Pod { is_serving: false, .. } if n < wanted.replicas => Some(Step::Serve(n, true)),
@@ -226,7 +226,7 @@ fn confirm_users(wanted: &Wanted, tried: &Tried) -> Option<Step> {
     pending.filter(|_| wanted.kind.has_users && !wanted.kind.is_raft)
 }
 
-/// Ends what an earlier hook has begun, or undoes it for a member that is not wanted any more.
+/// Finishes an earlier hook's membership change, or undoes it if the member is no longer wanted.
 fn finish_removal(wanted: &Wanted, Facts { members, .. }: &Facts) -> Option<Step> {
     let needs_rescan = members.needs_rescan && members.unsettled.is_empty();
     let unwanted = members.unsettled.range(wanted.replicas..).next();
@@ -292,19 +292,19 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
             )));
         }
     }
-    // An unhealthy pod goes first: no other may go before it, and the update may be its cure.
+    // An unhealthy pod goes first: no other may stop while it is down, and the update may fix it.
     let next = *outdated.iter().find(|n| !facts.pod(**n).is_healthy).or(outdated.last())?;
-    // With the new template, it may be the update that keeps it down.
+    // A pod with the new template is not considered lost, because the update may keep it down.
     let is_lost = |pod: &Pod| (pod.is_outdated || !pod.exists) && pod.since >= PATIENCE;
     let is_in_the_way = |n: &&Ordinal| **n != next && !facts.pod(**n).is_healthy;
     Some(match members.iter().find(is_in_the_way) {
-        // A member that is lost anyway must not block the upgrade that gives it up.
+        // A member that is lost anyway must not block the upgrade that removes it.
         Some(&n) if n >= wanted.replicas && is_lost(facts.pod(n)) => Step::Remove(n),
         Some(_) => {
             Step::Wait(format!("{name}-{next} is not replaced while another member is unhealthy"))
         }
         None => {
-            // A pod that is no member uses the budget up. It then blocks drains too.
+            // An unready non-member pod exhausts the disruption budget, which blocks drains too.
             let evicts = (0..facts.replicas).all(|n| members.contains(&n) || facts.pod(n).is_ready);
             Step::Replace(next, Reason::Update { evicts })
         }

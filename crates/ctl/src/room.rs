@@ -1,4 +1,5 @@
-//! Checks that the members can store a set of writes, before the first one is sent.
+//! Checks that the members can store a set of writes, before the first one is sent. `Growth`
+//! estimates the space that the writes need, and `Members` compares it with each member's metrics.
 
 mod growth;
 pub mod history;
@@ -18,7 +19,7 @@ use crate::output::warn;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The members that have reported their room, with their URLs.
+/// The members that have reported their free space, with their URLs.
 pub struct Members(Vec<(String, Member)>);
 
 impl Members {
@@ -37,12 +38,12 @@ impl Members {
         Members(members)
     }
 
-    /// Says which member lacks what, if any does. See [`Member::shortage`].
+    /// Describes the first member that lacks space, if any. See [`Member::shortage`].
     pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         self.find(|member| member.shortage(growth, frees_history))
     }
 
-    /// Whether the writes make `fit` discard any history.
+    /// Whether the writes make the `fit` retention mode discard any history.
     pub fn discard(&self, growth: Growth) -> bool {
         self.0.iter().any(|(_, member)| member.discards(growth))
     }
@@ -57,7 +58,7 @@ impl Members {
     }
 }
 
-/// The members that were not given, as far as their advertised URLs lead to the same cluster.
+/// Finds the members that are not in `cluster`, if their advertised URLs lead to the same cluster.
 async fn other_members(cluster: &ClusterHandle) -> Vec<Operator> {
     let get = async |node: &Node| node.get("/v2/members", TIMEOUT).await;
     let list = cluster.ask_any(Duration::ZERO, may_pass, get).await.unwrap_or_default();

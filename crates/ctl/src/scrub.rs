@@ -14,13 +14,13 @@ use super::status::{Report, endpoint, summary};
 use client::{Operator, OperatorError};
 
 const PATH: &str = "/v2/admin/scrub";
-/// How a node's rejection says that it has nothing to scrub. Released nodes give it the status of
-/// an unknown route, so the text has to tell them apart.
+/// The text of the error from a node that has no store to scrub. Released nodes send it with the
+/// same status as for an unknown route, so only the text distinguishes the two.
 const NO_STORE: &str = "no store of its own";
 const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
-/// How long a comparison may take after the scrub, besides twice as long as that.
+/// A comparison may take this long, plus twice the duration of the scrub.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Waits for the result of each node. Fails unless all are intact.
@@ -36,7 +36,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     });
     let began = Instant::now();
     let (names, mut results) = futures::join!(names(cluster), join_all(scrubs));
-    // A comparison reads the values, which would stop the damaged members.
+    // A comparison reads the values, which would stop members with corrupt data.
     if results.iter().all(Result::is_ok) {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
         let started = join_all(started).await;
@@ -64,7 +64,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     }
 }
 
-/// A node without a store, such as one whose acceptors are in Redis, can only tell whether they serve.
+/// Checks that a node's acceptors serve. A node without a store, as with Redis, can report no more.
 async fn check_acceptors(node: &Operator) -> Result<(), String> {
     let status = endpoint::describe(node, TIMEOUT).await.map_err(|error| error.to_string())?;
     match summary::problems(&[Report { status, ..Report::default() }]).first() {
@@ -92,7 +92,7 @@ async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result
         if !state.scrub.is_running {
             let is_compared = state.compared_index >= index;
             if index.is_none() || !is_compared {
-                // That is the result of an earlier comparison.
+                // Ignore the result of an earlier comparison.
                 state.agrees = None;
             }
             if let Some(trouble) = trouble(&state) {

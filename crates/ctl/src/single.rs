@@ -1,4 +1,4 @@
-//! The single steps of the original: one list, one acceptor, one quorum.
+//! Single configuration steps, as in Gryadka JS. Each changes one acceptor in one list.
 
 use super::plan::{Lists, NextLists};
 use caspaxos::{AcceptorId, Quorum};
@@ -6,19 +6,19 @@ use caspaxos::{AcceptorId, Quorum};
 /// What a single step changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SingleStep {
-    /// Adds to those who accept.
+    /// Adds an acceptor to the accept list.
     AddAccept,
-    /// Adds to those who promise.
+    /// Adds an acceptor to the prepare list.
     AddPrepare,
-    /// Removes from those who accept.
+    /// Removes an acceptor from the accept list.
     RemoveAccept,
-    /// Removes from those who promise.
+    /// Removes an acceptor from the prepare list.
     RemovePrepare,
 }
 
 impl SingleStep {
-    /// The lists after the step, in which `acceptor` is or is not, and `size`
-    /// is the quorum; `None` when they are so already.
+    /// Returns the lists after adding or removing `acceptor` and setting the changed list's quorum
+    /// to `size`, or `None` if that changes nothing.
     pub fn apply(self, lists: &Lists, acceptor: &AcceptorId, size: usize) -> Option<NextLists> {
         let mut step = NextLists { prepare: lists.prepare.clone(), accept: lists.accept.clone() };
         let list = match self {
@@ -40,7 +40,7 @@ impl SingleStep {
     }
 }
 
-/// A step in a few words: what each list gains and loses, and its quorum.
+/// Summarizes a step: the acceptors that each list gains and loses, and its quorum.
 pub fn describe(lists: &Lists, step: &NextLists) -> String {
     let parts =
         [("accept", &lists.accept, &step.accept), ("prepare", &lists.prepare, &step.prepare)];

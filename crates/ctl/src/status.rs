@@ -1,4 +1,4 @@
-//! How the nodes of a cluster are.
+//! `gryadkactl status`: collects a `Report` from each node and prints them. Start at `show`.
 
 pub(crate) mod endpoint;
 mod links;
@@ -25,16 +25,15 @@ use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
 
 const POLL: Duration = Duration::from_millis(200);
-/// How often `--wait` looks again when all nodes are ready but have not all noticed that yet.
+/// How many more times `--wait` polls when all nodes are ready but some still report problems.
 const SETTLING_POLLS: u32 = 10;
 /// How long the members may take to notice that one of them has crashed.
 const DETECTION_TIME: Duration = Duration::from_millis(2500);
 
-/// Shows how each node of a cluster file is, once all are
-/// ready or `within` is over; with `watch` again and again, after so long each. It belongs
-/// to an actix system.
+/// Prints the status of each node in a cluster file, once all are ready or `within` has passed.
+/// With `watch`, it repeats at that interval. Must be called within an actix system.
 ///
-/// Fails when one of them is not ready or rejects writes, or when they belong to different clusters.
+/// Fails if a node is not ready or rejects writes, or if the nodes belong to different clusters.
 pub async fn show_status(
     file: &Path,
     within: Duration,
@@ -182,8 +181,8 @@ struct Standing {
     is_confirmed: Option<bool>,
 }
 
-/// A node whose acceptor does not serve is not ready, though its proposer may be. All
-/// proposers are asked: the network may be cut between one of them and an acceptor.
+/// Marks a node as not ready if its acceptor does not serve, even if its proposer does. All
+/// proposers are queried, because one of them may be partitioned from an acceptor.
 async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout: Duration) {
     let asked = nodes.iter().zip(&*statuses);
     let asked = asked.filter(|(_, told)| told.is_caspaxos() && told.ready == Some(true));
@@ -220,7 +219,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout:
     }
 }
 
-/// What one node tells of itself.
+/// Collects one node's report.
 async fn status(node: &Deployment, timeout: Duration) -> Report {
     let client = node.client_url().map(|url| url.to_string());
     let admin = node.admin_url().map(|url| url.to_string());
@@ -259,7 +258,7 @@ async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
     shown
 }
 
-/// Adds what the client listener says, and what `told` has in the form of `/debug`.
+/// Builds a report from the client listener's responses and from `told`, in the format of `/debug`.
 async fn complete(
     mut shown: Value,
     client: &Operator,
@@ -414,7 +413,7 @@ fn table(statuses: &[Report]) -> Vec<Vec<String>> {
     table
 }
 
-/// Seconds as people read them: 59s, 59m, 47h, 3d.
+/// Formats seconds compactly: 59s, 59m, 47h, 3d.
 fn short_time(seconds: u64) -> String {
     match seconds {
         0..60 => format!("{seconds}s"),
@@ -424,7 +423,7 @@ fn short_time(seconds: u64) -> String {
     }
 }
 
-/// Why a node is not ready, and who does not answer it.
+/// Returns a line for each reason why a node is not ready, and for each problem that it reports.
 fn troubles(statuses: &[Report]) -> Vec<String> {
     let lines = statuses.iter().flat_map(|Report { node, reason, troubles, .. }| {
         reason.iter().chain(troubles).map(move |why| format!("{node}: {why}"))

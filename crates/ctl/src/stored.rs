@@ -1,4 +1,4 @@
-//! What a stopped node has stored, for people: a line for each key.
+//! Prints the store of a stopped node, one line per key.
 
 use std::path::Path;
 
@@ -7,11 +7,11 @@ use caspaxos::acceptor::Register;
 use kv::Record;
 use store::{OpenError, Space, StoppedStore, decode};
 
-/// How much of a value is shown unless its key is asked for.
+/// How much of a value is shown when all keys are listed.
 const SHOWN_CHARS: usize = 40;
 
-/// Prints all that is stored, or what there is of one key of clients. False when there is
-/// no store.
+/// Prints all records, or only those of the client key `wanted`. Returns false if there is no
+/// store.
 pub fn show_store(directory: &Path, wanted: Option<&str>) -> Result<bool, OpenError> {
     StoppedStore::open(directory)?.dump(|space, key, value| {
         if wanted.is_none_or(|wanted| holds_keys(space) && wanted.as_bytes() == key) {
@@ -21,7 +21,7 @@ pub fn show_store(directory: &Path, wanted: Option<&str>) -> Result<bool, OpenEr
     })
 }
 
-/// Whether the keys of a space are those of clients.
+/// Whether a space holds client keys.
 fn holds_keys(space: Space) -> bool {
     matches!(space, Space::Registers | Space::Dead | Space::State(_))
 }

@@ -1,4 +1,4 @@
-//! Which configuration each proposer has in force.
+//! Reads the active configuration of each proposer.
 
 use std::time::{Duration, Instant};
 
@@ -12,15 +12,15 @@ use super::plan::Lists;
 use caspaxos::{AcceptorId, Epoch, Quorum};
 use client::OperatorError;
 
-/// How long a proposer may take to tell its configuration.
+/// How long a proposer may take to report its configuration.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// How long proposers that answer may take to agree.
+/// How long the responding proposers may take to agree.
 const AGREE_WITHIN: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(50);
 
-/// What the proposers said.
+/// The responses of all proposers.
 pub struct Survey {
-    /// In the order of the layout: the lists and the whole answer.
+    /// Each proposer's parsed lists and raw response, in the layout's order.
     pub answers: Vec<Result<(Lists, Value), OperatorError>>,
 }
 
@@ -44,7 +44,7 @@ struct ToldNode {
     id: String,
 }
 
-/// The lists that `GET /configuration` tells; `None` when it is something else.
+/// Parses the response to `GET /configuration`. Returns `None` if it is malformed.
 pub fn parse(answer: &Value) -> Option<Lists> {
     let told = Told::deserialize(answer).ok()?;
     let quorum = |told: ToldQuorum| {
@@ -60,11 +60,11 @@ pub fn parse(answer: &Value) -> Option<Lists> {
 }
 
 impl Survey {
-    /// Asks all proposers. Each reads through its acceptors first, so that one
-    /// that missed a step learns it.
+    /// Queries all proposers. Each first reads from its acceptors, so that it learns any step that
+    /// it missed.
     pub async fn of(proposers: &ClusterHandle) -> Survey {
         let answers = proposers.ask_all(async |proposer| {
-            // Without a quorum it answers no; what it knows counts all the same.
+            // Without a quorum this returns an error, but the configuration is still useful.
             let read = proposer.get("/readyz", TIMEOUT).await;
             if let Err(silent @ OperatorError::Silent { .. }) = read {
                 return Err(silent);
@@ -80,8 +80,7 @@ impl Survey {
         Survey { answers: answers.await }
     }
 
-    /// Asks until all proposers that answer have the same configuration in
-    /// force.
+    /// Polls until all responding proposers have the same active configuration.
     pub async fn agreed(proposers: &ClusterHandle) -> Result<Survey, ControlError> {
         let started = Instant::now();
         loop {
@@ -106,18 +105,18 @@ impl Survey {
         mismatch.map_or(Ok(()), |why| Err(ControlError::Refused(why.into())))
     }
 
-    /// The proposers that answered, by their places in the layout.
+    /// The proposers that responded, with their indices in the layout.
     pub fn up(&self) -> impl Iterator<Item = (usize, &Lists)> {
         let answers = self.answers.iter().enumerate();
         answers.filter_map(|(index, answer)| Some((index, &answer.as_ref().ok()?.0)))
     }
 
-    /// The newest lists of all.
+    /// The lists with the highest epoch.
     pub fn newest(&self) -> Option<&Lists> {
         self.up().map(|(_, lists)| lists).max_by_key(|lists| lists.epoch)
     }
 
-    /// The proposers that did not answer, and why.
+    /// The proposers whose query failed, with their errors.
     pub fn down<'a>(
         &'a self,
         proposers: &'a ClusterHandle,

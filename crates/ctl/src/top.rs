@@ -1,5 +1,4 @@
-//! What clients ask the nodes of a cluster, as it happens: how much a second, with which
-//! outcome, and how long it takes.
+//! `gryadkactl top`: a live view of each node's request rates, outcomes and latencies.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,27 +11,27 @@ use super::metrics::Metrics;
 use super::output::{is_output_closed, say_anew};
 use config::Cluster;
 
-/// How long a node may take to tell what it knows of all.
+/// How long a node may take to return metrics.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The figures of one node.
+/// The metrics of one node.
 #[derive(Default)]
 struct Figures {
-    /// Requests that were done, or whose key was not as they wanted it.
+    /// Requests that succeeded or failed only their precondition.
     done: f64,
-    /// Those that failed, may have, or were refused.
+    /// Requests that failed, were rejected, or have an unknown outcome.
     undone: f64,
-    /// How many requests took no longer than so many seconds, by the bits of that: positive
-    /// numbers are in the order of their bits.
+    /// The cumulative latency histogram. Keys are the bits of the upper bound in seconds, because
+    /// positive floats sort like their bits.
     within: BTreeMap<u64, f64>,
-    /// Seconds of a processor.
+    /// CPU time, in seconds.
     processor: f64,
     memory_bytes: f64,
     connections: f64,
 }
 
-/// Shows a line for each node again and again, `count` times if that is given. It belongs
-/// to an actix system.
+/// Prints a line for each node at the interval `every`, `count` times or forever. Must be called
+/// within an actix system.
 pub async fn show_top(
     file: &Path,
     every: Duration,
@@ -109,7 +108,7 @@ async fn ask_each(cluster: &ClusterHandle) -> Result<Told, ControlError> {
     errors.map_or(Ok(told), |errors| Err(ControlError::NotNow(errors.join("; "))))
 }
 
-/// What the first node that answers knows of all.
+/// Gets the metrics of all nodes through the first node that responds.
 async fn ask(admins: &ClusterHandle) -> Result<Told, ControlError> {
     let get = async |node: &Node| node.get("/nodes", TIMEOUT).await;
     let answer = admins.ask_any(Duration::ZERO, |_| true, get).await?;
@@ -145,8 +144,8 @@ impl Figures {
         figures
     }
 
-    /// The time that this share of the requests since `before` did not exceed, in seconds,
-    /// as Prometheus estimates it; `None` when there were none.
+    /// Estimates a latency quantile of the requests since `before`, in seconds, as Prometheus
+    /// does. Returns `None` if there were no requests.
     fn quantile(&self, before: &Figures, share: f64) -> Option<f64> {
         let grown = self.within.iter().map(|(bound, count)| {
             (f64::from_bits(*bound), count - before.within.get(bound).copied().unwrap_or_default())
@@ -166,7 +165,7 @@ impl Figures {
 
 fn line(node: &str, before: &Figures, now: &Figures, passed: Duration) -> Vec<String> {
     let passed = passed.as_secs_f64();
-    // A node that was started anew counts from nothing.
+    // A restarted node's counters start from zero.
     let rate = |before: f64, now: f64| format!("{:.0}", (now - before).max(0.0) / passed);
     let time = |share: f64| {
         let time = now.quantile(before, share);

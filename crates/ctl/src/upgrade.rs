@@ -95,7 +95,7 @@ pub(super) async fn reached_index(server: &Operator) -> Result<Option<u64>, Oper
 }
 
 /// Makes all later changes get indices above `index`. Warns if the server is etcd or a release
-/// that cannot do so, or if it refuses and the indices are its own (`is_same_cluster`).
+/// that cannot do so, or if it rejects the request and the indices are its own (`is_same_cluster`).
 pub(super) async fn raise_index_floor(
     cluster: &ClusterHandle,
     index: u64,

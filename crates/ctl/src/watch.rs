@@ -78,7 +78,7 @@ fn show(kind: ChangeKind, entry: &Entry, format: KeyFormat) {
     say(&format!("{kind}\t{}{value}", escaped(&entry.key)));
 }
 
-/// Keeps a text on one line and away from the terminal's controls.
+/// Escapes control characters and backslashes, so that a text prints safely on one line.
 fn escaped(text: &str) -> String {
     let mut line = String::new();
     for character in text.chars() {

@@ -1,4 +1,5 @@
 //! Reads an archive: a directory of full backups, and of segments with the v3 changes between them.
+//! Start at `Archive`. `catalog` groups the files into chains, and `choice` picks those to restore.
 
 pub mod catalog;
 mod choice;
@@ -54,7 +55,7 @@ impl Archive {
         Ok(Archive { chains: Chain::split(&files), files, directory })
     }
 
-    /// The parts of the segments that may have changes from a point on, in order.
+    /// Returns, in order, the parts of the segments that may have changes since `since`.
     pub fn segments_since(
         &self,
         since: Option<When>,
@@ -77,7 +78,7 @@ impl Archive {
             .flat_map(|name| self.directory.read_segment(name))
     }
 
-    /// Tells the operator how a time is understood.
+    /// Prints which revision a time selects, or a note if it selects none.
     pub fn explain(&self, when: When) {
         if let (When::Time(time), Err(_)) = (when, self.resolve(when)) {
             warn(format!("note: {} selects no single revision of the archive", time.with_zone()));
@@ -92,7 +93,7 @@ impl Archive {
         }
     }
 
-    /// Verifies every file that it needs.
+    /// Reconstructs the selected v3 keys as of `when`, verifying every file that it reads.
     pub fn state_at(&self, when: When, selection: &Selection) -> Result<State, ControlError> {
         self.read(&self.resolve(when)?, when, selection)
     }
@@ -164,7 +165,8 @@ impl Archive {
         }
     }
 
-    /// A temporary backup with the v3 keys of a point, and the rest of the full backup before it.
+    /// Builds a temporary backup: the v3 keys as of `when`, and all other data from the preceding
+    /// full backup.
     pub fn to_backup(&self, when: When) -> Result<Input, ControlError> {
         let choice = self.resolve(when)?;
         if choice.may_be_early {
@@ -233,7 +235,7 @@ impl Archive {
         Ok(State { revision, keys, may_be_early: false, leases, base: *base })
     }
 
-    /// Chooses, and tells the operator what it chose.
+    /// Chooses the files and the revision for `when`, and reports the choice to the operator.
     fn resolve(&self, when: When) -> Result<Choice<'_>, ControlError> {
         let times_of = |name: &FileName| self.times_of(name);
         let chooser = Chooser { chains: &self.chains, times_of: &times_of, now: Time::now() };
@@ -274,7 +276,7 @@ impl Archive {
     }
 }
 
-/// What the header of a full backup says.
+/// Reads the header of a full backup.
 pub fn origin(directory: &Directory, full: &FileName) -> Result<Origin, ControlError> {
     Ok(Input::open(&directory.path(full), false)?.entries()?.into_origin())
 }

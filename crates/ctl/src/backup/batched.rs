@@ -15,7 +15,7 @@ pub struct Loader<'a> {
     keep: bool,
     /// The advice that ends an error message.
     pub how_to_go_on: &'static str,
-    /// Finds the keys with a TTL, for a server that cannot leave them alone by itself.
+    /// Finds the keys with a TTL, for a server that cannot preserve them itself.
     pub lookup: Option<Lookup>,
     batch: Batch,
     progress: Progress,
@@ -60,7 +60,7 @@ impl<'a> Loader<'a> {
             self.push_leased(input, plan).await?;
         }
         self.flush().await?;
-        // Repairs those that expired meanwhile and were recreated by a later key.
+        // Repairs directories that expired meanwhile and were recreated by a later key.
         self.push_directories(plan).await?;
         self.finish().await
     }
@@ -141,7 +141,7 @@ impl<'a> Loader<'a> {
         let loaded =
             response.and_then(|it| serde_json::from_value(it).map_err(|it| it.to_string()));
         let Loaded { written, skipped } = loaded.map_err(|why| {
-            // The node speaks only of its own step, not of the batches before it.
+            // The node's message is true of this batch, but not of the batches before it.
             let why = why.replace("; nothing was changed", "");
             ControlError::NotNow(format!("{why}; {}", self.how_to_go_on))
         })?;

@@ -1,6 +1,6 @@
 //! Saves the deleted v3 keys before a restore discards the history that has their only copy.
 //!
-//! Nothing tells a mistaken delete from an intended one, so every key is saved, with its last value.
+//! A mistaken delete looks like an intended one, so every key is saved, with its last value.
 
 use std::io;
 use std::path::Path;
@@ -27,9 +27,9 @@ pub struct DeletedKeys {
     target: ClusterHandle,
     nodes: Nodes,
     cluster_id: String,
-    /// How the names of this restore's files begin.
+    /// The name prefix of this restore's files.
     name: String,
-    /// It stays open, because release 0.8.0 accepts no new watch while it holds clients off.
+    /// Kept open, because release 0.8.0 accepts no new watch while it holds clients off.
     watch: Option<Fragments>,
     /// The changes up to this revision have been read.
     revision: i64,
@@ -52,7 +52,7 @@ impl DeletedKeys {
         deleted.save_up_to(last).await.map(|()| deleted)
     }
 
-    /// Saves the keys that were deleted since the last call in a new file, and names that file.
+    /// Saves the keys that were deleted since the last call in a new file, and prints its path.
     pub async fn save_up_to(&mut self, last: i64) -> Result<(), ControlError> {
         let mut keys = self.read(last).await?.finish().map_err(unspooled)?.peekable();
         if keys.peek().is_none() {
@@ -109,7 +109,7 @@ fn to_save(event: Event) -> KeyValue {
     KeyValue { key, mod_revision, ..event.prev_kv.filter(|_| is_deletion).unwrap_or_default() }
 }
 
-/// Names the files that earlier runs have saved, for a resumed restore.
+/// Prints the files that earlier runs have saved, for a resumed restore.
 pub async fn announce_earlier(target: &ClusterHandle, digest: u64) {
     if let Some(cluster_id) = target.id().await {
         saved_keys::list(&name(&cluster_id, digest))
@@ -122,7 +122,7 @@ fn name(cluster_id: &str, digest: u64) -> String {
     format!("deleted-{:x}-{digest:016x}-", parse_id(Some(cluster_id.into())))
 }
 
-/// The command names the nodes, because the user's variables may name another cluster.
+/// Prints a restore command. It lists the nodes, because the environment may name another cluster.
 fn announce(target: &ClusterHandle, path: &Path) {
     let quote = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
     warn(format!(

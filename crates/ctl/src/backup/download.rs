@@ -12,7 +12,7 @@ use crate::ControlError;
 use crate::handle::{ClusterHandle, Node};
 use client::{Operator, OperatorError};
 
-/// On client and admin listeners.
+/// The backup route on client and admin listeners.
 pub const ROUTE: &str = "/v2/admin/backup";
 /// The only route of earlier releases, on the admin listener.
 const ADMIN_ROUTE: &str = "/backup";
@@ -54,12 +54,12 @@ async fn save(node: &Operator, path: &Path) -> Result<Result<u64, OperatorError>
     if let Err(error) = sent {
         return Ok(Err(error));
     }
-    // A response that broke off may seem to have ended.
+    // A truncated response may look complete, so the file is verified.
     let saved = backup.finish_in_background().await;
     Ok(saved.map_err(|it| OperatorError::Silent { url: node.url().into(), why: it.to_string() }))
 }
 
-/// Turns a result inside out, so that only a node's error leads to the next node.
+/// Swaps the two error layers, so that only a node's error causes failover to the next node.
 pub fn node_error_first<T, E>(
     result: Result<Result<T, OperatorError>, E>,
 ) -> Result<Result<T, E>, OperatorError> {

@@ -28,13 +28,13 @@ use ::backup::{Entry, Format, Writer};
 use client::v3::{Client, Status, Unary, prefix_range};
 use client::{Endpoint, Security};
 
-/// The keys between two checksums of the backup.
+/// The maximum number of keys between two checksums of the backup.
 const PART_KEYS: usize = 1000;
 const PART_BYTES: usize = 4 << 20;
 const CONCURRENT_LEASE_READS: usize = 32;
 /// Writers count as stopped after this long without a write.
 const QUIET_TIME: Duration = Duration::from_secs(1);
-/// How long an import waits for them to stop.
+/// How long an import waits for writers to stop.
 const WRITERS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The IDs of the leases seen so far, and whether each still existed.
@@ -202,7 +202,7 @@ impl EtcdSource {
         Ok(Keys { cluster_id, revision, sorter })
     }
 
-    /// Follows the source until its writers have stopped. False if they have not in time.
+    /// Follows the source until its writers have stopped. Returns false on timeout.
     async fn catch_up(&self, keys: &mut Keys) -> Result<bool, ControlError> {
         let mut deadline = None;
         while keys.catch_up(&self.client).await.map_err(failed(&self.name))? {

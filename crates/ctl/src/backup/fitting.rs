@@ -1,4 +1,4 @@
-//! Whether the keys of a restore fit into the cluster.
+//! Checks that the cluster has room for the keys of a restore.
 
 use etcd_proto::KeyValue;
 
@@ -10,11 +10,11 @@ use crate::ControlError;
 use crate::handle::ClusterHandle;
 use crate::room::{Growth, Members};
 
-/// How much of a history that stays also fits beside the restored keys.
+/// How much of the existing history fits alongside the restored keys.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Extent {
     Whole,
-    /// `fit` may discard any part of it.
+    /// The `fit` retention policy may discard any part of the history.
     AsFarAsItFits,
 }
 

@@ -1,7 +1,8 @@
 //! `gryadkactl backup --follow`: keeps an archive up to date.
 //!
 //! A *session* follows one node until something fails. Each session finds its position in the
-//! archive's files, so a lost connection and a crash of this process are the same case.
+//! archive's files, so a lost connection and a crash of this process are the same case. Start at
+//! `follow`. `recording` writes the segments, and `fulls` takes the full backups.
 
 mod cautious_clock;
 mod clock;
@@ -41,14 +42,14 @@ use crate::v3_data::when::Time;
 use client::OperatorError;
 use client::v3::prefix_range;
 
-/// For one request, including its retries at other nodes.
+/// The timeout of one request, including its retries at other nodes.
 const TIMEOUT: Duration = Duration::from_secs(9);
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often old files are removed, and a failure is reported again.
 const HOUSEKEEPING: Duration = Duration::from_secs(60);
 /// How long the first full backup of an archive may keep failing.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// How often it must have failed too, because one attempt may take longer than that.
+/// The failures required before giving up, because one attempt may outlast `PATIENCE`.
 const MIN_FAILURES: u32 = 3;
 /// How long the disk may reject every change before the command exits.
 const DISK_PATIENCE: Duration = Duration::from_secs(300);
@@ -65,15 +66,15 @@ struct Follower<'a> {
     directory: Directory,
     retention: Retention,
     health: &'a ArchiveHealth,
-    /// When the last full backup began or failed, unless it has succeeded. It outlasts a session, which that
-    /// backup may have ended by filling the disk.
+    /// When the last full backup began or failed; `None` if it succeeded. Kept across sessions,
+    /// because that backup may have ended its session by filling the disk.
     attempted: Cell<Option<Instant>>,
     /// Since when the disk has rejected every change.
     stuck: Cell<Option<Instant>>,
     clock: Clock,
 }
 
-/// Runs until the cluster rejects its credentials, it cannot make a first backup, or the disk stays full.
+/// Runs until the credentials are rejected, the first backup keeps failing, or the disk stays full.
 pub async fn follow(
     cluster: &ClusterHandle,
     path: &Path,
@@ -89,7 +90,7 @@ pub async fn follow(
     if let Some(newest) = Chain::split(&directory.list()?).last() {
         let now = clock.now();
         health.note_complete(newest.end_time().min(now), now);
-        // A backup from the future has an unknown age, so the next one is due at once.
+        // A backup from the future has an unknown age, so the next one is due immediately.
         if let Some(full) = newest.fulls.last().filter(|full| full.time <= now) {
             health.note_full_due(full.time.plus(retention.full_every), now);
         }
@@ -149,8 +150,8 @@ pub async fn follow(
 }
 
 impl Follower<'_> {
-    /// Succeeds if the next session should start at once. `is_broken` means that the archive's last
-    /// timeline cannot be continued.
+    /// Returns `Ok` if the next session should start immediately. `is_broken` means that the
+    /// archive's last timeline cannot be continued.
     async fn session(
         &self,
         nodes: &mut Nodes,
@@ -210,7 +211,7 @@ impl Follower<'_> {
         self.stuck.get().map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Also finds out whether the user may take backups.
+    /// Detects the kind of server, and checks that the user may take backups.
     async fn identify(&self, cluster: &ClusterHandle) -> Result<Server, Stop> {
         let cluster = &cluster.with_new_pin();
         match cluster.request(super::run::ROUTE, None).await {
@@ -220,7 +221,7 @@ impl Follower<'_> {
         }
     }
 
-    /// Where a chain goes on, if it can.
+    /// Returns the position from which a chain continues, or `None` if it cannot be continued.
     async fn resume(&self, chain: &Chain) -> Option<Position> {
         // The first full backup of a timeline may still be to come.
         let has_lost_full =
@@ -236,8 +237,8 @@ impl Follower<'_> {
             .ok()
     }
 
-    /// The time from which a restore must be possible. No file is old until the cluster has told
-    /// its time.
+    /// The earliest time that must remain restorable. No file expires until the cluster has
+    /// reported its time.
     fn oldest(&self) -> Time {
         self.clock.certainly_passed().map_or(Time(i64::MIN), |it| it.minus(self.retention.keep))
     }

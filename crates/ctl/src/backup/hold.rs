@@ -1,4 +1,4 @@
-//! Holds clients off while an empty cluster is restored.
+//! The *hold*: an empty cluster rejects client requests while a backup is restored into it.
 
 use std::num::NonZeroU32;
 
@@ -16,7 +16,7 @@ use crate::status::endpoint::describe;
 use client::{Endpoint, OperatorError};
 use identity::RestoreMark;
 
-/// What becomes of the cluster's v3 history.
+/// Whether a restore keeps the cluster's v3 history.
 #[derive(Clone, Copy, PartialEq)]
 pub enum History {
     /// The v3 keys are ordinary writes, and get new revisions.
@@ -28,14 +28,14 @@ pub enum History {
 /// The IDs under which the restore of one backup holds clients off.
 #[derive(Clone, Copy)]
 pub struct Ids {
-    /// Until the cluster is known to be empty: any key is a client's.
+    /// Used until the cluster is known to be empty. Any key that is found comes from a client.
     pub checking: NonZeroU32,
-    /// From then on: any key is the backup's.
+    /// Used after that check. Any key that is found comes from the backup.
     pub writing: NonZeroU32,
 }
 
 impl Ids {
-    /// They also record what becomes of the history, because a resumed restore cannot read it.
+    /// The IDs also encode `history`, because a resumed restore cannot read the history.
     pub fn of(digest: u64, history: History) -> Ids {
         Ids::unrecorded(match history {
             History::Stays => !digest,
@@ -64,7 +64,7 @@ pub struct Status {
     pub awaited: bool,
     /// `None` if the cluster cannot take users.
     pub authentication: Option<Authentication>,
-    /// `None` if the server's release gives runs no identity.
+    /// Identifies the current run. `None` if the server's release does not identify runs.
     mark: Option<RestoreMark>,
     /// `None` if the server has no v3 keys, or its release would compact them in a merge.
     pub merges: Option<Merges>,
@@ -76,7 +76,7 @@ pub struct Status {
     next: Option<String>,
 }
 
-/// What a merge of v3 keys must know of its target.
+/// The target's revisions, which a merge of v3 keys needs.
 #[derive(Clone, Copy, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Merges {
@@ -95,12 +95,12 @@ impl Merges {
 }
 
 impl Status {
-    /// The run that would follow.
+    /// Creates the next run, without starting it.
     pub fn run(&self, target: &ClusterHandle) -> Run {
         Run::new(target, self.mark, self.unfinished)
     }
 
-    /// Asks the other nodes about merges. During an upgrade, only some tell.
+    /// Asks the other nodes about merge support. During an upgrade, only some report it.
     pub async fn find_merges(&mut self, target: &ClusterHandle) {
         if self.can_preserve {
             return;
@@ -188,8 +188,8 @@ pub async fn begin(
     }
 }
 
-/// Gives up an unfinished restore, merge or import: no batch of it takes effect any more, and the
-/// cluster serves clients with the keys written so far.
+/// Aborts an unfinished restore, merge or import. None of its batches takes effect afterwards, and
+/// the cluster serves clients with the keys written so far.
 pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     abort_restore_in(&ClusterHandle::open(endpoints).await?).await
 }

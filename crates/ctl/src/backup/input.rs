@@ -56,7 +56,7 @@ impl Input {
         Ok(Input { name: path.into(), file, are_lines })
     }
 
-    /// Starts at the beginning.
+    /// Iterates over the entries from the beginning.
     pub(super) fn entries(&mut self) -> Result<Entries<'_>, ControlError> {
         let mut file = BufReader::with_capacity(BUFFER_BYTES, &self.file);
         let are_lines = self.are_lines;
@@ -130,13 +130,13 @@ pub fn verify(path: &Path) -> Result<u64, ControlError> {
     Input::open(path, false)?.entries()?.map(|entry| Ok(u64::from(entry?.is_key()))).sum()
 }
 
-/// Enough to tell the format.
+/// Reads enough bytes to detect the format.
 fn start_of(input: impl Read) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     input.take(20).read_to_end(&mut start).map(|_| start)
 }
 
-/// How to read the code units of a text that starts with a byte order mark of UTF-16.
+/// Returns the decoder of code units if the text starts with a UTF-16 byte order mark.
 fn utf16_order(start: &[u8]) -> Option<fn([u8; 2]) -> u16> {
     match start {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
@@ -145,7 +145,7 @@ fn utf16_order(start: &[u8]) -> Option<fn([u8; 2]) -> u16> {
     }
 }
 
-/// Converts what Windows PowerShell's `>` writes into a temporary file of UTF-8.
+/// Converts UTF-16, which Windows PowerShell's `>` writes, into a temporary UTF-8 file.
 fn from_utf16(mut file: File, order: fn([u8; 2]) -> u16) -> io::Result<File> {
     file.rewind()?;
     let (mut left_bytes, mut failure) = (file.metadata()?.len(), None);

@@ -21,7 +21,7 @@ use crate::v3_data::when::{Time, When};
 
 /// The file for one selection of one revision, which need not exist.
 pub struct KeptSource {
-    /// A revert to a time appends that time, because a compaction also discards the times.
+    /// The file name. A revert to a time appends that time, because compaction discards times too.
     name: String,
     cluster_id: u64,
     revision: i64,
@@ -49,8 +49,8 @@ impl KeptSource {
         saved_keys::list(&format!("revert-{cluster_id:x}-")).into_iter().filter_map(parse).collect()
     }
 
-    /// The file that an earlier revert of this history has left. The ID does not identify the
-    /// history, because etcd derives it from its flags, and data directories can be put back.
+    /// Finds the file of an earlier revert of this history. The cluster ID does not identify the
+    /// history, because etcd derives it from its flags, and data directories can be rolled back.
     pub async fn find(
         &self,
         nodes: &mut Nodes,
@@ -69,7 +69,7 @@ impl KeptSource {
         Ok(None)
     }
 
-    /// Why a file cannot come from the cluster's history.
+    /// Returns the reason why a file cannot come from the cluster's history, if there is one.
     async fn objection(
         &self,
         path: &Path,
@@ -109,7 +109,7 @@ impl KeptSource {
         Draft::new(format!("{:x}", self.cluster_id), self.revision, present)
     }
 
-    /// A failure is only a warning, because a revert that is not interrupted does not need the keys.
+    /// Saves the file. A failure is only a warning, because only an interrupted revert needs it.
     pub fn save(&self, draft: io::Result<Draft>, to: Option<When>) {
         let name = match to {
             Some(When::Time(time)) => format!("{}-{}", self.name, time.0),

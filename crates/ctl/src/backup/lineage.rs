@@ -3,8 +3,8 @@
 //! Only then may a restore keep that history. A client of any other history would resume its watch
 //! at a revision that means something else here, and would never learn of the keys that are gone.
 //!
-//! Every founding draws a new cluster ID, so another history has the same ID only if data
-//! directories were put back. The revisions and keys are compared to notice that.
+//! Every bootstrap generates a new cluster ID, so another history has the same ID only if data
+//! directories were rolled back. Comparing the revisions and keys detects that.
 
 use etcd_proto::KeyValue;
 
@@ -17,17 +17,17 @@ use crate::ControlError;
 use crate::handle::ClusterHandle;
 use crate::v3_data::selection::Selection;
 
-/// What the backup that is made from an etcd snapshot has instead of a cluster ID.
+/// The placeholder cluster ID of a backup that was converted from an etcd snapshot.
 const SNAPSHOT_ID: &str = "etcd";
 
-/// Whether the backup names the target's cluster ID. `None` if no node tells that.
+/// Whether the backup has the target's cluster ID. `None` if no node reports its ID.
 pub async fn has_same_id(plan: &Plan, target: &ClusterHandle) -> Option<bool> {
     let Some(source) = &plan.origin.cluster_id else { return Some(false) };
     Some(target.id().await? == *source)
 }
 
-/// The highest revision that clients may have seen. A `bump` is the operator's word that there were
-/// that many revisions after the backup.
+/// The highest revision that clients may have seen. With `bump`, the operator states how many
+/// revisions may have followed the backup.
 pub fn highest_seen(plan: &Plan, bump: Option<u64>) -> i64 {
     plan.revision.saturating_add_unsigned(bump.unwrap_or(0))
 }
@@ -58,7 +58,7 @@ pub async fn is_own(
     Ok(!is_contradicted)
 }
 
-/// Whether no history can have both states of a key. The saved one is not the later one.
+/// Whether no history can have both states of a key. `saved` must not be later than `found`.
 pub fn contradicts(
     (saved_revision, saved): (i64, Option<&KeyValue>),
     (revision, found): (i64, Option<&KeyValue>),

@@ -12,13 +12,13 @@ use crate::handle::ClusterHandle;
 pub enum Method {
     /// Batches into an empty cluster, which holds clients off.
     Hold,
-    /// The same after an interruption before the cluster was known to be empty.
+    /// Resumes a `Hold` that was interrupted before the cluster was known to be empty.
     ResumeCheck,
-    /// The same after a later interruption.
+    /// Resumes a `Hold` that was interrupted after that check.
     Resume,
     /// Batches into a cluster that keeps serving the keys it has.
     Online,
-    /// The target takes no batches.
+    /// One request per key, for a target that does not accept batches.
     OneByOne,
 }
 
@@ -72,7 +72,7 @@ impl Method {
                 false if is_merge => return Ok((Method::Online, History::Stays)),
                 false => NOT_EMPTY,
             },
-            // The plan then refuses, and says why. etcd may not serve the v2 keys that a check reads.
+            // The plan rejects v3 keys later, with a reason. etcd may not serve v2 for the check.
             None if plan.v3_keys > 0 || is_merge || one_by_one::is_empty(target).await? => {
                 return Ok((Method::OneByOne, History::Stays));
             }
@@ -81,8 +81,8 @@ impl Method {
         Err(ControlError::Refused(why.into()))
     }
 
-    /// A mistake may have deleted every key, so that the history has their only copy. But the
-    /// history may also be that of a rebuilt cluster, whose clients know another one.
+    /// Chooses for an empty cluster. If all keys were deleted by mistake, its history has their
+    /// only copy. But it may also be a rebuilt cluster, whose clients know another history.
     async fn for_empty(
         target: &ClusterHandle,
         status: &Status,
@@ -95,13 +95,13 @@ impl Method {
             return Ok((Method::Hold, History::Goes));
         };
         let (is_merge, has_v3) = (merge.is_some(), plan.revision > 0);
-        // Merging lines is how part of a backup is put back.
+        // Merging lines is how part of a backup is restored.
         let is_part = input.are_lines && is_merge;
         if has_v3 && !is_part && !lineage::is_own(input, plan, target, history, bump).await? {
             return Ok((Method::Hold, History::Goes));
         }
         let hold_compacts = has_v3 && !status.can_preserve;
-        // On an earlier release, a merge goes without its leases, but never without its logins.
+        // On an earlier release, a merge may omit the leases, but never enabled authentication.
         let needs_hold =
             if hold_compacts && is_merge { plan.users.is_enabled() } else { plan.needs_hold() };
         if !needs_hold && (is_merge || hold_compacts) {

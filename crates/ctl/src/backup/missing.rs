@@ -1,4 +1,4 @@
-//! Creates missing keys under the identity of a run, for an import that has no backup file.
+//! Creates missing keys within a restore run, for an import that has no backup file.
 
 use super::batched::Loader;
 use super::hold;
@@ -25,7 +25,7 @@ impl MissingKeys {
         Ok(Some(MissingKeys(run)))
     }
 
-    /// Creates those that do not exist, and ends the run.
+    /// Creates the keys that do not exist, and ends the run.
     pub async fn create(mut self, pairs: &[(&str, &str)]) -> Result<(), ControlError> {
         let mut loader = Loader::new(&mut self.0, pairs.len() as u64, Some(Merge::Keep));
         loader.how_to_go_on = "imported keys are kept: rerun the command to resume";

@@ -18,7 +18,7 @@ use client::{ClientError, Connection, Entry, Expected, OperatorError, Written};
 
 /// How many keys are written concurrently.
 const WRITERS: usize = 32;
-/// How often a key is tried that clients change between its read and its write.
+/// The maximum attempts for a key that clients keep changing between the read and the write.
 const MAX_ATTEMPTS: usize = 32;
 
 pub async fn write(
@@ -125,7 +125,7 @@ pub async fn is_empty(target: &ClusterHandle) -> Result<bool, ControlError> {
     for path in [&format!("{all}&limit=1"), all] {
         let list = async |node: &Node| node.get(path, TIMEOUT).await;
         let answer = match target.ask_any(START_TIMEOUT, may_pass, list).await {
-            // More than a listing holds.
+            // The cluster has more keys than fit in one listing.
             Err(OperatorError::Refused { status: 413 | 507, .. }) => return Ok(false),
             answer => answer?,
         };

@@ -11,7 +11,7 @@ use crate::v3_data::when::When;
 
 pub struct PastKeys {
     pub revision: i64,
-    /// In order.
+    /// Sorted by key.
     pub keys: Keys,
     /// Whether the archive may end before the time that was asked for.
     pub may_be_early: bool,
@@ -19,7 +19,7 @@ pub struct PastKeys {
     pub cluster_id: Option<u64>,
 }
 
-/// The selected keys. All input has been verified. It blocks.
+/// Reads the selected keys, and verifies all input before it returns. This call blocks.
 pub fn read_keys(
     path: &Path,
     when: Option<When>,

@@ -30,14 +30,14 @@ pub struct Plan {
     flattened: Directories,
     /// The highest v3 revision; 0 if there is no v3 keyspace to restore.
     pub revision: i64,
-    /// The revision of the keys. The other one may be raised above what the source used later.
+    /// The revision of the saved keys. `revision` may be raised to cover the source's later ones.
     pub saved_revision: i64,
     /// The v3 leases with their TTLs in seconds.
     pub leases: BTreeMap<i64, i64>,
     pub users: Users,
-    /// What the keys add if they are all new.
+    /// The space that the keys need if they are all new.
     pub growth: Growth,
-    /// The same without the v3 keys that have a lease.
+    /// Like `growth`, without the v3 keys that have a lease.
     unleased_growth: Growth,
     /// If there are any, only the keys that start with one of them are restored.
     prefixes: Vec<String>,
@@ -111,7 +111,7 @@ impl Plan {
         }
     }
 
-    /// Whether it has users or leases, which only a cluster that holds clients off takes.
+    /// Whether the backup has users or leases, which a cluster accepts only during a hold.
     pub fn needs_hold(&self) -> bool {
         !self.leases.is_empty() || self.users.entries().next().is_some()
     }
@@ -158,7 +158,7 @@ impl Plan {
         Ok(())
     }
 
-    /// For a target that cannot take v3 data. Fails if that would lose keys.
+    /// Drops the v3 data, for a target that cannot store it. Fails if that would lose keys.
     pub fn without_v3(&mut self) -> Result<(), ControlError> {
         if self.v3_keys > 0 {
             return Err(ControlError::Refused(format!(
@@ -173,9 +173,9 @@ impl Plan {
         Ok(())
     }
 
-    /// For v3 keys that get new revisions. Locks and elections are ordered by create revision, so
-    /// a restored key of a session would own a lock beside its current holder. And a waiter that
-    /// remembers its earlier revision would find no key ahead of its own.
+    /// Drops leased keys, for when v3 keys get new revisions. Locks and elections are ordered by
+    /// create revision, so a session's restored key would own a lock alongside its current holder,
+    /// and a waiter that remembers its earlier revision would find no key ahead of its own.
     /// `may_compact` means that a compaction before the real run would let the keys be restored.
     pub fn without_leases(&mut self, may_compact: bool) {
         let advice = if may_compact {

@@ -1,4 +1,4 @@
-//! Looks up what a cluster has now under the names in a backup.
+//! Looks up the current state of a backup's keys in the cluster.
 
 use etcd_proto::RangeRequest;
 use futures::future::try_join_all;

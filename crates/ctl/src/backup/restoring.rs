@@ -44,10 +44,10 @@ impl RestoreOptions {
     }
 }
 
-/// Writes all keys of a backup to a cluster, which must be empty unless it says what
-/// becomes of keys that are there. Nothing is written when the backup is damaged. With
-/// `are_lines` the file has keys alone, without checksums. Tells how many were written; an
-/// error when the cluster cannot have some, which are printed.
+/// Restores all keys of a backup, and returns the number written. The cluster must be empty unless
+/// `merge` is given. Nothing is written if the backup is corrupt. With `are_lines`, the file has
+/// only key lines, without checksums. If the cluster rejects some keys, they are printed and the
+/// result is an error.
 pub async fn restore(
     path: &Path,
     are_lines: bool,
@@ -144,7 +144,7 @@ impl Restore<'_> {
             && !self.options.replaces_expiring
     }
 
-    /// Says what becomes of the history of a cluster without keys.
+    /// Reports whether the restore keeps or discards the history of an empty cluster.
     fn announce_history(&self, extent: Extent) {
         let Some(history) = self.status.as_ref().and_then(Status::history) else { return };
         if self.plan.revision == 0 {
@@ -171,7 +171,7 @@ impl Restore<'_> {
         }
     }
 
-    /// Reduces the plan to what the target takes.
+    /// Removes from the plan whatever the target cannot store.
     async fn fit_plan(&mut self) -> Result<(), ControlError> {
         let Restore { target, status, method, history, plan, options } = self;
         match method {
@@ -187,7 +187,7 @@ impl Restore<'_> {
         let authentication = status.as_ref().and_then(|status| status.authentication);
         plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
         plan.fit(target).await?;
-        // A cluster that holds clients off serves no reads, and had no keys when it began to.
+        // A cluster under a hold serves no reads, and was empty when the hold began.
         if !status.as_ref().is_some_and(Status::holds_clients) {
             directories::check(&mut connect(target, 0), plan).await?;
         }
@@ -252,7 +252,7 @@ impl Restore<'_> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let origin = &self.plan.origin;
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
-        // Lines do not name their cluster. Merging them is how part of a backup is put back.
+        // Lines do not name their cluster. Merging them is how part of a backup is restored.
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
             || match lineage::has_same_id(&self.plan, self.target).await {
@@ -275,7 +275,7 @@ impl Restore<'_> {
             return Ok(0);
         }
         let bump = bump.unwrap_or(DEFAULT_INDEX_BUMP);
-        // The same cluster needs it too: its data directories may have been put back.
+        // The same cluster needs the bump too: its data directories may have been rolled back.
         if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
             let floor = origin.highest_index.saturating_add(bump);
             raise_index_floor(self.target, floor, is_same).await?;

@@ -21,18 +21,18 @@ const STILL_HELD: &str = "another restore has begun and still holds clients off;
 /// No batch of a run takes effect once it has finished or another has started.
 pub struct Run {
     target: ClusterHandle,
-    /// Its identity; `None` if the server's release knows only the ID of a hold.
+    /// Identifies the run. `None` if the server's release knows only the ID of a hold.
     mark: Option<RestoreMark>,
     /// The ID under which it holds clients off.
     backup: Option<NonZeroU32>,
-    /// Whether its next step ends it and enables authentication, so that a repetition is rejected.
+    /// Whether the next step ends the run and enables authentication, so that a retry is denied.
     pub ends_own_access: bool,
     /// Whether it merges v3 data, for which earlier releases would compact.
     pub merges_v3: bool,
     pub preserve: Option<Preserve>,
 }
 
-/// What the nodes must leave intact. Earlier releases reject a batch that asks for it.
+/// The data that the nodes must leave intact. Earlier releases reject a batch that sets this.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Preserve {
     /// The keys that have a TTL or a lease.
@@ -91,10 +91,10 @@ impl Run {
         }
     }
 
-    /// Ends whatever run the cluster has, also one whose start a hung node has yet to deliver.
+    /// Ends the cluster's current run, including a run whose start is still stuck in a hung node.
     pub async fn abort(mut self) -> Result<(), ControlError> {
         let Some(mut mark) = self.mark else { return self.finish().await };
-        // Each further attempt needs another tool that has changed the mark meanwhile.
+        // An attempt fails only if another process has changed the mark meanwhile.
         for _ in 0..3 {
             let run = self.make(RestoreStep::supersede(mark)).await?;
             let finish = RestoreStep::Finish { run };
@@ -155,7 +155,7 @@ impl Run {
     }
 
     /// Ends an attempt whose outcome is unknown. On CASPaxos a minority may have accepted some of
-    /// its writes, which the next attempt then supersedes for good.
+    /// its writes, which the next attempt then supersedes permanently.
     async fn abandon_attempt(&mut self) -> Result<(), ControlError> {
         let Some(mark) = self.mark else {
             warn(

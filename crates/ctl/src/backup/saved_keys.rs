@@ -1,5 +1,5 @@
 //! Files with v3 keys that the cluster's history may lose. They have the format of a backup, and
-//! lie in a directory that only this user can write to.
+//! are kept in a directory that only this user can write to.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, DirBuilder, File};
@@ -42,7 +42,7 @@ pub struct Draft {
 }
 
 impl Draft {
-    /// The heading's index is the revision that the cluster has `reached`.
+    /// Starts a file. Its header's index is `reached`, the cluster's current revision.
     pub fn new(cluster_id: String, revision: i64, reached: i64) -> io::Result<Draft> {
         let index = Some(reached.unsigned_abs());
         let (writer, heading) =
@@ -58,7 +58,7 @@ impl Draft {
     }
 
     pub fn push(&mut self, pair: KeyValue) -> io::Result<()> {
-        // The format wants a key's lease, but neither a revert nor a merge writes such a key.
+        // The format requires the key's lease. Its TTL is unused: reverts and merges skip the key.
         if self.leases.insert(pair.lease) {
             self.part.push(Entry::Lease { id: pair.lease, ttl_seconds: 1 });
         }

@@ -9,10 +9,10 @@ use crate::ControlError;
 use crate::output::warn;
 use ::backup::Entry;
 
-/// What a cluster can store.
+/// The maximum total size of users and roles that a cluster can store.
 const MAX_BYTES: usize = 8 << 20;
 
-/// How a cluster that can take users authenticates now.
+/// The current authentication mode of a cluster that can restore users.
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Authentication {
@@ -48,8 +48,8 @@ impl Users {
         self.state.is_some_and(|(enabled, _)| enabled)
     }
 
-    /// Leaves them out, with a warning, unless the target takes them. Fails if the keys would lose
-    /// their protection in a cluster that was empty.
+    /// Drops the users and roles, with a warning, unless the target accepts them. Fails if the keys
+    /// would lose their protection in a cluster that was empty.
     pub fn fit(
         &mut self,
         target: Option<Authentication>,
@@ -78,7 +78,7 @@ impl Users {
         Ok(())
     }
 
-    /// In the order in which they are sent.
+    /// Returns the entries in the order in which they are sent.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
         let state = self.state.or((!self.entries.is_empty()).then_some((false, 1)));
         let last = state.map(|(enabled, revision)| Entry::Auth { enabled, revision });

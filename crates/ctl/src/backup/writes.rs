@@ -13,7 +13,7 @@ use crate::output::say;
 use crate::v3_data::nodes::Nodes;
 use client::{ClientError, Connection, ErrorKind, Retries};
 
-/// How long a key waits that was refused.
+/// The pause before a rejected write is retried.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// How long a node may send nothing.
@@ -22,16 +22,16 @@ pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a cluster that was just started may take to serve.
 pub const START_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What becomes of a key that the cluster has already.
+/// How a restore treats a key that already exists in the cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Merge {
-    /// It stays as it is.
+    /// The existing key is kept.
     Keep,
-    /// It gets the value of the backup, unless it has a TTL or a lease.
+    /// The key gets the backup's value, unless it has a TTL or a lease.
     Replace,
 }
 
-/// How to go on with a restore that was broken off.
+/// Returns advice on resuming an interrupted restore.
 pub fn how_to_go_on(merge: Option<Merge>) -> &'static str {
     match merge {
         Some(Merge::Replace) => "restored keys are kept: rerun the command to resume",
@@ -66,8 +66,8 @@ pub async fn retrying<T>(
     }
 }
 
-/// Whether a key will never be taken: its value is too large for this cluster, or it is one
-/// of `a` and `a/b`, of which an etcd has only one.
+/// Whether the cluster will never accept the key: its value is too large, or it conflicts with a
+/// file or directory, because etcd cannot store both `a` and `a/b`.
 pub fn is_misfit(error: &ClientError) -> bool {
     const NOT_A_FILE: u16 = 102;
     const NOT_A_DIRECTORY: u16 = 104;
@@ -91,18 +91,18 @@ pub fn unread_id() -> ControlError {
     )
 }
 
-/// For reading the v3 keys of the cluster that is restored.
+/// Connects to the target cluster's v3 API.
 pub async fn connect_v3(target: &ClusterHandle) -> Result<Nodes, ControlError> {
     Nodes::new(target, TIMEOUT).await.map_err(|it| ControlError::NotNow(it.to_string()))
 }
 
-/// Connections begin at the nodes in turn, and fail over to the others.
+/// Opens a connection. Consecutive numbers start at different nodes, and fail over to the others.
 pub fn connect(target: &ClusterHandle, number: usize) -> Connection {
     let connection = target.connect(number, Duration::from_secs(5)).with_pin(target.pin());
     connection.with_retries(Some(Retries { tries: u32::MAX, within: TIMEOUT }))
 }
 
-/// Counts and shows what became of the keys.
+/// Counts written and skipped keys, and shows a progress bar.
 pub struct Progress {
     bar: ProgressBar,
     written: Cell<u64>,
@@ -130,7 +130,7 @@ impl Progress {
         self.skipped.update(|before| before + 1);
     }
 
-    /// The number of written keys, unless any were skipped.
+    /// Returns the number of written keys, or an error if any were skipped.
     pub fn finish(self) -> Result<u64, ControlError> {
         match self.skipped.get() {
             0 => Ok(self.written.get()),

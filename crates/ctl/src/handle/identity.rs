@@ -7,7 +7,7 @@ use etcd_proto::MemberListRequest;
 use client::Operator;
 use client::v3::Client;
 
-/// The cluster ID of a real etcd, which tells it only over gRPC if its v2 API is off.
+/// Reads the cluster ID of a real etcd, which reports it only over gRPC if its v2 API is off.
 pub async fn etcd_id(node: &Operator, timeout: Duration) -> Option<String> {
     let read = async {
         let version = node.get("/version", timeout).await.ok()?;

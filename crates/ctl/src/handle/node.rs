@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use crate::denial;
 use client::{ClusterPin, Operator, OperatorError};
 
-/// A request that fails sooner has cost too little to be avoided.
+/// A node whose request fails faster than this is not treated as hung.
 const QUICK_FAILURE: Duration = Duration::from_secs(1);
-/// Within this time, no other cluster has taken over an address without a failed request.
+/// Within this time, another cluster is assumed not to take over an address unnoticed.
 const CONFIRMED_FOR: Duration = Duration::from_secs(1);
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -27,7 +27,7 @@ pub struct Node {
 }
 
 enum Contact {
-    /// It was not asked yet, or could not be reached.
+    /// The node has not been contacted yet, or could not be reached.
     None,
     Responded,
     /// A request has timed out. The task ends when the node no longer hangs.
@@ -80,7 +80,7 @@ impl Node {
         matches!(*self.contact.borrow(), Contact::Responded)
     }
 
-    /// The error of its last request, as long as it hangs.
+    /// Returns the error of the node's last request, as long as the node hangs.
     pub(super) fn hang(&self) -> Option<OperatorError> {
         match &*self.contact.borrow() {
             Contact::Hung(error, task) if !task.is_finished() => Some(error.clone()),
@@ -88,13 +88,13 @@ impl Node {
         }
     }
 
-    /// Notes that a request has timed out, and waits in the background for the node to respond.
+    /// Marks the node as hung, and waits in the background for it to respond.
     pub fn suspect(&self, why: String) {
         let error = OperatorError::Silent { url: self.url().to_owned(), why };
         self.contact.replace(Contact::Hung(error, actix::spawn(wait_for(self.operator.clone()))));
     }
 
-    /// Learns from the result of a request, and explains a denial.
+    /// Runs a request, updates the node's state from the result, and explains a denied login.
     pub(super) async fn observe<T>(
         &self,
         dial_timeout: Duration,
@@ -115,7 +115,7 @@ impl Node {
     }
 }
 
-/// Ends when the node responds, or when it fails quickly, as one that is down does.
+/// Returns when the node responds, or when a request fails quickly because the node is down.
 async fn wait_for(node: Operator) {
     loop {
         let began = Instant::now();

@@ -52,7 +52,7 @@ impl Keys {
         is_confirmed: bool,
     ) -> Result<(), KeyError> {
         let name = directory.trim_matches('/');
-        // Nodes leave them out, so that another directory would be meant.
+        // Nodes normalize such parts away, which would select a different directory.
         if !name.is_empty() && name.split('/').any(|part| matches!(part, "" | "." | "..")) {
             let why = format!("{directory:?} has a part that is empty, \".\" or \"..\"");
             return Err(KeyError::Arguments(why));
@@ -121,7 +121,7 @@ impl Keys {
 
     /// Removes the stored directories that are empty now, children first.
     async fn delete_directories(&mut self, name: &str) -> Result<(), KeyError> {
-        // The directories around the current entry in which no key was seen.
+        // `open` holds the enclosing directories in which no key has been seen.
         let (mut pages, mut open) = (names(name), Vec::<String>::new());
         while let Some(entries) = self.next_page(&mut pages).await? {
             for entry in entries {
@@ -176,14 +176,14 @@ fn keys_inside<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = 
     keys.map(|entry| entry.key.as_str())
 }
 
-/// Asks the person at the terminal, who must say yes.
+/// Asks for confirmation on the terminal. Fails unless the user answers yes.
 pub async fn confirm(question: String) -> Result<(), KeyError> {
     let refused = |why: &str| Err(KeyError::Arguments(format!("{question} {why}")));
     if !stdin().is_terminal() {
         return refused("stdin is not a terminal; pass --yes to confirm");
     }
     let asked = question.clone();
-    // Not here, where it would keep Ctrl-C from being noticed.
+    // A blocking read on this thread would keep Ctrl-C from being noticed.
     let answer = tokio::task::spawn_blocking(move || {
         let mut answer = String::new();
         // The question must be seen even if standard error goes to a file.

@@ -13,7 +13,7 @@ pub(crate) trait Contender {
 
     fn tenure(&mut self) -> &mut Tenure;
 
-    /// The variables that the command gets besides gryadka's own.
+    /// Additional environment variables for the command.
     fn variables(&self) -> Vec<(&'static str, String)> {
         Vec::new()
     }

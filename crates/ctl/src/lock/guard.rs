@@ -69,7 +69,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// `plan` is for the launcher.
+    /// Starts the guard. `plan` holds the launcher's arguments.
     pub fn spawn(
         plan: &[OsString],
         key: &str,
@@ -85,7 +85,7 @@ impl Guard {
             .env("GRYADKA_FENCING_TOKEN", lease.token.to_string())
             .envs(variables)
             .spawn()?;
-        // The guard has inherited the caller's setting, and waits for its first message.
+        // The guard has inherited the caller's SIGCHLD setting, and waits for its first message.
         drop(catch_exits()?);
         let mut guard = Guard { child, pipe: Some(writer), _reader: reader };
         guard.extend(lease);
@@ -212,7 +212,7 @@ impl Job {
                 if let Some((pid, signal)) = self.command.zip(Signal::from_named_raw(signal))
                     && !(has_reached_group && getpgid(Some(pid)) == Ok(self.group))
                 {
-                    // It fails only for a command that runs as another user.
+                    // This fails only for a command that runs as another user.
                     let _ = kill_process(pid, signal);
                 }
             }

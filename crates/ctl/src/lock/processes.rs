@@ -35,14 +35,14 @@ impl Exit {
     }
 }
 
-/// This binary, in the role that `name` selects.
+/// A command that runs this binary in the role that `name` selects.
 pub fn this_program(name: &str) -> process::Command {
     let mut command = process::Command::new("/proc/self/exe");
     command.arg0(name);
     command
 }
 
-/// Where a child can open this pipe, which leaves the standard streams to the command.
+/// The path at which a child can open this pipe, so the standard streams stay free for the command.
 pub fn path_of(pipe: &PipeReader) -> String {
     format!("/proc/{}/fd/{}", process::id(), pipe.as_raw_fd())
 }

@@ -39,7 +39,7 @@ pub fn is_forwarded(signal: Signal) -> bool {
 /// The signals that are passed on to a command.
 pub struct Signals {
     queue: SignalFd,
-    /// Those that the caller had not blocked already.
+    /// The signals that the caller had not blocked already.
     pub blocked_here: Vec<Signal>,
     /// Read from the queue, but not yet taken.
     pending: SigSet,
@@ -66,7 +66,7 @@ impl Signals {
             if let Some(signal) = self.take_any() {
                 return Ok(signal);
             }
-            // It is no pipe, but this is tokio's safe way to wait for any descriptor.
+            // This is not a pipe, but tokio's pipe type is a safe way to wait for any descriptor.
             let queue = self.queue.as_fd().try_clone_to_owned()?;
             pipe::Receiver::from_owned_fd_unchecked(queue)?.readable().await?;
         }
@@ -119,7 +119,7 @@ pub fn die_of(signal: Signal) -> ! {
     process::exit(Exit::Signal(signal).code())
 }
 
-/// After a SIGINT that a handler has caught: dies of it if it may have come from the keyboard.
+/// Re-raises a SIGINT that a handler has caught, if it may have come from the keyboard.
 /// A shell continues its script after Ctrl-C unless the command dies of the signal.
 #[doc(hidden)]
 pub fn pass_on_ctrl_c() {

@@ -19,7 +19,7 @@ use super::signals::Signals;
 pub const NAME: &str = "signal-witness";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Without a working process it has seen nothing, so that no signal is lost.
+/// A handle on the witness. If that process fails, it reports no signals, so all are forwarded.
 pub struct Witness(Option<Child>);
 
 impl Witness {
@@ -29,7 +29,7 @@ impl Witness {
         Witness(command.spawn().ok())
     }
 
-    /// Whether it got `signal` since it was last asked about it.
+    /// Whether the witness has received `signal` since the last query for it.
     pub async fn has_seen(&mut self, signal: Signal) -> bool {
         let response = timeout(RESPONSE_TIMEOUT, self.ask(signal)).await.ok().flatten();
         if response.is_none() {
@@ -52,7 +52,7 @@ impl Witness {
     }
 }
 
-/// Responds to questions until standard input closes.
+/// Responds to queries until standard input closes.
 pub fn run() -> io::Result<()> {
     let mut signals = Signals::block()?;
     for number in io::stdin().lock().bytes() {

@@ -1,4 +1,4 @@
-//! The changes that a running cluster cannot make.
+//! Rejects chart changes that a running cluster cannot make safely.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub struct Change {
     /// The replicas in the new manifest. They are more than the wanted ones if the tool that rendered
     /// it could see the running StatefulSet.
     pub rendered_replicas: Ordinal,
-    /// Whether other values change too, in a manifest that was rendered without that.
+    /// Whether other values change too, in a manifest that was rendered without that access.
     pub changes_more: bool,
 }
 
@@ -28,11 +28,11 @@ pub enum Verdict {
     /// The manifest is about to delete the pods of members, so these must leave first.
     RemoveFirst,
     Reject(String),
-    /// The same, unless that changes within a restart of a pod.
+    /// Like `Reject`, unless the problem clears within the time of a pod restart.
     RejectUnlessMended(String),
 }
 
-/// Judges an upgrade or a rollback before anything is applied.
+/// Checks an upgrade or a rollback before anything is applied.
 pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict {
     use Verdict::{Reject, RejectUnlessMended};
     let ((before, after), members) = (&change.identity, &facts.members);
@@ -76,7 +76,7 @@ pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict 
     }
 }
 
-/// The same from the running pods, for a tool that applies the manifests without asking first.
+/// Like `check_change`, but from the running pods, for a tool that applies manifests unchecked.
 pub(super) fn check_pods(wanted: &Wanted, facts: &Facts) -> Option<Step> {
     let identity = |kind: Kind| {
         let protocol = if kind.is_raft { "raft" } else { "caspaxos" };

@@ -15,7 +15,7 @@ pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried
         return Some(Step::Serve(*n, false));
     }
     let has_moved = |n| has_done(tried, &Step::Replace(n, Reason::MovesClients));
-    // One of two members cannot stop, so the last one's clients move while there are three.
+    // With two members neither may stop, so the last one's clients move while there are three.
     let moves_early = members.all.len() == 3 && leaving.len() == 2;
     // A member that is down goes first, so that the others keep a quorum at every step.
     let down = leaving.iter().copied().find(|n| !facts.pod(*n).is_healthy);
@@ -27,7 +27,7 @@ pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried
             Step::Wait(format!("{}-{n} has not restarted", wanted.name))
         }
         (_, Some(n)) => Step::Remove(n),
-        // A Raft member fails the requests that it has when it is removed.
+        // A Raft member fails its in-flight requests when it is removed, so its clients move first.
         _ if !wanted.kind.is_raft || members.all.len() < 3 => Step::Remove(highest),
         _ if moves_early && !has_moved(lowest) => Step::Replace(lowest, Reason::MovesClients),
         _ if !has_moved(highest) => Step::Replace(highest, Reason::MovesClients),

@@ -3,9 +3,9 @@
 use ::room::Resource;
 use etcd_proto::KeyValue;
 
-/// What a version or a tombstone takes besides its key and value, in the quota and on the disk.
+/// The size of a version or a tombstone besides its key and value, in the quota and on disk.
 const STORED_OVERHEAD_BYTES: i64 = 64;
-/// What a key takes in memory besides two copies of its name, and what each further version takes.
+/// The memory of a key besides two copies of its name. The next constant is per further version.
 const KEY_MEMORY_BYTES: i64 = 128;
 const VERSION_MEMORY_BYTES: i64 = 40;
 
@@ -56,7 +56,7 @@ impl Growth {
         self.other_bytes += STORED_OVERHEAD_BYTES + bytes as i64;
     }
 
-    /// The same without the other keyspaces.
+    /// Returns the growth of the v3 keyspace alone.
     pub fn of_v3(self) -> Growth {
         Growth { other_bytes: 0, ..self }
     }

@@ -9,7 +9,7 @@ use crate::v3_data::changes::{EVENT_TIMEOUT, WatchEnd};
 use crate::v3_data::fragments::Fragments;
 use crate::v3_data::nodes::Nodes;
 
-/// The changes after a revision, up to `last`.
+/// Measures the changes after the revision `after`, up to `last`.
 pub async fn since(nodes: &mut Nodes, after: i64, last: i64) -> Result<Growth, Status> {
     let mut growth = Growth::default();
     if after >= last {

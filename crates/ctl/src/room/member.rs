@@ -1,4 +1,4 @@
-//! Whether one member has room for writes, judging by its metrics. This is pure.
+//! Decides from one member's metrics whether it has room for writes. The module does no I/O.
 
 use ::room::{Limit, Resource, kept_bytes};
 use indicatif::HumanBytes;
@@ -8,7 +8,7 @@ use crate::metrics::Metrics;
 
 pub struct Member(pub Metrics);
 
-/// One limit of a member in the mode `fit`.
+/// A member's usage of one limit, in the `fit` retention mode.
 struct Account {
     limit: Limit,
     live_bytes: u64,
@@ -16,8 +16,8 @@ struct Account {
 }
 
 impl Member {
-    /// Says what it lacks. `fit` makes room by discarding history, and so does a restore that
-    /// `frees_history`.
+    /// Describes the space that the member lacks, if any. `fit` makes room by discarding history,
+    /// and so does a restore that `frees_history`.
     pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         let has_alarm = self.0.get_where("gryadka_alarm_active", "alarm", "NOSPACE") == Some(1.0);
         if has_alarm && !frees_history && growth.of(Resource::Quota).total_bytes() > 0 {
@@ -47,7 +47,7 @@ impl Member {
         // For a while, each value is in the Raft log too.
         let log_bytes = if resource == Resource::Disk { change.total_bytes() } else { 0 };
         match self.account(resource) {
-            // On the disk, the wall keeps room for a snapshot, and live data may pass it.
+            // On disk, the hard limit (wall) reserves room for a snapshot; live data may exceed it.
             Some(account) if resource == Resource::Disk => {
                 let left = self.room(resource)?.saturating_add(account.history_bytes);
                 Some((left, change.live_bytes + log_bytes))
@@ -92,14 +92,14 @@ impl Member {
     fn kept_after(&self, growth: Growth, resource: Resource) -> Option<u64> {
         let (account, change) = (self.account(resource)?, growth.of(resource));
         account.limit.history_budget(account.live_bytes)?;
-        // On its way to the wall, the live data displaces all history.
+        // As live data approaches the hard limit (wall), it displaces all history.
         let live_bytes = account.live_bytes.saturating_add_signed(change.live_bytes);
         let budget = account.limit.history_budget(live_bytes).unwrap_or(0);
         let history_bytes = account.history_bytes.saturating_add_signed(change.history_bytes);
         (history_bytes > budget).then(|| kept_bytes(budget))
     }
 
-    /// `None` unless it has this limit, runs `fit`, and is newer than 0.7.0.
+    /// Returns `None` unless the member has this limit, runs `fit`, and is newer than 0.7.0.
     fn account(&self, resource: Resource) -> Option<Account> {
         let get = |part| self.gauge(part, resource);
         Some(Account {
@@ -109,7 +109,7 @@ impl Member {
         })
     }
 
-    /// What is left now. etcd reports only its quota, and earlier releases do not report their memory.
+    /// The free bytes. etcd reports only its quota, and earlier releases do not report memory.
     fn room(&self, resource: Resource) -> Option<u64> {
         match resource {
             Resource::Quota => {
@@ -125,7 +125,7 @@ impl Member {
         }
     }
 
-    /// What the history of a cluster without keys takes.
+    /// The size of the history in a cluster that has no keys.
     fn all_history(&self, resource: Resource) -> u64 {
         let stored = self.get("etcd_mvcc_db_total_size_in_use_in_bytes");
         let stored = stored.filter(|_| resource != Resource::Memory);

@@ -9,7 +9,7 @@ use node_status::{Alarms, Member, MemoryUse, NodeStatus, Redundancy, Room, V3Sta
 use crate::metrics::{Metrics, Sample};
 use client::{Operator, OperatorError};
 
-/// The parts of the admin listener's `/debug` that the client listener shows in other ways.
+/// Reconstructs parts of the admin listener's `/debug` from routes of the client listener.
 pub async fn describe(node: &Operator, timeout: Duration) -> Result<NodeStatus, OperatorError> {
     let (metrics, stats, members) = futures::join!(
         Metrics::read(node, timeout),

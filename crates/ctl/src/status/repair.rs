@@ -2,7 +2,7 @@
 
 use node_status::Repair;
 
-/// What is wrong according to a node's description of its checks and its repair.
+/// Describes the problem in a node's scrub and repair state, if there is one.
 pub(crate) fn trouble(state: &Repair) -> Option<String> {
     if let Some(why) = state.waits_for.as_ref().or(state.scrub.damage.as_ref()) {
         Some(why.clone())

@@ -20,7 +20,7 @@ pub(crate) struct Report {
     pub troubles: Vec<String>,
     #[cfg_attr(test, serde(flatten))]
     pub status: NodeStatus,
-    /// What the JSON output passes on as it came, so that it suits every release.
+    /// The JSON output. Fields are passed on as received, so that it works with every release.
     pub shown: Value,
 }
 

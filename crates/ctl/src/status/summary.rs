@@ -8,7 +8,7 @@ use super::Report;
 use crate::v3_data::when::Time;
 use config::Deployment;
 
-/// How a node's line goes on about a member that does not respond to it.
+/// The text that follows a member's name when a node reports that member as unresponsive.
 pub const SILENCE: &str = " has not answered it for ";
 
 const CORRUPT: &str = "alarm CORRUPT: members hold different data, so v3 writes are rejected; \
@@ -44,8 +44,8 @@ fn is_dead(status: &Report) -> bool {
     status.ready == Some(false) && status.protocol.is_none()
 }
 
-/// Whether [`lines`] seems to count a node that does not respond as serving. That is so just after
-/// a crash.
+/// Whether [`lines`] seems to count an unresponsive node as serving, which happens just after a
+/// crash.
 pub fn counts_dead_node(statuses: &[Report]) -> bool {
     let Some(Redundancy { members, .. }) = cluster_view(statuses) else { return false };
     let live = statuses.iter().filter(|status| !is_dead(status)).count();
@@ -54,7 +54,7 @@ pub fn counts_dead_node(statuses: &[Report]) -> bool {
 }
 
 /// If one node does not respond and one member does not serve, that is nearly always one event.
-/// The node's line then also names the member, and the other lines about that member go.
+/// The node's line then also names the member, and the other lines about that member are removed.
 pub fn join_lines_of_dead_node(statuses: &[Report], lines: &mut Vec<String>) {
     let dead = Vec::from_iter(statuses.iter().filter(|status| is_dead(status)));
     let ([dead], [(member, name, problem)]) = (&dead[..], &problems(statuses)[..]) else { return };
@@ -83,8 +83,8 @@ pub fn problems(statuses: &[Report]) -> Vec<(String, Option<&str>, &str)> {
     problems.collect()
 }
 
-/// A line about a member such as `replica 2`. Its name replaces one of etcd's IDs, which are
-/// hashes. Otherwise it comes last, because scripts read the start of the line.
+/// Formats a line about a member such as `replica 2`. The name replaces an etcd-style ID, which is
+/// a hash. Otherwise the name comes last, because scripts read the start of the line.
 pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
     match (member.split_once(' '), name) {
         (Some((kind, id)), Some(name)) if id.parse::<u32>().is_err() => {
@@ -95,8 +95,8 @@ pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
     }
 }
 
-/// An active alarm, or a lack of room. A script that waits for the nodes may be about to free space,
-/// so for it only CORRUPT counts.
+/// Describes an active alarm or a lack of space. With `has_waited`, only CORRUPT is reported,
+/// because a script that waits for the nodes may be about to free space.
 pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> {
     let full = statuses.iter().find(|it| it.status.is_disk_full());
     let full = full.map(|it| format!("the disk of {} is full", it.node));
@@ -105,7 +105,7 @@ pub fn why_writes_fail(statuses: &[Report], has_waited: bool) -> Option<String> 
     let fault = statuses.iter().find_map(|it| {
         Some(format!("{}: {}", it.node, it.status.health()?.lack_of_space()?.message))
     });
-    // As a health check of one node, it must pass while that node serves.
+    // When used as a health check of one node, the command must pass while that node serves.
     let serves = matches!(statuses, [only] if only.status.health().is_some() && fault.is_none());
     match has_waited {
         true => corruption(statuses),

@@ -12,7 +12,7 @@ use etcd_proto::{
 
 use client::v3::{Client, Duplex, Status};
 
-/// How long a watch may be silent although it has events to send.
+/// How long a watch may send nothing although it has pending events.
 pub const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The client and the request for a watch whose revisions may be of any size.
@@ -59,11 +59,11 @@ impl WatchEnd {
     }
 }
 
-/// The events of one revision arrive together. Among all keys, the current revision has an event
-/// unless it is the compacted one.
+/// A watch that delivers the events of one revision together. In a watch of all keys, the current
+/// revision always has an event, unless it is the compacted revision.
 pub struct Changes {
     stream: Duplex<WatchRequest>,
-    /// The events of an incomplete revision. Fragments spare the memory of the node.
+    /// The events of an incomplete revision. Fragmenting saves memory on the node.
     fragments: Vec<Event>,
 }
 

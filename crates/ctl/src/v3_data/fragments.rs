@@ -56,7 +56,7 @@ impl Fragments {
         Fragments::create(client, start_revision, false).await
     }
 
-    /// Its events also have the previous state of their keys.
+    /// Like `open`, but events also carry the previous state of their keys.
     pub async fn with_previous(client: &Client, start_revision: i64) -> Result<Fragments, Status> {
         Fragments::create(client, start_revision, true).await
     }

@@ -1,8 +1,8 @@
-//! Finds a time among marks, some of which may come from a wrong clock. This is pure.
+//! Finds the revision for a time, among time marks that may come from a wrong clock. No I/O.
 //!
-//! Where the times fall, either the marks before that are ahead, or those after it are behind. Neither
-//! are trusted, with one exception. A clock that was behind has to jump forward again, at the latest
-//! between its last mark and now. If there is no such jump, the later marks are right.
+//! Where the times go backwards, either the earlier marks are ahead or the later ones are behind.
+//! Neither side is trusted, with one exception. A clock that was behind must jump forward again, at
+//! the latest between its last mark and now. If there is no such jump, the later marks are right.
 
 use etcd_proto::times::TimeMark;
 
@@ -10,7 +10,7 @@ use super::when::{CLOCK_SKEW, Time};
 
 /// Clocks that differ by no more than this are both right.
 const TOLERANCE_MS: i64 = 1000;
-/// Away from the time that is sought, one rising mark in this period tells enough.
+/// Far from the target time, one mark per period of this length is enough while times rise.
 const SAMPLE_MS: i64 = 10_000;
 const MAX_CANDIDATES: usize = 8;
 
@@ -19,7 +19,7 @@ pub struct Search {
     marks: Vec<TimeMark>,
 }
 
-/// Where a time lies.
+/// The position of a time among the marks.
 pub struct Place {
     pub revision: i64,
     /// The last mark up to the time.

@@ -1,4 +1,7 @@
-//! Reading the v3 keys, changes and times of a cluster, for the key commands and for backups.
+//! Reads the v3 keys, changes and times of a cluster, for the key commands and for backups.
+//!
+//! Start with `nodes`, which handles failover. `Pager` reads ranges, `Changes` and `Fragments`
+//! watch, and `Sorter` sorts keys in bounded memory.
 
 pub mod changes;
 pub mod fragments;

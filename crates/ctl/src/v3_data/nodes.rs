@@ -21,7 +21,7 @@ pub struct Nodes {
     index: usize,
     client: Option<Client>,
     timeout: Duration,
-    /// Whether the nodes take a password only in a login, as etcd does.
+    /// Whether the nodes accept a password only through `Authenticate`, as etcd does.
     needs_login: bool,
 }
 
@@ -141,7 +141,7 @@ impl Nodes {
         self.cluster = self.cluster.with_new_pin();
     }
 
-    /// Whether a new connection may do better. A password is then also tried in a login.
+    /// Whether a retry may succeed. If the token was rejected, later connections log in first.
     pub fn may_retry(&mut self, status: &Status) -> bool {
         let has_password = self.client.as_ref().and_then(Client::login).is_some();
         let wants_login = etcd_error(status) == Error::InvalidAuthToken;

@@ -12,7 +12,7 @@ const PAGE_BYTES: usize = 4 << 20;
 /// Even this many of the largest values fit into one gRPC message.
 const MAX_PAGE_KEYS: i64 = 1000;
 const FIRST_PAGE_KEYS: i64 = 16;
-/// Blocks should hold between this many keys. Counting a key costs far less than reading it.
+/// A block should hold `FEW_KEYS` to `MANY_KEYS`. Counting a key costs far less than reading it.
 const FEW_KEYS: i64 = 2 * MAX_PAGE_KEYS;
 const MANY_KEYS: i64 = 16 * MAX_PAGE_KEYS;
 /// A block grows by this many bits, and faster across a long gap.
@@ -66,7 +66,7 @@ impl Pager {
         }
     }
 
-    /// Where the block after that of `key` starts, if the range goes on there.
+    /// Returns the start of the block after the one that holds `key`, if it is within the range.
     fn next_block(&self, key: &[u8]) -> Option<Bytes> {
         end_of_block(key, self.bits).filter(|next| self.end == OPEN || *next < self.end)
     }

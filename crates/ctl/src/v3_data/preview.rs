@@ -26,11 +26,11 @@ pub fn show(selected: i64, revision: i64, time: Option<Time>, change: Option<&Ke
     warn(format!("note: the {role} is revision {revision}{time}{}", change.unwrap_or_default()));
 }
 
-/// Leaves out what the cluster does not tell this user.
+/// Shows the cluster's changes around `selected`, omitting details that this user cannot read.
 pub async fn of_cluster(nodes: &Nodes, selected: i64, present: i64) {
     let Ok(client) = nodes.another_client().await else { return };
     let mut times = TimeCursor::default();
-    // Revision 1 is that of an empty cluster.
+    // Revision 1 is the empty cluster, so it has no change.
     for revision in selected.max(2)..=present.min(selected + 1) {
         let mark = times.mark_of(&client, revision).await.ok().flatten();
         let change = tokio::time::timeout(EVENT_WAIT, first_change(&client, revision)).await;

@@ -13,7 +13,7 @@ use client::v3::{Client, Code, Status};
 const NO_TIMES: &str = "this cluster has no times for its revisions; etcd keeps none, and gryadka \
                         starts at feature level 6. Give a revision instead";
 
-/// `None` from etcd, and from releases that keep no times.
+/// Requests time marks. Returns `None` for etcd, and for releases that keep no times.
 pub async fn ask(client: &Client, request: TimesRequest) -> Result<Option<TimesResponse>, Status> {
     match client.call(request).await {
         Err(status) if status.code() == Code::Unimplemented => Ok(None),
@@ -97,7 +97,7 @@ pub async fn resolve(
     }
 }
 
-/// Says where a compacted history starts, if the cluster tells.
+/// Describes where a compacted history starts, if the cluster reports it.
 pub async fn describe_start(nodes: &mut Nodes) -> Option<String> {
     let request = TimesRequest::default();
     let times = nodes.attempt(async |client| ask(client, request).await).await.ok()??;

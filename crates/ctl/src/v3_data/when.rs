@@ -12,7 +12,7 @@ use jiff::{Timestamp, ZonedDateTime};
 use self::spelling::parse_time;
 use crate::output::warn;
 
-/// A later time than this after now is a mistake, such as one of the time zone.
+/// A time further in the future than this is treated as a mistake, such as a wrong time zone.
 pub const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -41,7 +41,7 @@ impl Time {
         Time(self.0.saturating_add(duration.as_millis().try_into().unwrap_or(i64::MAX)))
     }
 
-    /// With milliseconds, so that the time of a change selects that change.
+    /// Formats the time with milliseconds, so that the printed time of a change selects it.
     pub fn exact(self) -> String {
         self.local().strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
     }
@@ -52,12 +52,12 @@ impl Time {
             .to_zoned_datetime(TimeZone::system())
     }
 
-    /// The first time that is not earlier than this, and is shown exactly.
+    /// Rounds up to a whole second, which `Display` shows exactly.
     pub fn rounded_up(self) -> Time {
         Time(self.0.saturating_add(999) / 1000 * 1000)
     }
 
-    /// Tells the operator how the time was understood.
+    /// Prints which revision the time selects.
     pub fn report(self, revision: i64) {
         warn(format!("note: {} is revision {revision}", self.with_zone()));
     }

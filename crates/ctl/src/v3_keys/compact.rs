@@ -37,9 +37,9 @@ pub async fn before(nodes: &mut Nodes, when: When) -> Result<(i64, CompactionRes
     Ok((revision, response))
 }
 
-/// Also discards the names of the keys that the current revision has deleted. Watchers may ask for
-/// the events of the compacted revision, so that takes a later revision. A full cluster accepts
-/// one small write for this purpose, but only after a compaction at its current revision.
+/// Discards all history, including the names of the keys that the current revision has deleted.
+/// Watchers may ask for the events of the compacted revision, so this needs a later revision. A
+/// full cluster accepts one small write for it, but only after compacting at its current revision.
 pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyError> {
     let (lowest_key, _) = prefix_range("");
     let (first, _) = before(nodes, When::Current).await?;

@@ -22,9 +22,9 @@ use client::v3::{Code, Status, prefix_range};
 
 /// How much of a value a line shows.
 const SHOWN_BYTES: usize = 60;
-/// How often a silent watch is asked whether it has sent everything.
+/// How often an idle watch is asked for a progress notification.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
-/// An old etcd says so even while it is catching up, so it gets time to send its events first.
+/// An old etcd reports progress while still catching up, so it gets time to send its events first.
 const ETCD_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 #[doc(hidden)]
@@ -42,7 +42,7 @@ pub struct HistoryQuery {
 struct Cursor {
     next: i64,
     last: i64,
-    /// Whether the nodes keep times. Those also report a watch's progress reliably.
+    /// Whether the nodes keep times. Such nodes also report a watch's progress reliably.
     has_times: bool,
     has_printed: bool,
     /// Whether it watches all keys, so that the event of the last revision shows the end.
@@ -166,7 +166,7 @@ impl HistoryQuery {
         if !has_times && !sees_all {
             warn("note: this user cannot read all keys, so an old etcd may end the list early");
         }
-        // Revision 1 is that of an empty cluster.
+        // Revision 1 is the empty cluster, so it has no change.
         Ok(Cursor { next: next.max(2), last, has_times, has_printed: false, sees_all })
     }
 
@@ -210,7 +210,7 @@ impl HistoryQuery {
         self.count == 0 || is_output_closed()
     }
 
-    /// Returns false if the change is not asked for.
+    /// Prints a change. Returns false if the query does not select it.
     fn print(&mut self, change: KeyValue, time: Option<Time>, format: KeyFormat) -> bool {
         let KeyValue { key, value, mod_revision, version, .. } = &change;
         if self.is_done() || !(*key == self.key || self.is_prefix && key.starts_with(&self.key)) {

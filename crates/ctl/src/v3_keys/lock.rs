@@ -35,11 +35,11 @@ const RETRY_AFTER: Duration = Duration::from_millis(100);
 pub struct V3Contender {
     /// The name of the lock.
     pub name: String,
-    /// What others see while it holds the lock.
+    /// The value that others see while this contender holds the lock.
     pub value: String,
-    /// How long others wait for it if it dies.
+    /// The lease's TTL, which is how long others wait if this contender dies.
     pub ttl: Duration,
-    /// How long it waits for another holder.
+    /// How long to wait for the current holder; `None` means forever.
     pub wait: Option<Duration>,
 }
 
@@ -77,7 +77,7 @@ impl Claim {
         Claim { lease_id, key: format!("{name}/{lease_id:x}"), ttl: *ttl, token: None }
     }
 
-    /// Returns its token, or `None` if its lease or key has ended meanwhile.
+    /// Creates the lease and the key. Returns the token, or `None` if either has ended meanwhile.
     async fn create(&self, client: &Client, value: &str) -> Result<Option<i64>, Status> {
         let grant = LeaseGrantRequest { id: self.lease_id, ttl: self.ttl.as_secs() as i64 };
         match client.call(grant).await {
@@ -131,7 +131,7 @@ impl Claim {
 
 enum Standing {
     Holds(Lease),
-    /// Behind this key, as of that revision.
+    /// The contender waits behind this key, as of this revision.
     Waits(Bytes, i64),
 }
 
@@ -143,7 +143,7 @@ struct V3Lock<'a> {
 }
 
 impl V3Lock<'_> {
-    /// Joins the queue unless it is in it, and renews its place.
+    /// Joins the queue if necessary, renews the lease, and returns the position in the queue.
     async fn advance(&mut self) -> Result<Standing, Status> {
         loop {
             let (claim, V3Contender { name, value, .. }) = (&mut self.claim, self.contender);

@@ -1,4 +1,5 @@
-//! `gryadkactl v3`: reads, writes, watches, locks and reverts the etcd v3 keyspace.
+//! `gryadkactl v3`: reads, writes, watches, locks and reverts the etcd v3 keyspace. Start with
+//! `V3Keys` in `commands`.
 
 mod commands;
 mod compact;

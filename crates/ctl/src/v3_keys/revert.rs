@@ -2,7 +2,7 @@
 //!
 //! It first compares the past keys with the present ones and saves the steps in a temporary file.
 //! So bad input fails before any write, and a compaction cannot stop the writes halfway.
-//! Keys from the history are also kept in a lasting file, so that an interrupted revert can finish.
+//! Keys from the history are also saved in a durable file, so an interrupted revert can finish.
 
 mod past;
 mod source;
@@ -34,14 +34,14 @@ pub struct Revert {
     pub key: Option<Bytes>,
     /// At least one prefix or pattern, unless there is a key.
     pub selection: Selection,
-    /// Only a backup or a snapshot needs none.
+    /// The point to revert to. Optional only with a backup or a snapshot.
     pub to: Option<When>,
     /// The source of the past keys, instead of the cluster's history.
     pub from: Option<PathBuf>,
     /// Whether keys that exist now are left alone.
     pub is_deleted_only: bool,
     pub ignores_limits: bool,
-    /// Whether it writes.
+    /// Whether to write. Otherwise the revert is a dry run.
     pub is_confirmed: bool,
 }
 
@@ -101,7 +101,7 @@ impl Revert {
         }
     }
 
-    /// It is an error only for a named key, because a prefix may well be empty.
+    /// Reports that no key matches. That is an error only for a named key: a prefix may be empty.
     async fn report_no_match(&self, nodes: &Nodes, past: i64) -> Result<(), KeyError> {
         // The range of all keys starts with a zero byte.
         let name = |(start, _): (Bytes, Bytes)| if start == "\0" { Bytes::new() } else { start };
@@ -115,8 +115,8 @@ impl Revert {
         Ok(())
     }
 
-    /// A revert that ran out of room halfway would stop the writes of all clients. One that pushed
-    /// its revision out of the history would end undo for the keys that it does not select.
+    /// Checks for space. Running out halfway would stop all clients' writes, and pushing the target
+    /// revision out of the history would end undo for the keys that are not selected.
     async fn find_shortage(
         &self,
         nodes: &mut Nodes,

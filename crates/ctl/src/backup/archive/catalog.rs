@@ -1,10 +1,10 @@
-//! What the names of an archive's files say: which periods can be restored, and which files may go.
+//! Derives from an archive's file names which periods can be restored and which files are obsolete.
 //!
 //! A *timeline* is one unbroken history. The next one starts when changes could not be followed,
 //! because they were compacted, or the cluster was replaced or restored.
 //!
 //! Files belong together only if their links say so. A copy may therefore hold several archives, or
-//! the branches that a rollback has made, and each is a chain of its own. This is pure.
+//! the branches that a rollback has made, and each is a chain of its own. The module does no I/O.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
@@ -12,7 +12,7 @@ use std::fmt;
 use super::name::{FileName, Kind, Link};
 use crate::v3_data::when::{CLOCK_SKEW, Time};
 
-/// Files that follow one another; at least one. Branches share the files before their fork.
+/// A non-empty sequence of linked files. Branches share the files before their fork.
 #[derive(Clone, Default)]
 pub struct Chain {
     /// In the order in which they were taken.
@@ -22,7 +22,7 @@ pub struct Chain {
 }
 
 impl Chain {
-    /// The chains of sorted files, oldest first.
+    /// Groups sorted files into chains, oldest first.
     pub fn split(files: &[FileName]) -> Vec<Chain> {
         let mut chains = unlinked_chains(files);
         let mut linked = linked_chains(files);
@@ -61,7 +61,7 @@ impl Chain {
         }
     }
 
-    /// Adds the files of format 1 that it continues. Returns whether those are all of `old`.
+    /// Adds the format 1 files of `old` that this chain continues. Returns whether that is all.
     fn prepend(&mut self, old: &Chain) -> bool {
         let first = *self.first();
         let is_named =
@@ -87,7 +87,7 @@ impl Chain {
         self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
     }
 
-    /// What the next file follows.
+    /// The link that the next file continues.
     pub fn link(&self) -> Link {
         let full = self.files().map(|file| file.link().full).max().unwrap_or(0);
         Link { full, ..self.tip().link() }
@@ -110,7 +110,7 @@ impl Chain {
         self.tip().last
     }
 
-    /// Until when its last revision is known to have been current.
+    /// The latest time at which the chain's last revision is known to have been current.
     pub fn end_time(&self) -> Time {
         let idle = self.idle.iter().filter(|file| file.last == self.last());
         let full =
@@ -118,12 +118,12 @@ impl Chain {
         idle.chain(full).map(|file| file.time).fold(self.tip().time, Time::max)
     }
 
-    /// Two segments of format 1 with the same revision, which one follower never writes.
+    /// Finds two format 1 segments that share a revision, which a single follower never writes.
     pub fn overlap(&self) -> Option<&[FileName]> {
         self.segments.windows(2).find(|pair| pair[1].after < pair[0].last)
     }
 
-    /// Whether one follower cannot have written this chain and then a later one.
+    /// Whether a single follower cannot have written both this chain and then `later`.
     pub fn conflicts_with(&self, later: &Chain) -> bool {
         self.history() != later.history()
             || self.timeline() == later.timeline() && later.first().after <= self.last()
@@ -134,7 +134,7 @@ impl Chain {
         self.segments.iter().filter(move |it| after < last && it.last > after && it.after < last)
     }
 
-    /// The files that were written after its last full backup, in an order of deletion.
+    /// The files that were written after the last full backup, in a safe order for deletion.
     pub fn after_last_full(&self) -> Vec<FileName> {
         let is_after = |it: &&FileName| {
             self.fulls
@@ -188,7 +188,7 @@ fn linked_chains(files: &[FileName]) -> Vec<Chain> {
         let beyond = Link { previous: tip.link().id, full: u64::MAX, ..tip.link() };
         for next in Vec::from_iter(chain.segments.iter().map(FileName::link).chain([beyond])) {
             for &file in attached.get(&next.previous).into_iter().flatten() {
-                // A full backup that the next segment does not know is of another branch.
+                // A full backup that the next segment does not account for is on another branch.
                 let is_known = file.link().full == next.full || file.link().fulls() < next.fulls();
                 if is_known && revisions.contains(&file.last) {
                     chain.push(*file);
@@ -227,7 +227,7 @@ impl fmt::Display for Chain {
     }
 }
 
-/// The files that no restore from `oldest` on needs, in an order of deletion that opens no gap.
+/// Returns the files that no restore to `oldest` or later needs. Deleting in order opens no gap.
 ///
 /// The newest full backup that is at least that old always stays. So a cluster that starts again
 /// empty does not push out the backups of its predecessor until a whole period has passed. The files

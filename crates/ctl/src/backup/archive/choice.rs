@@ -1,4 +1,4 @@
-//! Chooses the files and the revision for a point in the history. This is pure.
+//! Chooses the files and the revision for a point in the history. The module does no I/O.
 
 #[cfg(test)]
 mod tests;
@@ -13,7 +13,7 @@ use crate::ControlError;
 use crate::v3_data::marks::{Ambiguous, Place, Search};
 use crate::v3_data::when::{Time, When};
 
-/// How late the changes are that arrive while a follower is connected.
+/// The longest expected delay of a change while a follower is connected.
 const MAX_LAG: Duration = Duration::from_secs(2);
 
 /// The times in a segment.
@@ -33,7 +33,7 @@ pub struct Chooser<'a, 'b> {
 pub struct Choice<'a> {
     pub chain: &'a Chain,
     pub revision: i64,
-    /// The last one is the base. Each earlier one can stand in for a damaged successor.
+    /// Full backups. The last is the base, and each earlier one can replace a corrupt successor.
     pub bases: &'a [FileName],
     /// Whether the archive may end before the time that was asked for.
     pub may_be_early: bool,
@@ -196,7 +196,7 @@ impl<'a> Chooser<'a, '_> {
                 }
                 marks = times.marks;
             } else if !is_later(at) && is_later(at + 1) {
-                // If this file is damaged, a full backup may still make it unnecessary.
+                // If this file is corrupt, a full backup may still make it unnecessary.
                 marks = (self.times_of)(name).map_or(marks, |times| times.marks);
             }
             marks.into_iter().for_each(|mark| search.push(mark));
@@ -205,7 +205,7 @@ impl<'a> Chooser<'a, '_> {
     }
 }
 
-/// Without v3 data, the last full backup stands for the time until the next one is overdue.
+/// The latest time that a chain covers. Without v3 data, that is when the next backup is overdue.
 fn covered_until(chain: &Chain) -> Time {
     match chain.fulls[..] {
         _ if chain.last() > 0 => chain.end_time().rounded_up(),
@@ -216,7 +216,7 @@ fn covered_until(chain: &Chain) -> Time {
     }
 }
 
-/// The choice whose chain has the files of all the others, which had not branched off yet.
+/// Returns the choice whose chain contains the files of all the others, if there is one.
 fn only(mut found: Vec<Choice<'_>>) -> Option<Choice<'_>> {
     let at = found.iter().position(|it| found.iter().all(|other| other.is_within(it.chain)))?;
     Some(found.swap_remove(at))

@@ -1,4 +1,4 @@
-//! The files of an archive. Each appears whole, and never changes.
+//! The files of an archive. Each is created atomically, and never changes.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind, Read};
@@ -14,7 +14,7 @@ use ::backup::{ARCHIVE_FORMAT, Segment};
 
 /// The file that names the format.
 const MARKER: &str = "archive.json";
-/// How the names of files start that are still being written.
+/// The name prefix of files that are still being written.
 const TEMPORARY: &str = ".tmp";
 /// In format 1, one revision has at most the size of a gRPC message.
 const MAX_SEGMENT_BYTES: u64 = 2 << 30;
@@ -45,7 +45,7 @@ impl Directory {
         }
     }
 
-    /// Creates the archive if necessary. No other process can write it while the file is open.
+    /// Creates the archive if necessary, and locks out other writers until the `File` is dropped.
     pub fn open_for_writing(path: &Path) -> Result<(Directory, File), ControlError> {
         let invalid = |error: io::Error| Directory(path.into()).invalid(&error.to_string());
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(invalid)?;
@@ -79,7 +79,7 @@ impl Directory {
         ControlError::Arguments(format!("{}: {why}", self.0.display()))
     }
 
-    /// In order.
+    /// Lists the archive's files, sorted.
     pub fn list(&self) -> Result<Vec<FileName>, ControlError> {
         let mut files = Vec::from_iter(self.names()?.iter().filter_map(|it| FileName::parse(it)));
         files.sort_unstable();
@@ -93,7 +93,7 @@ impl Directory {
         names.map_err(|error| self.invalid(&error.to_string()))
     }
 
-    /// The parts of a segment. It is intact only if none of them is an error.
+    /// Reads the parts of a segment. The segment is intact only if none of them is an error.
     pub fn read_segment(
         &self,
         name: &FileName,
@@ -148,9 +148,9 @@ impl Directory {
             .map_err(unwritten(&self.0))
     }
 
-    /// Removes what a crash has left half written.
+    /// Removes the partial files that a crash has left behind.
     pub fn remove_temporary_files(&self) -> Result<(), ControlError> {
-        // The temporary files' library adds six random characters.
+        // The `tempfile` crate appends six random characters.
         let is_ours =
             |name: &String| name.starts_with(TEMPORARY) && name.len() == TEMPORARY.len() + 6;
         let mut names = self.names()?.into_iter().filter(is_ours);

@@ -1,4 +1,4 @@
-//! The name of a file in an archive, which says what the file has and what it follows.
+//! Archive file names, which encode a file's revisions and its predecessor.
 
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -14,11 +14,11 @@ const RANDOM_BITS: u32 = 24;
 pub enum Kind {
     Full,
     Segment,
-    /// An empty file, which says that its revision was still the current one at its time.
+    /// An empty file, which records that its revision was still current at its time.
     Idle,
 }
 
-/// A place in a history.
+/// The IDs that link a file to its predecessors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Link {
     /// Random for each archive; 0 if the archive began in format 1.
@@ -68,7 +68,7 @@ impl Link {
     }
 }
 
-/// `docs/reference/backups.md` shows how it is written.
+/// A parsed file name. `docs/reference/backups.md` describes the syntax.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileName {
     pub timeline: u32,
@@ -93,7 +93,7 @@ impl FileName {
         self.link.unwrap_or(Link::start(0, self.time.0 as u64))
     }
 
-    /// `None` for a file that is no part of an archive.
+    /// Returns `None` for a file that is not part of an archive.
     pub fn parse(name: &str) -> Option<FileName> {
         let (stem, kind) = match name.rsplit_once('.')? {
             (stem, "backup") => (stem, Kind::Full),

@@ -1,4 +1,4 @@
-//! Checks that the files of an archive are intact, complete and of one history.
+//! Checks that the files of an archive are intact and complete, and belong to one history.
 //!
 //! Files of format 1 have no links, so their contents must show that they belong together: the
 //! changes after one full backup have to lead to the keys of the next.
@@ -17,7 +17,7 @@ use crate::backup::input::{reading_progress, unspooled};
 use crate::output::say;
 use crate::v3_data::selection::Selection;
 
-/// Combined by XOR, these identify a state within one run of the program.
+/// Hashes a key. The XOR of all hashes identifies a keyspace, but only within one process.
 pub fn fingerprint(pair: &KeyValue) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one((
         &pair.key,
@@ -130,7 +130,7 @@ impl Archive {
                 |full| Ok((self.cluster_of(full)?, self.digest(chain, full, pair[1].last)?));
             match summary(&pair[0]).and_then(|first| Ok(first == summary(&pair[1])?)) {
                 Ok(false) => return Err(self.mixed(&pair[0], &pair[1])),
-                // A damaged file proves nothing, and is reported where it is needed.
+                // A corrupt file proves nothing, and is reported when it is needed.
                 Ok(true) | Err(ControlError::Arguments(_)) => {}
                 Err(error) => return Err(error),
             }

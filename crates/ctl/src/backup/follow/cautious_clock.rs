@@ -1,4 +1,4 @@
-//! A clock that believes a step forward only after a while, so that the step deletes no file early.
+//! A clock that accepts a forward jump only after a delay, so that the jump deletes no file early.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ use crate::v3_data::when::Time;
 
 pub struct CautiousClock {
     delay: Duration,
-    /// Two readings of both kinds of clock, which are at least `delay` apart once that has passed.
+    /// Two samples of the monotonic and wall clocks, at least `delay` apart once that has passed.
     readings: Cell<Option<[(Instant, Time); 2]>>,
 }
 
@@ -16,7 +16,7 @@ impl CautiousClock {
         CautiousClock { delay, readings: None.into() }
     }
 
-    /// How much of a reading it believes.
+    /// Returns `time`, less any recent forward jump.
     pub fn at(&self, instant: Instant, time: Time) -> Time {
         let mut readings = self.readings.get().unwrap_or([(instant, time); 2]);
         if instant - readings[1].0 >= self.delay {

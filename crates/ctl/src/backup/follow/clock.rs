@@ -1,8 +1,8 @@
-//! The time of an archive, which is the cluster's.
+//! The clock for an archive's timestamps, which follows the cluster's time.
 //!
-//! Changes carry the cluster's times, so all other files must too. A member tells its time only to
-//! the second, in the header `Date`. So this host's clock is used while it agrees with the members.
-//! If a proxy removes that header, the times of the changes say which files are old.
+//! Changes carry the cluster's times, so all other files must too. A member reports its time only
+//! to the second, in the `Date` header, so this host's clock is used while it agrees with the
+//! members. If a proxy removes that header, the times of the changes decide which files expire.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};
@@ -22,7 +22,7 @@ const DATE_LAG: Duration = Duration::from_secs(2);
 
 pub struct Clock {
     cluster: ClusterHandle,
-    /// From the members that have responded last.
+    /// The latest readings of the members' clocks.
     readings: RefCell<Vec<Reading>>,
     /// The time of the last archived change, and when it was archived.
     change: Cell<Option<(Instant, Time)>>,
@@ -40,7 +40,7 @@ struct Reading {
 }
 
 impl Clock {
-    /// A step forward lets files expire only after `delay`.
+    /// A forward jump of the clock lets files expire only after `delay`.
     pub fn new(cluster: &ClusterHandle, delay: Duration) -> Clock {
         let cautious = CautiousClock::new(delay);
         Clock {
@@ -75,7 +75,7 @@ impl Clock {
         self.readings.replace(readings);
     }
 
-    /// For a cluster that responds. Warns once if no member tells its time.
+    /// Reads the time of a reachable cluster if it is unknown. Warns once if no member reports it.
     pub async fn ensure_set(&self) {
         if !self.is_set() {
             self.refresh().await;
@@ -93,17 +93,17 @@ impl Clock {
         self.change.set(Some((Instant::now(), time)));
     }
 
-    /// Whether a member has told its time.
+    /// Whether a member has reported its time.
     fn is_set(&self) -> bool {
         !self.readings.borrow().is_empty()
     }
 
-    /// The host's time stands in until a member has responded.
+    /// The cluster's time, or the host's until a member has responded.
     pub fn now(&self) -> Time {
         cluster_time(&self.readings.borrow(), Instant::now(), Time::now())
     }
 
-    /// A time that has passed by both clocks. `None` until the cluster has told a time.
+    /// A time that has passed on both clocks. `None` until the cluster has reported a time.
     pub fn certainly_passed(&self) -> Option<Time> {
         let cluster = if self.is_set() {
             self.now()

@@ -106,7 +106,7 @@ impl<'a> Draft<'a> {
         self.part.write_part(file).map_err(disk(self.directory))
     }
 
-    /// Unlike the times of arrival, these are also right for a follower that is catching up.
+    /// Replaces arrival times with the cluster's times, which are also right while catching up.
     async fn use_cluster_times(&mut self) -> Result<(), Status> {
         let mut marks = Vec::<TimeMark>::new();
         for change in &self.part.changes {

@@ -47,7 +47,7 @@ impl Follower<'_> {
             };
             if recording.is_restorable() && self.stuck.get().is_some() && !recording.has_advanced()
             {
-                // It would take the room that the changes need.
+                // A full backup would take the disk space that the changes need.
                 wait = wait.max(RETRY_AFTER);
             }
             if wait.is_zero()
@@ -65,7 +65,7 @@ impl Follower<'_> {
         }
     }
 
-    /// Tells a full disk from other failures. The released `ControlError` carries only text.
+    /// Distinguishes a full disk from other failures by text, which is all that `ControlError` has.
     fn stop_for(&self, error: ControlError) -> Stop {
         let why = error.to_string();
         if ![Errno::NOSPC, Errno::DQUOT].iter().any(|full| why.contains(&full.to_string())) {
@@ -75,7 +75,7 @@ impl Follower<'_> {
         Stop::Disk(error)
     }
 
-    /// What is left of a pause after the last unsuccessful attempt.
+    /// The remainder of `pause` since the last unsuccessful attempt.
     fn rest_of(&self, pause: Duration) -> Duration {
         self.attempted.get().map_or(Duration::ZERO, |at| pause.saturating_sub(at.elapsed()))
     }
@@ -88,7 +88,7 @@ impl Follower<'_> {
         self.attempted.set(Some(Instant::now()));
         let staged = self.directory.stage()?;
         let (revision, time) = source.save(recording, &staged).await?;
-        // Otherwise a crash could leave a gap before it.
+        // Wait for the segments, or a crash could leave a gap before this backup.
         while !recording.has(revision) {
             sleep(POLL).await;
         }
@@ -144,7 +144,7 @@ impl Follower<'_> {
             self.add_full(staged, Head::after(chain.as_ref(), revision), time)
         };
         let Err(error) = direct.await else { return Ok(()) };
-        // Files that have expired make room, but only once their replacement is at hand.
+        // Expired files are deleted to make room, but only after their replacement is downloaded.
         let chain =
             chain.filter(|it| it.end_time() < self.oldest()).ok_or_else(|| error.clone())?;
         let spare = NamedTempFile::new().map_err(unspooled)?.into_temp_path();

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::v3_data::when::Time;
 
-/// Clones share their times, which are milliseconds since `origin`, so that no clock step moves them.
+/// Shared by clones. Times are milliseconds since `origin`, so wall clock jumps do not move them.
 #[derive(Clone)]
 #[doc(hidden)]
 pub struct ArchiveHealth {
@@ -44,7 +44,7 @@ impl ArchiveHealth {
         Duration::from_millis((self.full_due.load(Relaxed) - self.now_ms()).max(0) as u64)
     }
 
-    /// In Prometheus's text format.
+    /// Returns the metrics in Prometheus's text format.
     pub fn metrics(&self) -> String {
         let gauge = |name: &str, help: &str, since: &AtomicI64| {
             let seconds = (self.now_ms() - since.load(Relaxed)).max(0) as f64 / 1000.0;

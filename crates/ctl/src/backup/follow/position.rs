@@ -16,7 +16,7 @@ use crate::v3_data::times::TimeCursor;
 use crate::v3_data::when::Time;
 use client::v3::{Client, prefix_range};
 
-/// What the next file follows.
+/// The end of a timeline, which the next file continues.
 #[derive(Clone, Copy, Default)]
 pub struct Head {
     pub timeline: u32,
@@ -54,7 +54,7 @@ pub struct Position {
     pub head: Head,
     pub cluster_id: u64,
     pub has_full: bool,
-    /// A change of the last revision. A cluster that lacks it was put back, and has another history.
+    /// A change in the last revision. A cluster that lacks it was rolled back to another history.
     pub witness: Option<KeyValue>,
     /// The cluster's time of that revision, which differs even if the same change was made again.
     time: Option<Time>,
@@ -103,7 +103,7 @@ impl Position {
         let mut pager = Pager::new(prefix_range(""));
         while let Some(request) = pager.request(revision) {
             let page = match read_page(client, request).await {
-                // The watch reports that.
+                // The watch reports the compaction.
                 Err(status) if etcd_error(&status) == Error::Compacted => return Ok(()),
                 page => page?,
             };

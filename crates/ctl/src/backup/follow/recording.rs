@@ -25,12 +25,12 @@ use client::v3::{Client, Code, prefix_range};
 const SEGMENT_TIME: Duration = Duration::from_secs(1);
 const SEGMENT_BYTES: usize = 16 << 20;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// More than the pings of a connection amount to while its watch stalls.
+/// Receiving this much counts as progress. The pings on a stalled connection amount to less.
 const PROGRESS_BYTES: u64 = 1024;
 /// The time between idle files is a quarter of the time since the last change, within these bounds.
 const MIN_IDLE_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_IDLE_INTERVAL: Duration = Duration::from_secs(60);
-/// For one page of keys on a slow link.
+/// The timeout for one page of keys, which allows for a slow link.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub struct Recording<'a> {
@@ -46,7 +46,7 @@ pub struct Recording<'a> {
     is_restorable: Cell<bool>,
     /// Whether the cluster has shown that it has the timeline's history.
     is_confirmed: Cell<bool>,
-    /// When the last revision on the disk was still current, unless a file says so already.
+    /// When the last archived revision was still current. `None` if a file already records that.
     idle_at: Cell<Option<Time>>,
 }
 
@@ -109,7 +109,7 @@ impl<'a> Recording<'a> {
         Ok(name)
     }
 
-    /// Records until when nothing has changed. Without that, a restore only accepts fewer times.
+    /// Records that nothing had changed by `idle_at`. A failure only narrows the restorable period.
     pub fn add_idle(&self) {
         if let Some(time) = self.idle_at.take() {
             let name = self.head.get().name(Kind::Idle, self.revision(), time, 0);
@@ -125,12 +125,12 @@ impl<'a> Recording<'a> {
         Ok(())
     }
 
-    /// Changes that are not on the disk when it fails are read again by the next session.
-    /// The archive was last known to be `complete` at that time.
+    /// Writes segments until an error occurs. The next session rereads any unwritten changes.
+    /// `complete` is the time up to which the archive was last known to have every change.
     pub async fn record(&self, complete: Time) -> Result<Infallible, Stop> {
         let missed = self.current_revision().await?;
         self.start.compare(&self.bulk.clone().with_timeout(PAGE_TIMEOUT)).await?;
-        // It starts with the last archived revision, so as to compare that.
+        // The watch starts at the last archived revision, so that it can be compared.
         let mut changes = Fragments::open(&self.bulk, self.revision()).await?;
         let mut pending = self.find_witness(&mut changes).await?;
         self.is_confirmed.set(true);
@@ -194,7 +194,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Measures the lag, and notices a node that hangs or is cut off.
+    /// Measures the lag, and detects a node that hangs or is partitioned.
     pub async fn check(&self, health: &ArchiveHealth) -> Result<Infallible, Stop> {
         let mut goal = None;
         let mut progressed = Instant::now();
@@ -206,7 +206,7 @@ impl<'a> Recording<'a> {
             let before_bytes = self.bulk.received_bytes();
             let has_received_since = |bytes| self.bulk.received_bytes() >= bytes + PROGRESS_BYTES;
             let current = match self.current_revision().await {
-                // The changes fill a slow link.
+                // The request timed out only because the changes saturate a slow link.
                 Err(Stop::Node(it))
                     if it.code() == Code::DeadlineExceeded && has_received_since(before_bytes) =>
                 {

@@ -12,7 +12,7 @@ use client::v3::Client;
 
 pub struct Source<'a> {
     pub url: &'a str,
-    /// etcd provides them as snapshots.
+    /// Set if the source is etcd, which provides full backups as snapshots.
     pub etcd: Option<Client>,
 }
 

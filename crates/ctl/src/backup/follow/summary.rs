@@ -1,4 +1,4 @@
-//! What a follower needs to know of a full backup.
+//! The cluster ID, revision and key digest of a full backup.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Unless `with_keys`, it stops at the revision.
+    /// Reads a backup. Without `with_keys`, it stops at the revision line.
     pub async fn read(path: PathBuf, with_keys: bool) -> Result<Summary, ControlError> {
         let read = move || {
             let (mut input, mut summary) = (Input::open(&path, false)?, Summary::default());

@@ -1,4 +1,4 @@
-//! The ways in which people and programs write a time.
+//! Parses the common ways to write a time.
 
 use jiff::fmt::strtime;
 use jiff::tz::TimeZone;
@@ -82,7 +82,7 @@ impl Words {
         Some(words)
     }
 
-    /// `None` if it is no offset, or contradicts an earlier one.
+    /// Returns `None` if the text is not an offset, or contradicts an earlier one.
     fn set_zone(&mut self, offset: &str) -> Option<()> {
         let midnight: Timestamp = format!("1970-01-01T00:00{offset}").parse().ok()?;
         let offset = jiff::tz::Offset::from_seconds(-midnight.as_second() as i32).ok()?;

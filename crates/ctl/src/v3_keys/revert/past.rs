@@ -1,5 +1,5 @@
-//! Reads the keys as they should be: from the history, from a file, or from what an interrupted
-//! revert has kept.
+//! Reads the past keys: from the history, from a file, or from the copy that an interrupted revert
+//! has saved.
 
 use std::path::{Path, PathBuf};
 
@@ -35,7 +35,7 @@ impl Revert {
         };
         let kept = KeptSource::new(present.cluster_id, revision, &self.selection);
         let mut spool = Spool::new().map_err(unspooled)?;
-        // One write cannot stop halfway.
+        // A single key needs no saved copy, because one write cannot stop halfway.
         let is_to_keep = self.is_confirmed && self.key.is_none();
         let mut copy = is_to_keep.then(|| Box::new(kept.draft(present.revision)));
         let take = &mut |pair: etcd_proto::KeyValue| {
@@ -51,7 +51,7 @@ impl Revert {
         match self.read(nodes, revision, ADVICE, take).await {
             Ok(()) => {
                 let keys = Box::new(spool.into_keys().map_err(unspooled)?);
-                // A file that cannot be read is no obstacle, because the history has the keys.
+                // An unreadable file does not matter, because the history has the keys.
                 let found = kept.find(nodes, &self.selection, present.revision).await;
                 let has_begun = matches!(found, Ok(Some(_)));
                 Ok((Source { revision, origin: Origin::History { kept, copy, has_begun } }, keys))

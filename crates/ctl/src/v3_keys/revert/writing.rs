@@ -26,7 +26,7 @@ use client::v3::{Client, Status};
 const CONCURRENT_WRITES: usize = 128;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// What has become of the steps.
+/// The number of steps with each outcome.
 struct Tally {
     bar: ProgressBar,
     written: Cell<u64>,
@@ -63,7 +63,7 @@ pub async fn write(nodes: &mut Nodes, steps: Keys, total: u64) -> Result<(), Key
     }
 }
 
-/// Repeats steps at other nodes, for as long as some succeed.
+/// Writes a page of steps. Failed steps are retried at other nodes as long as there is progress.
 async fn write_page(
     nodes: &mut Nodes,
     mut steps: Vec<KeyValue>,
@@ -105,7 +105,7 @@ async fn write_page(
 }
 
 impl Tally {
-    /// An error means that the step is still open.
+    /// Writes one step. An error means that the step has to be retried.
     async fn write(&self, client: &Client, step: &KeyValue) -> Result<(), Status> {
         let (count, problem) = match client.call(transaction(step)).await {
             Ok(response) if has_state_of(&response, step) => (&self.written, None),
@@ -152,7 +152,7 @@ fn transaction(KeyValue { key, value, mod_revision, version, .. }: &KeyValue) ->
     TxnRequest { compare: vec![is_unchanged], success: only(write), failure: only(read) }
 }
 
-/// Whether the key is as the step wants it. An attempt whose response was lost may have done that.
+/// Whether the key has the step's target state, perhaps from an attempt whose response was lost.
 fn has_state_of(response: &TxnResponse, step: &KeyValue) -> bool {
     match response.responses.first().and_then(|it| it.response.as_ref()) {
         Some(Response::ResponseRange(found)) => match found.kvs.first() {
