@@ -1,4 +1,4 @@
-//! Histories: what clients asked, when, and what they saw.
+//! Histories: the operations that clients invoked, their times, and their observed results.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,35 +6,35 @@ use std::fmt;
 use bytes::Bytes;
 use kv::{Command, Key, Outcome, Record, Verdict};
 
-/// How a server numbers changes.
+/// How a server assigns indices to changes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum IndexOrder {
-    /// Each key by itself, from 1 and without gaps.
+    /// Each key has its own counter, which starts at 1 and has no gaps.
     PerKey,
-    /// All keys together, one number a change, as etcd does.
+    /// All keys share one counter, which each change increments, as in etcd.
     Global,
 }
 
-/// What a client saw of a record; a part that is `None` was not shown.
+/// The fields of a record that a client observed. A field is `None` if the response omitted it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Seen {
-    /// The value; `Some(None)` says that the key was absent.
+    /// The value; `Some(None)` means that the key was absent.
     pub value: Option<Option<Bytes>>,
-    /// The index at which this life of the key began.
+    /// The index at which this incarnation of the key was created.
     pub created_index: Option<u64>,
     /// The index of the last modification.
     pub modified_index: Option<u64>,
 }
 
 impl Seen {
-    /// True when `record` has all that was shown.
+    /// Whether `record` matches every observed field.
     pub fn agrees_with(&self, record: &Record) -> bool {
         self.value.as_ref().is_none_or(|value| *value == record.value)
             && self.created_index.is_none_or(|index| index == record.created_index)
             && self.modified_index.is_none_or(|index| index == record.modified_index)
     }
 
-    /// True when an index was shown.
+    /// Whether either index was observed.
     pub fn has_index(&self) -> bool {
         self.created_index.is_some() || self.modified_index.is_some()
     }
@@ -65,19 +65,19 @@ impl fmt::Display for Seen {
     }
 }
 
-/// What an answer told of a command's outcome.
+/// The parts of a command's outcome that its response revealed.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Observation {
-    /// Whether the command took place; `None` when the answer did not say.
+    /// Whether the command took effect; `None` if the response did not say.
     pub verdict: Option<Verdict>,
-    /// What it showed of the record before the command.
+    /// The observed record before the command.
     pub before: Seen,
-    /// What it showed of the record after the command.
+    /// The observed record after the command.
     pub after: Seen,
 }
 
 impl Observation {
-    /// True when an answer that tells this may stand for `outcome`.
+    /// Whether this observation is consistent with `outcome`.
     pub fn agrees_with(&self, outcome: &Outcome) -> bool {
         self.verdict.is_none_or(|verdict| verdict == outcome.verdict)
             && self.before.agrees_with(&outcome.before)
@@ -105,32 +105,32 @@ impl fmt::Display for Observation {
 /// How an operation ended.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
-    /// It was answered.
+    /// The operation returned a result.
     Returned {
-        /// When.
+        /// The time of the response.
         at: u64,
-        /// With what.
+        /// The observed result.
         observation: Observation,
     },
-    /// It was not answered, or the answer said so: it may take effect once at
-    /// any time after the call, or never.
+    /// There was no response, or it reported an unknown outcome. The operation may take effect
+    /// once, at any time after the call, or never.
     Unknown,
-    /// The answer said that it took no effect and never will.
+    /// The response guaranteed that the operation had no effect and never will.
     Failed,
 }
 
 /// One operation of one client on one key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Operation {
-    /// Who asked; only for the reader of a report.
+    /// The client's ID, which is used only in reports.
     pub client: u64,
     /// The key.
     pub key: Key,
     /// The command.
     pub command: Command,
-    /// When the client asked, in any unit that never goes back.
+    /// The invocation time, on any monotonic scale.
     pub called: u64,
-    /// How it ended.
+    /// How the operation ended.
     pub end: End,
 }
 
@@ -147,7 +147,7 @@ impl fmt::Display for Operation {
     }
 }
 
-/// Names an operation of a [`History`] until its end is known.
+/// Identifies an operation in a [`History`], so that its end can be recorded.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct OperationId(usize);
 
@@ -158,26 +158,25 @@ pub struct History {
 }
 
 impl History {
-    /// Notes that a client asks. Until its end is noted, the operation counts
-    /// as unknown.
+    /// Records an invocation. Its outcome counts as unknown until `end` is called.
     pub fn call(&mut self, client: u64, key: Key, command: Command, at: u64) -> OperationId {
         let end = End::Unknown;
         self.operations.push(Operation { client, key, command, called: at, end });
         OperationId(self.operations.len() - 1)
     }
 
-    /// Notes how an operation ended.
+    /// Records how an operation ended.
     pub fn end(&mut self, id: OperationId, end: End) {
         self.operations[id.0].end = end;
     }
 
-    /// All operations, in the order in which they were noted.
+    /// All operations, in the order in which they were recorded.
     pub fn operations(&self) -> &[Operation] {
         &self.operations
     }
 
-    /// The operations of each key: linearizability is local, so a history is
-    /// linearizable exactly when that of each key is.
+    /// Groups the operations by key. Linearizability is local: a history is linearizable exactly
+    /// when each key's history is.
     pub fn by_key(&self) -> BTreeMap<&Key, Vec<&Operation>> {
         let mut keys: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
         for operation in &self.operations {

@@ -1,8 +1,8 @@
-//! A quick look before the search: what the modified indices alone tell.
+//! Cheap checks that use only the observed indices, before the search.
 //!
-//! In every linearization an index is that of one record, and one change made
-//! it. Two answers that disagree on this need no search, which would have to
-//! try all orders to find out that there is none.
+//! In every linearization, each index identifies one record and was produced by one change. Two
+//! responses that contradict this are a violation, which the search could only prove by trying
+//! all orders.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,7 +11,7 @@ use kv::Verdict;
 
 use super::history::{End, Operation, Seen};
 
-/// Two operations that cannot both be true.
+/// Finds two operations that saw different records at one index, or both produced that index.
 pub fn find_clash<'a>(operations: &[&'a Operation]) -> Option<(&'a Operation, &'a Operation)> {
     let mut records: HashMap<u64, (&Seen, &Operation)> = HashMap::new();
     let mut makers: HashMap<u64, &Operation> = HashMap::new();
@@ -20,7 +20,7 @@ pub fn find_clash<'a>(operations: &[&'a Operation]) -> Option<(&'a Operation, &'
         let (before, after) = (&observation.before, &observation.after);
         for seen in [before, after] {
             let Some(index) = seen.modified_index else { continue };
-            // Only whole records are compared, so that one may stand for all.
+            // Only complete records are compared, so that the first one can represent all.
             if seen.value.is_none() || seen.created_index.is_none() {
                 continue;
             }
@@ -41,8 +41,8 @@ pub fn find_clash<'a>(operations: &[&'a Operation]) -> Option<(&'a Operation, &'
     None
 }
 
-/// The indices that were seen though no operation of known end made them, each
-/// with the value that was seen at it, if one was.
+/// Returns the observed indices that no operation with a known outcome produced, each with the
+/// value observed at it, if any.
 pub fn unclaimed(operations: &[&Operation]) -> BTreeMap<u64, Option<Bytes>> {
     let mut seen: BTreeMap<u64, Option<Bytes>> = BTreeMap::new();
     let mut made = Vec::new();

@@ -1,47 +1,40 @@
-//! Is a history linearizable?
+//! A linearizability checker for histories of key-value operations. Start at `check`.
 //!
-//! A [`History`] is what clients asked of a store, when, and what they saw. [`check`] says
-//! whether one register per key, which runs one command after the other, could have
-//! answered so: linearizability (Herlihy and Wing). It judges from the outside, so the
-//! same check serves a simulator, which knows every outcome in full, and tests over HTTP,
-//! which see what an answer shows.
+//! A [`History`] records the operations that clients invoked, their times and their results.
+//! [`check`] decides whether one sequential register per key could have returned those results:
+//! linearizability (Herlihy and Wing). It is a black-box check, so it serves both a simulator,
+//! which knows every outcome in full, and tests over HTTP, which see only the responses.
 //!
-//! The model of a key is [`kv::apply`]. A change raises the
-//! record's modified index: by one where indices count the changes of the key,
-//! and else to any higher one, which is that of the answer where it was shown.
-//! A history of the key is linearizable when
-//! its operations can be put in an order in which the model gives every
-//! client what it saw, and which keeps real time: an operation that returned
-//! before another was called comes first.
+//! The model of a key is [`kv::apply`]. A change raises the record's modified index: by one if
+//! indices are per key, and otherwise to any higher index, which must be the index in the response
+//! if there was one. A key's history is linearizable if its operations have an order in which the
+//! model returns what every client observed, and which respects real time: an operation that
+//! returned before another was called comes first.
 //!
-//! The search is that of Wing and Gong ("Testing and verifying concurrent
-//! objects", 1993) with Lowe's memory of positions ("Testing for
-//! linearizability", 2017): depth first, take any operation that may come
-//! next and fits; a position (the set of operations taken, and the record) is
-//! entered once. An operation may come next when it was called before any
-//! other that is left had returned. The set is a hash that each operation
-//! flips, so a step costs what is in flight, not what the history holds.
+//! The search is Wing and Gong's ("Testing and verifying concurrent objects", 1993) with Lowe's
+//! memoization ("Testing for linearizability", 2017). It goes depth first, and takes any operation
+//! that may come next and matches the model. A *position* (the set of operations taken, and the
+//! record) is visited only once. An operation may come next if it was called before any remaining
+//! operation returned. The set is an XOR hash of its operations, so the cost of a step depends on
+//! the number of operations in flight, not on the length of the history.
 //!
-//! An operation of **unknown** end may be taken at any time after its call,
-//! or never, so it stays in flight for ever. Four rules keep that, and the
-//! search as a whole, tractable. None of them loses a linearization:
+//! An operation with an **unknown** outcome may be taken at any time after its call, or never, so
+//! it stays in flight forever. Four rules keep such operations, and the search as a whole,
+//! tractable. None of them loses a linearization:
 //!
-//! 1. What fits and is known to have changed nothing is taken at once.
-//! 2. An unknown operation is taken only when nothing else leads on, only if
-//!    it changes something, and of equal ones the first called goes first.
-//! 3. If what follows an unknown operation fits, and does the same, without
-//!    it, then it was in vain: an order without it does as well. An order
-//!    with the fewest unknown operations has none in vain, and any way to a
-//!    position of such an order can be continued as that order does, so the
-//!    memory of positions stays right. In particular a write that nobody saw
-//!    is left out where indices are not compared.
-//! 4. A position is a dead end when an operation that is left saw an index
-//!    that is past, or another record at the present index, or a value that
-//!    is past and that nobody who is left may write again.
+//! 1. An operation that matches and is known to have changed nothing is taken immediately.
+//! 2. An unknown operation is taken only after all other moves have failed, and only if it changes
+//!    something. Among equal commands, the one that was called first goes first.
+//! 3. An unknown operation is redundant ("in vain") if the next operation matches and has the same
+//!    effect without it. An order with the fewest unknown operations has no redundant one, and any
+//!    path to one of its positions can be continued along it, so memoization stays correct. In
+//!    particular, an unobserved write is left out if indices are not compared.
+//! 4. A position is a dead end if a remaining operation observed an index that has passed, a
+//!    different record at the current index, or an overwritten value that no remaining operation
+//!    can write again.
 //!
-//! What stays hard: many operations in flight at once whose answers showed
-//! neither a verdict nor what they found. Then the search gives up and says
-//! so; it never guesses.
+//! The hard case is many concurrent operations whose responses showed neither a verdict nor the
+//! previous record. The search then gives up and reports that; it never guesses.
 
 mod history;
 mod indices;
@@ -57,7 +50,7 @@ pub use history::{End, History, IndexOrder, Observation, Operation, OperationId,
 use indices::find_clash;
 use search::{Move, SearchState};
 
-/// After this many positions of one key, and one for each operation, the search is given up.
+/// The search of one key gives up after this many positions, plus one for each operation.
 const MAX_POSITIONS: usize = 1_000_000;
 
 /// How many operations of the prefix a report shows.
@@ -68,19 +61,17 @@ const SHOWN: usize = 16;
 pub struct Violation {
     /// The key.
     pub key: Key,
-    /// How many operations with a known outcome the longest linearizable
-    /// prefix holds.
+    /// The number of operations with a known outcome in the longest linearizable prefix.
     pub linearized: usize,
-    /// Of how many.
+    /// The total number of operations with a known outcome.
     pub total: usize,
     /// The last operations of that prefix, in order.
     pub prefix: Vec<String>,
-    /// The record that it leads to.
+    /// The record after that prefix.
     pub state: Record,
-    /// The operations that would have to come next, none of which can, with
-    /// what the model would have answered.
+    /// The candidates for the next operation, all of which fail, each with the model's result.
     pub stuck: Vec<String>,
-    /// When the first of these was called.
+    /// The earliest invocation time among the `stuck` operations.
     pub at: u64,
 }
 
@@ -101,35 +92,35 @@ impl fmt::Display for Violation {
 /// Why a history was not found linearizable.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CheckError {
-    /// It is not.
+    /// The search found that no linearization exists.
     #[error("{0}")]
     NotLinearizable(Box<Violation>),
-    /// It is not, as the modified indices in two answers already show.
+    /// Two responses contradict each other at one index, so no linearization exists.
     #[error(
         "key {key}: not linearizable; two operations conflict at the same index:\n    {one}\n    {other}"
     )]
     Clash {
         /// The key.
         key: Key,
-        /// An operation.
+        /// The first of the conflicting operations.
         one: String,
-        /// Another that cannot be true beside it.
+        /// The operation that contradicts it.
         other: String,
-        /// When that one was called.
+        /// The invocation time of `other`.
         at: u64,
     },
-    /// The search was given up.
+    /// The search exceeded its limit without a result.
     #[error("key {key}: gave up after {positions} positions; too many concurrent operations")]
     GaveUp {
         /// The key.
         key: Key,
-        /// How many positions were entered.
+        /// The number of positions visited.
         positions: usize,
     },
 }
 
 impl CheckError {
-    /// The key, and when the first operation was called that does not fit, if that is known.
+    /// Returns the key and, if known, the invocation time of the first operation that does not fit.
     pub fn place(&self) -> (&Key, Option<u64>) {
         match self {
             CheckError::NotLinearizable(violation) => (&violation.key, Some(violation.at)),
@@ -139,14 +130,13 @@ impl CheckError {
     }
 }
 
-/// Checks every key of the history of a server that numbers the changes of
-/// each key by itself.
+/// Checks every key in the history of a server whose indices are per key.
 pub fn check(history: &History) -> Result<(), CheckError> {
     check_numbered(history, IndexOrder::PerKey)
 }
 
-/// Checks every key of the history of a server that numbers changes so. That the search was
-/// given up is said only when no other key is wrong.
+/// Checks every key in the history of a server whose indices follow `order`. It returns `GaveUp`
+/// only if no other key has a violation.
 pub fn check_numbered(history: &History, order: IndexOrder) -> Result<(), CheckError> {
     let mut outcome = Ok(());
     for (key, operations) in history.by_key() {
@@ -158,11 +148,11 @@ pub fn check_numbered(history: &History, order: IndexOrder) -> Result<(), CheckE
     outcome
 }
 
-/// A position on the way, and what is left to try there.
+/// A position on the search stack, with its untried moves.
 struct Frame {
-    /// How the search came here: the operation and the record before it.
+    /// The operation that led here, and the record before it.
     came_by: Option<(usize, Record)>,
-    /// In the opposite order.
+    /// The untried moves in reverse order, so that `pop` yields the next one.
     moves: Vec<Move>,
     has_tried_unknown: bool,
 }
@@ -210,7 +200,7 @@ impl Search<'_> {
         self.frames.push(Frame { came_by, moves, has_tried_unknown: is_dead_end });
     }
 
-    /// What to try next from the present position.
+    /// Returns the next untried move from the current position.
     fn next_move(&mut self) -> Option<Move> {
         let frame = self.frames.last_mut().expect("the start stays");
         if frame.moves.is_empty() && !frame.has_tried_unknown {
@@ -221,7 +211,7 @@ impl Search<'_> {
         frame.moves.pop()
     }
 
-    /// Makes a move unless it leads nowhere or to a position already entered.
+    /// Makes a move, unless rule 3 prunes it or it leads to a visited position.
     fn follow(&mut self, next: Move) {
         let frame = self.frames.last_mut().expect("the start stays");
         if let Some((candidate, earlier)) = &frame.came_by
@@ -243,7 +233,7 @@ impl Search<'_> {
         self.enter(Some((next.candidate, before)), is_dead_end);
     }
 
-    /// Goes one move back; false at the start.
+    /// Backtracks one move. Returns false at the initial position.
     fn leave(&mut self) -> bool {
         let frame = self.frames.pop().expect("the start stays");
         let Some((candidate, before)) = frame.came_by else { return false };
@@ -251,7 +241,7 @@ impl Search<'_> {
         true
     }
 
-    /// Remembers the present position if no other had as much in order.
+    /// Records the current position for the report, if its prefix is the longest so far.
     fn note_best(&mut self, key: &Key, total: usize) {
         let linearized = total - self.position.open_count();
         if self.best.as_ref().is_some_and(|best| best.linearized >= linearized) {

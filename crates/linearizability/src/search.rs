@@ -1,4 +1,4 @@
-//! Where a search for a linearization stands, and which moves it has.
+//! The state of a search for a linearization, and its possible moves.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -9,35 +9,35 @@ use kv::{Command, Outcome, Record, Verdict, apply};
 use super::history::{End, IndexOrder, Observation, Operation};
 use super::indices::unclaimed;
 
-/// What an operation may turn the value into.
+/// The value that an operation may write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Makes<T> {
     Nothing,
     /// This value, if it changes anything.
     Value(T),
-    /// A value that only the state before tells.
+    /// A value that depends on the previous state.
     Anything,
 }
 
-/// An operation with what can be said of it before the search.
+/// An operation, with facts that are computed before the search.
 struct Candidate<'a> {
     operation: &'a Operation,
-    /// What its client saw; `None` when its end is unknown.
+    /// What its client observed; `None` if the outcome is unknown.
     observation: Option<&'a Observation>,
     returned: u64,
-    /// The modified index that it must find, where that was seen.
+    /// The modified index that it must find, if observed.
     before_index: Option<u64>,
-    /// The value that it must find, where that was seen.
+    /// The number of the value that it must find, if observed.
     needs: Option<usize>,
     makes: Makes<usize>,
-    /// The modified index that it made, where that was seen.
+    /// The modified index that it produced, if observed.
     after_index: Option<u64>,
-    /// The nearest earlier operation of unknown end with the same command.
+    /// The closest earlier operation with the same command, if both outcomes are unknown.
     twin: Option<usize>,
 }
 
-/// A list of candidates from which any can be taken out, and put back in the
-/// opposite order ("dancing links").
+/// A linked list of candidates, from which any can be removed and then restored in reverse order
+/// ("dancing links").
 struct Order {
     next: Vec<usize>,
     previous: Vec<usize>,
@@ -72,45 +72,44 @@ impl Order {
     }
 }
 
-/// One way to go on: which operation comes next, and what it leaves.
+/// One step of the search: the next operation, and the resulting record.
 #[derive(Clone)]
 pub struct Move {
-    /// The operation.
+    /// The operation's index among the candidates.
     pub candidate: usize,
-    /// The record after it.
+    /// The record after the operation.
     pub after: Record,
 }
 
-/// The operations that were put in order so far, as a set, and the record
-/// that they lead to.
+/// A position in the search: the set of operations linearized so far, and the resulting record.
 pub struct SearchState<'a> {
     candidates: Vec<Candidate<'a>>,
     values: HashMap<Option<Bytes>, usize>,
     order: IndexOrder,
-    /// Indices that were seen and that only operations of unknown end can have
-    /// made, with the value where that was seen.
+    /// Observed indices that only operations with unknown outcomes can have produced, each with
+    /// its value if that was observed.
     unclaimed: BTreeMap<u64, Option<Bytes>>,
     sees_indices: bool,
-    /// Operations with a known outcome that are left, by call time.
+    /// The *open* operations, which have a known outcome and are not yet linearized, by call time.
     open: Order,
     open_count: usize,
-    /// Those of them that tell the index they found, by that index.
+    /// The open operations that observed the previous index, sorted by that index.
     by_index: Order,
     unknown: Vec<usize>,
     is_taken: Vec<bool>,
-    /// How many open operations must find a value, and how many operations
-    /// that are left may make it, by the value's number.
+    /// For each value's number, how many open operations must find that value. `makers` counts
+    /// the remaining operations that may write it.
     needed: Vec<u32>,
     makers: Vec<u32>,
     makers_of_anything: u32,
     set_hash: u128,
-    /// The record.
+    /// The record at this position.
     pub state: Record,
 }
 
 impl<'a> SearchState<'a> {
-    /// The start: nothing in order, an absent key. Operations that failed
-    /// for certain took no effect and are left out.
+    /// Returns the initial position, in which the key is absent. Operations that definitely failed
+    /// had no effect and are left out.
     pub fn start(operations: &[&'a Operation], order: IndexOrder) -> Self {
         let mut sorted: Vec<&Operation> = operations.to_vec();
         sorted.retain(|operation| operation.end != End::Failed);
@@ -164,17 +163,17 @@ impl<'a> SearchState<'a> {
         self.candidates[candidate].operation
     }
 
-    /// True when the end of the operation is unknown.
+    /// Whether the operation's outcome is unknown.
     pub fn is_unknown(&self, candidate: usize) -> bool {
         self.candidates[candidate].observation.is_none()
     }
 
-    /// True when the operation changed nothing, whatever it found.
+    /// Whether the operation is known to have changed nothing, wherever it is placed.
     pub fn changes_nothing(&self, candidate: usize) -> bool {
         self.candidates[candidate].changes_nothing()
     }
 
-    /// What the command of a candidate does to `state`.
+    /// Applies a candidate's command to `state` in the model.
     pub fn outcome_on(&self, state: &Record, candidate: usize) -> Outcome {
         let seen = match self.order {
             IndexOrder::PerKey => None,
@@ -183,16 +182,15 @@ impl<'a> SearchState<'a> {
         self.outcome_at(state, candidate, seen.unwrap_or(0))
     }
 
-    /// The same, if the change is made at this index or, where it is past, at
-    /// the next one.
+    /// Like `outcome_on`, with the change at `index`, or at the next index if that one has passed.
     fn outcome_at(&self, state: &Record, candidate: usize, index: u64) -> Outcome {
         let index = index.max(state.modified_index + 1);
         apply(state, &self.candidates[candidate].operation.command, index)
     }
 
-    /// What an operation of unknown end may have done, at the next index or,
-    /// where other keys take some, at one that was seen and that none of the
-    /// others made. One that nobody saw may as well be the next.
+    /// Returns the possible effects of an operation with an unknown outcome: a change at the next
+    /// index or, if indices are global, at an observed index that no known operation produced. An
+    /// unobserved index is equivalent to the next one.
     fn outcomes_of_unknown(&self, candidate: usize) -> impl Iterator<Item = Outcome> {
         let past = self.state.modified_index + 1;
         let next = self.outcome_at(&self.state, candidate, past);
@@ -204,8 +202,7 @@ impl<'a> SearchState<'a> {
         std::iter::once(next).chain(later).filter(|o| !self.is_same(&o.after, &o.before))
     }
 
-    /// The open operations that may come next: called before any other open
-    /// one had returned.
+    /// The open operations that may come next, because they were called before any other returned.
     pub fn candidates(&self) -> impl Iterator<Item = usize> + '_ {
         let mut horizon = u64::MAX;
         self.open.iter().take_while(move |&candidate| {
@@ -215,11 +212,10 @@ impl<'a> SearchState<'a> {
         })
     }
 
-    /// The moves by operations with a known outcome, the most pressing first.
+    /// Returns the moves of operations with a known outcome, earliest return time first.
     ///
-    /// One that fits and can change nothing anywhere may always go first: it
-    /// can be moved to the front of whatever order the rest has. So it is the
-    /// only move.
+    /// An operation that matches and changes nothing can be moved to the front of any order of
+    /// the rest. So if there is one, it is the only move.
     pub fn moves(&self) -> Vec<Move> {
         let mut moves = Vec::new();
         for candidate in self.candidates() {
@@ -240,8 +236,8 @@ impl<'a> SearchState<'a> {
         moves
     }
 
-    /// The moves by operations of unknown end. One that changes nothing may
-    /// as well never have been, and of equal commands the first goes first.
+    /// Returns the moves of operations with an unknown outcome. Moves that change nothing are
+    /// omitted, and among equal commands only the earliest remaining one is offered.
     pub fn moves_of_unknown(&self) -> Vec<Move> {
         let mut horizon = u64::MAX;
         for candidate in self.candidates() {
@@ -260,14 +256,14 @@ impl<'a> SearchState<'a> {
             let outcomes = self.outcomes_of_unknown(candidate);
             moves.extend(outcomes.map(|outcome| Move { candidate, after: outcome.after }));
         }
-        // One that somebody saw is likely the next to be seen; but where
-        // changes are counted, one that nobody saw is used up first.
+        // A write whose value was observed is the likelier next step. But if indices are compared,
+        // the unobserved writes are used up first.
         moves.sort_by_key(|each| (self.needed_of(&each.after) > 0) == self.sees_indices);
         moves
     }
 
-    /// True when `next`, which would follow an operation of unknown end that
-    /// was taken at `earlier`, fits and does the same without it.
+    /// Rule 3: whether `next` matches and has the same effect without the preceding unknown
+    /// operation. `earlier` is the record before that operation.
     pub fn is_in_vain_since(&self, earlier: &Record, next: &Move) -> bool {
         let index = match self.order {
             IndexOrder::PerKey => 0,
@@ -308,16 +304,16 @@ impl<'a> SearchState<'a> {
         self.is_taken[candidate] = false;
     }
 
-    /// True when an open operation can never find what it saw, now that the
-    /// record is no longer `earlier`.
+    /// Rule 4: whether an open operation can no longer find what it observed, after the record
+    /// has changed from `earlier`.
     pub fn is_dead_end_after(&self, earlier: &Record) -> bool {
         if let Some(first) = self.by_index.iter().next() {
             let index = self.candidates[first].before_index.expect("it is in the list");
             if index < self.state.modified_index {
                 return true;
             }
-            // An index is of one record only, and a life that was seen at
-            // its end was there since it began.
+            // An index identifies one record. An incarnation of the key that is observed later must
+            // have existed since its creation.
             let observation = self.candidates[first].observation.expect("it is open");
             let before = &observation.before;
             let is_other_life = before.created_index.is_some_and(|created| {
@@ -335,7 +331,7 @@ impl<'a> SearchState<'a> {
         is_gone && self.needed[value] > 0
     }
 
-    /// Names the position among all of this search.
+    /// Identifies the position within this search.
     pub fn hash(&self) -> u128 {
         let mut hasher = DefaultHasher::new();
         match self.sees_indices {
@@ -353,7 +349,7 @@ impl<'a> SearchState<'a> {
         self.values.get(&record.value).map_or(0, |&value| self.needed[value])
     }
 
-    /// Counts a candidate in, or out again, as one that needs and makes values.
+    /// Adds a candidate to the counts of needed and written values, or removes it unless `is_left`.
     fn count(&mut self, candidate: usize, is_left: bool) {
         let change = |count: &mut u32| if is_left { *count += 1 } else { *count -= 1 };
         let Candidate { needs, makes, .. } = self.candidates[candidate];
@@ -402,9 +398,8 @@ impl<'a> Candidate<'a> {
         self.observation.is_none_or(|observation| observation.agrees_with(outcome))
     }
 
-    /// True when what was seen tells that the operation changed nothing. An
-    /// unseen deletion may have found the key absent here, and change it
-    /// elsewhere.
+    /// Whether the observation proves that the operation changed nothing. A delete without such
+    /// proof may be a no-op at this position but change the key at another.
     fn changes_nothing(&self) -> bool {
         let Some(seen) = self.observation else { return false };
         let indices = (seen.before.modified_index, seen.after.modified_index);
@@ -413,7 +408,7 @@ impl<'a> Candidate<'a> {
             || indices.0.is_some() && indices.0 == indices.1
     }
 
-    /// True when it matters to the operation how often the key was changed.
+    /// Whether the operation compares or observed an index.
     fn sees_indices(&self) -> bool {
         let compares = match &self.operation.command {
             Command::CompareAndSwap(compare, _) | Command::CompareAndDelete(compare) => {
@@ -432,7 +427,7 @@ impl<'a> Candidate<'a> {
     }
 }
 
-/// The value that a command must have found to answer what was seen.
+/// The value that a command must have found to produce the observed response.
 fn value_found(command: &Command, seen: &Observation) -> Option<Option<Bytes>> {
     if let Some(value) = &seen.before.value {
         return Some(value.clone());
@@ -469,7 +464,7 @@ fn made(command: &Command, seen: Option<&Observation>) -> Makes<Option<Bytes>> {
     }
 }
 
-/// 128 bits from 64, well mixed (splitmix64, twice).
+/// Expands 64 bits into a well-mixed 128-bit hash (splitmix64, twice).
 fn wide_hash(seed: u64) -> u128 {
     let mix = |seed: u64| {
         let mut bits = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15).wrapping_add(0x632b_e59b_d9b4_e019);
