@@ -1,11 +1,10 @@
-//! A few clients count up a few keys, each time on a random node.
+//! The contended workload: a few clients increment a few keys, each time on a random node.
 //!
-//! Read a random key on a random node; an absent one counts as 0. Then write
-//! the next value by compare-and-swap, or create it. Clients race for the
-//! keys: a race that was lost was answered, and counts as a write.
+//! An iteration reads a random key on a random node, treating an absent key as 0. It then writes
+//! the next value by compare-and-swap, or creates the key. Clients race for the keys. A lost race
+//! still got a response, so it counts as a write.
 //!
-//! A node on which the network failed is not chosen for a while, so long as
-//! there are others.
+//! After a network error, a node is avoided for a while, as long as others are available.
 
 use std::time::Duration;
 
@@ -21,10 +20,10 @@ use super::tally::repeat;
 use super::{Failure, Iteration, SharedTally, increments};
 use crate::driver::Client;
 
-/// How long a node on which the network failed is avoided.
+/// How long a node is avoided after a network error.
 pub const DOWN_TIME: Duration = Duration::from_secs(10);
 
-/// One client: a connection to each node, and what it knows about them.
+/// One client, with a connection to each node.
 pub struct CounterClient {
     nodes: Vec<Client>,
     down: DownNodes,
@@ -32,13 +31,13 @@ pub struct CounterClient {
     rng: SmallRng,
 }
 
-/// Which nodes a client thinks down, and until when.
+/// The time until which a client considers each node down.
 struct DownNodes {
     down_until: Vec<Option<Instant>>,
 }
 
 impl DownNodes {
-    /// A random node of those that are not down; of all, when all are.
+    /// Picks a random node that is not down, or any node if all are down.
     fn choose(&self, now: Instant, rng: &mut SmallRng) -> usize {
         let is_up = |node: &usize| self.down_until[*node].is_none_or(|until| until <= now);
         let up: Vec<usize> = (0..self.down_until.len()).filter(is_up).collect();
@@ -54,15 +53,14 @@ impl DownNodes {
 }
 
 impl CounterClient {
-    /// A client of these nodes, of which there is at least one, and of the
-    /// keys `key1` to `key{keys}`.
+    /// Creates a client for the keys `key1` to `key{keys}`. Panics without nodes or keys.
     pub fn new(nodes: Vec<Client>, keys: usize, rng: SmallRng) -> CounterClient {
         assert!(!nodes.is_empty() && keys > 0, "a client needs a node and a key");
         let down = DownNodes { down_until: vec![None; nodes.len()] };
         CounterClient { nodes, down, keys, rng }
     }
 
-    /// Iterates until it is dropped, and counts in `row` of the tally.
+    /// Runs until the future is dropped, and records the results in `row` of the tally.
     pub async fn run(mut self, tally: SharedTally, row: usize) {
         repeat(tally, row, async || self.iterate().await).await
     }

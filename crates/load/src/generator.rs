@@ -21,7 +21,7 @@ use super::lines::{header, line};
 use super::{Counts, LoadPlan, LoadReport, SharedTally, Tally, increments};
 use crate::driver::Client;
 
-/// Runs a [`LoadPlan`], prints a line a second and, at the end, the summary.
+/// Runs a [`LoadPlan`], printing one line per second and a summary at the end.
 pub struct LoadGenerator {
     plan: LoadPlan,
     started: Instant,
@@ -29,7 +29,7 @@ pub struct LoadGenerator {
     second: u64,
     tally: SharedTally,
     clients: Vec<JoinHandle<()>>,
-    /// The rows whose last second had failures alone.
+    /// For each row, whether its last second with any results had only failures.
     silent: Vec<bool>,
     seconds: Vec<Vec<u64>>,
     output_error: Option<io::ErrorKind>,
@@ -54,8 +54,8 @@ impl LoadHandle {
         self.address.do_send(Stop);
     }
 
-    /// Waits for the end of the run; `None` when its arbiter ended first. To
-    /// be awaited to its end once.
+    /// Waits for the run to end. Returns `None` if its arbiter stopped first. Do not call it again
+    /// after it has returned.
     pub async fn report(&mut self) -> Option<LoadReport> {
         (&mut self.report).await.ok()
     }
@@ -125,8 +125,8 @@ impl LoadGenerator {
         Client::new(self.plan.api, endpoint.url(), self.plan.request_timeout)
     }
 
-    /// Wakes at the next full second since the start, or at the end of the
-    /// run. Counted from the start, so that delays do not add up.
+    /// Schedules a wake-up for the next full second or the end of the run. Times are measured from
+    /// the start, so that delays do not accumulate.
     fn sleep(&mut self, ctx: &mut Context<Self>) {
         let next_second = Duration::from_secs(self.second + 1);
         let wake_after = self.plan.duration.unwrap_or(next_second).min(next_second);
@@ -163,8 +163,8 @@ impl LoadGenerator {
         }
     }
 
-    /// A line for each node that answers no more, or again. Those of the counters have a row
-    /// for each client.
+    /// Returns a line for each node that has stopped or resumed responding. The counters workload
+    /// gets none, because its rows are clients.
     fn changes(&mut self, rows: &[Counts]) -> String {
         let nodes = match self.plan.format {
             LoadFormat::Totals | LoadFormat::Perseus => &self.plan.endpoints[..],
@@ -173,7 +173,7 @@ impl LoadGenerator {
         let mut lines = String::new();
         for ((node, row), silent) in nodes.iter().zip(rows).zip(&mut self.silent) {
             let is_silent = match (row.writes, row.errors()) {
-                // It has not answered, nor failed to.
+                // No iteration ended in this second, so the state is unchanged.
                 (0, 0) => *silent,
                 (writes, _) => writes == 0,
             };

@@ -1,7 +1,7 @@
-//! Every connection counts up its own key.
+//! The uncontended workload: every connection increments its own key.
 //!
-//! Read; create with 0 if absent, else compare-and-swap to value + 1. The
-//! keys outlive a run, and the next one goes on from the stored values.
+//! An iteration reads the key, then creates it with 0 if it is absent, or else swaps in value + 1.
+//! The keys outlive a run, and the next run continues from the stored values.
 
 use kv::Key;
 
@@ -10,18 +10,17 @@ use super::tally::repeat;
 use super::{Cause, Failure, Iteration, SharedTally, Step, Success};
 use crate::driver::Client;
 
-/// The key of one connection, counted over all nodes from 0.
+/// Returns a connection's key. Connections are numbered from 0 across all nodes.
 pub fn key_of(connection: usize) -> Key {
     Key::try_from(&*format!("key{connection}")).expect("a short name")
 }
 
-/// Iterates until it is dropped, and counts in `row` of the tally.
+/// Runs until the future is dropped, and records the results in `row` of the tally.
 pub async fn run(mut client: Client, key: Key, tally: SharedTally, row: usize) {
     repeat(tally, row, async || increment(&mut client, &key).await).await
 }
 
-/// One iteration. Nobody else writes the key, so a lost race is a failure
-/// here.
+/// Runs one iteration. No other client writes the key, so a lost race counts as a failure.
 pub async fn increment(client: &mut Client, key: &Key) -> Iteration {
     match count_up(client, key, "0", next_value).await {
         Ok(Success::LostRace) => {

@@ -1,4 +1,4 @@
-//! One iteration of a workload: how it ended.
+//! One iteration of a workload, which is a read followed by a write, and its outcomes.
 
 use std::fmt;
 
@@ -10,37 +10,37 @@ use crate::driver::Client;
 /// How one iteration, a read and a write, ended.
 pub type Iteration = Result<Success, Failure>;
 
-/// Both were answered.
+/// The outcome of an iteration in which both requests got a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Success {
     /// The value was written.
     Wrote,
-    /// Another client was faster; the answer said so.
+    /// The write's precondition failed, because another client wrote first.
     LostRace,
 }
 
 /// The read or the write failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// Which of them.
+    /// The request that failed.
     pub step: Step,
-    /// Why.
+    /// Why it failed.
     pub cause: Cause,
 }
 
 /// The two requests of an iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// The first.
+    /// The read of the current value.
     Read,
-    /// The second.
+    /// The conditional write of the next value.
     Write,
 }
 
 /// Why a request failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cause {
-    /// No usable answer.
+    /// There was no usable response.
     Client(ClientError),
     /// A key that belongs to one client was changed by someone else, or by
     /// an earlier write of unknown outcome.
@@ -48,25 +48,25 @@ pub enum Cause {
         /// The key.
         key: String,
     },
-    /// The stored value cannot be counted up.
+    /// The stored value cannot be incremented.
     NotACounter {
         /// The key.
         key: String,
     },
 }
 
-/// Failures of one kind, as the summary names it.
+/// The category of a failure in the summary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FailureLabel {
-    /// No connection.
+    /// No connection could be opened.
     Connect,
     /// The connection broke.
     Closed,
-    /// No answer in time.
+    /// The request timed out.
     Timeout,
-    /// Answered with this HTTP status.
+    /// The response had this HTTP error status.
     Status(u16),
-    /// Answered in a form that is not the API's.
+    /// The response body was malformed.
     BadBody,
     /// [`Cause::Conflict`].
     Conflict,
@@ -90,7 +90,7 @@ impl Failure {
         }
     }
 
-    /// True when the network failed, and not the node behind it.
+    /// Whether this is a network error, as opposed to an error response from the node.
     pub fn is_network(&self) -> bool {
         matches!(&self.cause, Cause::Client(error) if error.is_network())
     }
@@ -100,7 +100,7 @@ impl Failure {
         matches!(&self.cause, Cause::Client(error) if error.is_unknown())
     }
 
-    /// True when the client has waited out its time already.
+    /// Whether the request timed out.
     pub fn is_timeout(&self) -> bool {
         self.label() == FailureLabel::Timeout
     }
@@ -135,14 +135,14 @@ impl fmt::Display for FailureLabel {
 }
 
 impl Step {
-    /// For `map_err`: a request of this step that got no usable answer.
+    /// Returns a `map_err` adapter that attributes a client error to this step.
     pub(super) fn failed(self) -> impl Fn(ClientError) -> Failure {
         move |error| Failure { step: self, cause: Cause::Client(error) }
     }
 }
 
-/// One iteration: reads a key and writes the next value, or the `first` one where the key is
-/// absent. Another client may be faster.
+/// Runs one iteration: reads a key and conditionally writes the next value, or `first` if the key
+/// is absent. Another client may win the race.
 pub(super) async fn count_up(
     client: &mut Client,
     key: &Key,

@@ -1,19 +1,18 @@
-//! The load generator: clients that count, and a line a second about them.
+//! The load generator: clients that increment counters, with one line of results per second.
 //!
-//! Two workloads, after the original programs. [`increments`]: every
-//! connection counts up its own key, so nothing but a failure can stop it.
-//! [`counters`]: a few clients count up a few keys on random nodes, so they
-//! race. An iteration is a read and a write, both answered.
+//! There are two workloads, modelled on the upstream programs. In [`increments`], every connection
+//! increments its own key, so only a failure can stop it. In [`counters`], a few clients race to
+//! increment a few keys on random nodes. An iteration is a read followed by a write.
 //!
-//! The [`LoadGenerator`] is the actor that runs the clients and watches the clock. A
-//! [`Tally`] adds iterations up, a [`config::LoadFormat`] says which lines of the original
-//! programs are printed, and a [`LoadReport`] remains at the end.
+//! Start with the [`LoadGenerator`], the actor that runs the clients and keeps time. A [`Tally`]
+//! counts iterations, a [`config::LoadFormat`] selects which upstream program's output is printed,
+//! and a [`LoadReport`] has the final results.
 //!
-//! Clients do not ask again under the same `Idempotency-Key`: a retry that
-//! mends a lost answer would hide what these figures are to show.
+//! Clients do not retry under the same `Idempotency-Key`, because recovering a lost response would
+//! hide the failures that the results should show.
 //!
-//! Left out: think time, values of other sizes, a set rate. The clients are
-//! closed loops, as the originals were, so a slow node gets less load.
+//! Think time, other value sizes and fixed rates are not supported. The clients are closed loops,
+//! like the upstream ones, so a slow node gets less load.
 
 pub mod counters;
 pub mod driver;
@@ -36,7 +35,6 @@ pub use tally::{SharedTally, Tally};
 
 use std::time::Duration;
 
-/// How long a client waits after an error before it tries again, so that a
-/// dead node or one that refuses at once is not asked in a tight loop.
-/// After a time-out it does not wait: it has waited already.
+/// How long a client waits after an error, so that it does not retry a dead or rejecting node in a
+/// tight loop. There is no pause after a timeout, because the client has already waited.
 pub const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);

@@ -1,4 +1,4 @@
-//! The lines of the original programs, in their form.
+//! The per-second output, in the formats of the upstream programs.
 
 use std::fmt::Write;
 
@@ -7,7 +7,7 @@ use jiff::civil::DateTime;
 
 use super::{Counts, LoadPlan};
 
-/// What stands before the first line, each line with its end; may be empty.
+/// Returns the header lines, each with a newline.
 pub(super) fn header(plan: &LoadPlan) -> String {
     match plan.format {
         LoadFormat::Totals => {
@@ -28,7 +28,7 @@ pub(super) fn header(plan: &LoadPlan) -> String {
     }
 }
 
-/// The line of one second, with its end. `now` is the local time.
+/// Returns the line for one second, with a newline. `now` is the local time.
 pub(super) fn line(format: LoadFormat, second: u64, rows: &[Counts], now: DateTime) -> String {
     match format {
         LoadFormat::Totals => totals_line(second, rows),

@@ -1,12 +1,12 @@
-//! A command over the v2 API, and what its answer shows.
+//! Runs a command over the v2 API, and turns the response into an `Observation`.
 
 use client::{ClientError, Conflict, ConflictReason, Connection, Expected, KeyNode, Written};
 use kv::{Command, Compare, Key, Verdict};
 
 use linearizability::{IndexOrder, Observation, Seen};
 
-/// Has a server do a command that the v2 API has. `order` says how the server numbers
-/// changes.
+/// Runs a command on a server. Panics if the v2 API lacks the command. `order` is how the server
+/// assigns indices.
 pub async fn perform(
     connection: &mut Connection,
     key: &Key,
@@ -44,7 +44,7 @@ pub async fn perform(
     };
     let modified_index = match order {
         IndexOrder::PerKey => Some(index),
-        // That of the newest change of any key.
+        // The index in the error belongs to the newest change of any key.
         IndexOrder::Global => None,
     };
     let after = Seen { modified_index, ..Seen::default() };
@@ -59,14 +59,14 @@ fn expected(compare: &Compare) -> Expected<'_> {
     }
 }
 
-/// What a get showed: it changes nothing.
+/// The observation of a get, in which the record is the same before and after.
 fn read(node: Option<KeyNode>) -> Observation {
     let verdict = if node.is_some() { Verdict::Done } else { Verdict::NotFound };
     let seen = seen(node);
     Observation { verdict: Some(verdict), before: seen.clone(), after: seen }
 }
 
-/// A record that was shown. The index of an absent one is not.
+/// Converts a node in a response. An absent key has no observed indices.
 fn seen(node: Option<KeyNode>) -> Seen {
     let Some(node) = node else { return Seen { value: Some(None), ..Seen::default() } };
     Seen {

@@ -1,4 +1,4 @@
-//! What each second of a run had, as SVG.
+//! Plots the per-second results of a run as SVG.
 
 use plotters::prelude::*;
 

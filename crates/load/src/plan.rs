@@ -1,4 +1,4 @@
-//! What a run is to do.
+//! The settings of a load run.
 
 use std::fmt;
 use std::io::Write;
@@ -9,35 +9,35 @@ use config::LoadFormat;
 
 use crate::driver::Api;
 
-/// What a run is to do.
+/// The target, workload and output of a load run.
 pub struct LoadPlan {
     /// The nodes; at least one.
     pub endpoints: Vec<Endpoint>,
-    /// How clients speak to them.
+    /// The protocol that clients use.
     pub api: Api,
-    /// What is printed, and with that the workload.
+    /// The output format, which also selects the workload.
     pub format: LoadFormat,
-    /// Connections to each node, for the increments; at least 1.
+    /// The connections per node in the increments workload; at least 1.
     pub connections: usize,
-    /// Clients, for the counters; at least 1.
+    /// The number of clients in the counters workload; at least 1.
     pub clients: usize,
-    /// Keys, for the counters; at least 1.
+    /// The number of keys in the counters workload; at least 1.
     pub keys: usize,
-    /// When to stop; `None`: when told to.
+    /// How long to run; `None` runs until stopped.
     pub duration: Option<Duration>,
     /// How long one request may take.
     pub request_timeout: Duration,
-    /// Prints the summary alone.
+    /// Prints only the summary.
     pub quiet: bool,
-    /// Whether the report has what each second had, which grows with it.
+    /// Whether the report keeps per-second counts, whose memory grows with the run's length.
     pub keeps_seconds: bool,
     /// Where the lines and the summary go.
     pub output: Box<dyn Write + Send>,
 }
 
 impl LoadPlan {
-    /// Endless increments, one connection to each node, with a time-out of
-    /// one second, as the original had it.
+    /// Creates a plan with the upstream defaults: endless increments, one connection per node, and
+    /// a timeout of one second.
     pub fn new(endpoints: Vec<Endpoint>, output: Box<dyn Write + Send>) -> LoadPlan {
         LoadPlan {
             endpoints,
@@ -54,7 +54,7 @@ impl LoadPlan {
         }
     }
 
-    /// The names of the rows: of the nodes, or of the clients.
+    /// The row names: nodes for the increments workload, and clients for the counters workload.
     pub fn row_names(&self) -> Vec<String> {
         match self.format {
             LoadFormat::Totals | LoadFormat::Perseus => {

@@ -1,4 +1,4 @@
-//! What remains of a run: numbers, and the summary that people read.
+//! The results of a run, and their human-readable summary.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -8,14 +8,14 @@ use config::LoadFormat;
 
 use super::{Failure, FailureLabel, Iteration, Step};
 
-/// What a run has counted.
+/// The results of a load run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadReport {
-    /// How long it ran.
+    /// The duration of the run.
     pub elapsed: Duration,
     /// A row for each node (increments) or client (counters).
     pub rows: Vec<RowReport>,
-    /// The writes of each second, by row, if they were to be kept.
+    /// The writes in each second, by row. Empty unless the plan sets `keeps_seconds`.
     pub seconds: Vec<Vec<u64>>,
     /// Why the run ended early: its output could not be written. A closed
     /// pipe is [`io::ErrorKind::BrokenPipe`].
@@ -29,27 +29,27 @@ pub struct RowReport {
     pub name: String,
     /// Attempts, reads, writes and network errors.
     pub counts: Counts,
-    /// Writes that were answered with "another was faster".
+    /// Writes whose precondition failed because another client wrote first.
     pub lost_races: u64,
     /// Failed writes that may have taken effect.
     pub unknown: u64,
     /// Failed iterations by kind.
     pub failures: BTreeMap<FailureLabel, u64>,
-    /// The last of them.
+    /// The most recent failure.
     pub last_failure: Option<Failure>,
-    /// How long successful iterations took; `None` when there was none.
+    /// The latency of successful iterations; `None` if there were none.
     pub latency: Option<Latency>,
 }
 
-/// What happened to iterations. All four numbers of an iteration are counted
-/// when it ends, so without failures the first three are equal at any time.
+/// Counts of iterations. All four are updated when an iteration ends, so without failures the
+/// first three are always equal.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Iterations that ended: each tried to read.
+    /// Finished iterations, each of which attempted a read.
     pub attempts: u64,
-    /// Reads that were answered.
+    /// Reads that got a usable response.
     pub reads: u64,
-    /// Writes that were answered, so successful iterations.
+    /// Writes that got a usable response, which equals the successful iterations.
     pub writes: u64,
     /// Iterations that ended because the network failed.
     pub network_errors: u64,
@@ -76,16 +76,16 @@ impl Counts {
     }
 }
 
-/// How long successful iterations, a read and a write, took.
+/// The latency of successful iterations, each of which is a read and a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Latency {
     /// The median.
     pub p50: Duration,
-    /// 99 of 100 were as fast.
+    /// The 99th percentile.
     pub p99: Duration,
-    /// 999 of 1000 were as fast.
+    /// The 99.9th percentile.
     pub p999: Duration,
-    /// The slowest.
+    /// The maximum.
     pub max: Duration,
 }
 
@@ -95,7 +95,7 @@ impl LoadReport {
         self.rows.iter().map(|row| row.counts.writes).sum()
     }
 
-    /// The summary: lines that start with `#`, with their ends.
+    /// Formats the summary. Each line starts with `#` and ends with a newline.
     pub fn summary(&self, format: LoadFormat) -> String {
         let mut table = vec![self.columns(format)];
         table.extend(self.rows.iter().map(|row| self.cells(row, format)));
@@ -167,7 +167,7 @@ impl LoadReport {
     }
 }
 
-/// What an iteration is called: where clients race for counters, it may count nothing up.
+/// The summary's name for iterations. With contended counters, not every one is an increment.
 fn counted(format: LoadFormat) -> &'static str {
     match format {
         LoadFormat::Totals | LoadFormat::Perseus => "increments",
@@ -179,8 +179,7 @@ fn milliseconds(latency: Duration) -> String {
     format!("{:.2}", latency.as_secs_f64() * 1000.0)
 }
 
-/// The lines of a table: the first column to the left, the others to the
-/// right.
+/// Formats a table with the first column left-aligned and the others right-aligned.
 fn aligned(table: &[Vec<String>]) -> Vec<String> {
     let width = |column: usize| table.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..table[0].len()).map(|column| width(column).unwrap_or(0)).collect();

@@ -16,12 +16,12 @@ use super::{
 /// A tally that the clients of one thread share.
 pub type SharedTally = Rc<RefCell<Tally>>;
 
-/// The longest latency that is told apart from longer ones, in microseconds.
+/// The histogram's upper bound in microseconds. Longer latencies are clamped to it.
 const LONGEST_US: u64 = 10 * 60 * 1_000_000;
 /// Significant decimal digits of a latency.
 const LATENCY_DIGITS: u8 = 3;
 
-/// Iterates until it is dropped, and counts in `row` of the tally.
+/// Runs iterations until the future is dropped, and records them in `row` of the tally.
 pub(super) async fn repeat(
     tally: SharedTally,
     row: usize,
@@ -71,7 +71,7 @@ impl Tally {
         self.rows.iter_mut().map(|row| mem::take(&mut row.this_second)).collect()
     }
 
-    /// All that was counted, in a run of this length.
+    /// Returns the totals for a run that lasted `elapsed`.
     pub fn report(&self, elapsed: Duration) -> LoadReport {
         let rows = self.rows.iter().map(Row::report).collect();
         LoadReport { elapsed, rows, seconds: Vec::new(), output_error: None }

@@ -12,17 +12,17 @@ use serde_json::{Value, json};
 
 use linearizability::{Observation, Seen};
 
-/// A connection to one member. It knows the commands of a counter: get, create, and
-/// compare-and-swap by index.
+/// A connection to one member. It supports only the commands that a counter needs: get, create,
+/// and compare-and-swap by index.
 pub struct Etcd3 {
     url: String,
     timeout: Duration,
-    /// Whether reads ask no quorum.
+    /// Whether reads are serializable, which skips the quorum.
     reads_are_stale: bool,
     client: awc::Client,
 }
 
-/// What is there of a key. Numbers are texts, as in all JSON of protobuf.
+/// A key in a response. Protobuf's JSON mapping encodes 64-bit integers as strings.
 #[derive(Deserialize)]
 struct KeyValue {
     #[serde(default)]
@@ -32,19 +32,19 @@ struct KeyValue {
 }
 
 impl Etcd3 {
-    /// To the member that serves clients at `http://HOST:PORT`.
+    /// Creates a client for the member at `http://HOST:PORT`.
     pub fn new(url: &str, timeout: Duration) -> Etcd3 {
         let (connect, handshake, idle) = (timeout, timeout, Duration::from_secs(15));
         let client = http_client(Bounds { connections: 1, connect, handshake, idle });
         Etcd3 { url: url.to_owned(), timeout, reads_are_stale: false, client }
     }
 
-    /// Reads what the member has by itself.
+    /// Makes reads return the member's local state, which may be stale.
     pub fn with_stale_reads(self) -> Etcd3 {
         Etcd3 { reads_are_stale: true, ..self }
     }
 
-    /// Does a command, and tells what the answer shows.
+    /// Runs a command, and returns what the response reveals about its outcome.
     pub async fn perform(
         &mut self,
         key: &Key,

@@ -1,4 +1,4 @@
-//! A client of one node, in the words of its product.
+//! `Client` runs commands on one node of any supported product, through the `Api` that it speaks.
 
 mod etcd3;
 // The unit tests always compile the real driver, so that it is linted.
@@ -17,11 +17,11 @@ use self::zookeeper::ZooKeeper;
 use crate::perform;
 use linearizability::{IndexOrder, Observation};
 
-/// How clients speak to a product.
+/// The protocol that clients use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Api {
-    /// etcd's v2 keys API, which ours has too.
+    /// etcd's v2 keys API, which gryadka also serves.
     EtcdV2,
     /// etcd's v3 API, over its JSON gateway.
     EtcdV3,
@@ -53,19 +53,19 @@ impl FromStr for Api {
     }
 }
 
-/// One connection to one node. All of them know the commands of a counter: get, create,
-/// and compare-and-swap by what was read.
+/// A connection to one node. Every variant supports the commands that a counter needs: get,
+/// create, and compare-and-swap on the index that was read.
 pub enum Client {
     /// Over etcd's v2 API.
     EtcdV2(Box<Connection>),
     /// Over etcd's v3 API.
     EtcdV3(Etcd3),
-    /// To a ZooKeeper.
+    /// Over ZooKeeper's protocol.
     ZooKeeper(ZooKeeper),
 }
 
 impl Client {
-    /// Of the node that serves clients at `http://HOST:PORT`.
+    /// Creates a client for the node at `http://HOST:PORT`.
     pub fn new(api: Api, url: &str, timeout: Duration) -> Client {
         match api {
             Api::EtcdV2 => {
@@ -76,8 +76,8 @@ impl Client {
         }
     }
 
-    /// Reads what the node has by itself, which may be old. That of a ZooKeeper
-    /// catches up with its leader first all the same.
+    /// Makes reads return the node's local state, which may be stale. A ZooKeeper client is
+    /// unaffected, and still syncs with the leader first.
     pub fn with_stale_reads(self) -> Client {
         match self {
             Client::EtcdV2(connection) => Client::EtcdV2(Box::new(connection.with_stale_reads())),
@@ -86,14 +86,14 @@ impl Client {
         }
     }
 
-    /// Does a command, once.
+    /// Runs a command, without retries.
     pub async fn perform(
         &mut self,
         key: &Key,
         command: &Command,
     ) -> Result<Observation, ClientError> {
         match self {
-            // No index of a refusal is of use here.
+            // `Global` ignores the index in a rejection, which is not needed here.
             Client::EtcdV2(connection) => {
                 perform(connection, key, command, IndexOrder::Global).await
             }

@@ -9,25 +9,25 @@ use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
 
 use linearizability::{Observation, Seen};
 
-/// A session with one server. It knows the commands of a counter: get, create, and
-/// compare-and-swap by index. The index of a change is its zxid.
+/// A session with one server. It supports only the commands that a counter needs: get, create,
+/// and compare-and-swap by index. The index of a change is its zxid.
 pub struct ZooKeeper {
     address: String,
     timeout: Duration,
-    /// None after an error: what was asked then is not waited for.
+    /// Dropped after an error, so that later requests do not wait behind the failed one.
     session: Option<Client>,
-    /// A swap names the version of what it replaces, not its zxid: those of the last read.
+    /// The zxid and version from the last read. ZooKeeper's swap takes a version, not a zxid.
     read: (Option<u64>, i32),
 }
 
 impl ZooKeeper {
-    /// With the server at `http://HOST:PORT`.
+    /// Creates a client for the server at `http://HOST:PORT`.
     pub fn new(url: &str, timeout: Duration) -> ZooKeeper {
         let address = Address::parse(url).map_or_else(|| url.to_owned(), |url| url.authority());
         ZooKeeper { address, timeout, session: None, read: (None, 0) }
     }
 
-    /// Does a command, and tells what the answer shows.
+    /// Runs a command, and returns what the response reveals about its outcome.
     pub async fn perform(
         &mut self,
         key: &Key,
@@ -47,18 +47,18 @@ impl ZooKeeper {
             Some(session) => session,
             none => {
                 let connecting = Client::connector().with_fail_eagerly().connect(&self.address);
-                // Nothing was asked yet.
+                // Time out early, so that this counts as a connect error: nothing was sent yet.
                 let connecting = tokio::time::timeout(self.timeout / 2, connecting).await;
                 let session = connecting.unwrap_or(Err(Error::Timeout));
                 none.insert(session.map_err(|error| ErrorKind::Connect(error.to_string()))?)
             }
         };
-        // Each is a node of the root, which needs no parents.
+        // Every key is a direct child of the root, so no parent znodes are needed.
         let path = format!("/{}", key.as_str().replace('/', "-"));
         match command {
             Command::Get => {
-                // A server answers from its own state, which may be old. With a sync in front
-                // it has seen what was done before.
+                // A server responds from its local state, which may be stale. A preceding sync
+                // makes it catch up with earlier writes.
                 let (synced, read) = tokio::join!(session.sync(&path), session.get_data(&path));
                 synced.map_err(broken)?;
                 let seen = match read {
@@ -115,7 +115,7 @@ fn refused(verdict: Verdict) -> Observation {
     Observation { verdict: Some(verdict), ..Observation::default() }
 }
 
-/// What was asked may have been done.
+/// Converts an error after which the request may still have taken effect.
 fn broken(error: Error) -> ErrorKind {
     ErrorKind::Closed(error.to_string())
 }

@@ -12,7 +12,7 @@ pub struct ZooKeeper {
 }
 
 impl ZooKeeper {
-    /// For the server at `http://HOST:PORT`.
+    /// Creates a stub for the server at `http://HOST:PORT`.
     pub fn new(url: &str, _timeout: Duration) -> ZooKeeper {
         ZooKeeper { url: url.to_owned() }
     }
