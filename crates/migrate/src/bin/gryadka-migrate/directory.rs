@@ -128,7 +128,7 @@ fn build(old: &Path, work: &Path, cluster: &KnownCluster) -> Result<String> {
     Ok(roles.join(" and "))
 }
 
-/// A node deletes `*.snap` when it starts. The store holds everything that they do.
+/// Keeps old snapshots, because a starting node deletes `*.snap`. The store has all their data.
 fn keep_snapshots(directory: &Path) -> Result<()> {
     for snapshot in files_with_extension(directory, "snap")? {
         let kept = snapshot.with_extension("snap.900dea8");

@@ -1,4 +1,4 @@
-//! Converts data of release 900dea8 to store format 5.
+//! Converts data of the first release (900dea8) to store format 5. Start at `Run`, below.
 //!
 //! Each member is translated on its own, with its promises, votes and uncommitted entries, so
 //! to the protocols a migration is a restart of all nodes. The tool never decides which value

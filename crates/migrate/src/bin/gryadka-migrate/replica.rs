@@ -188,7 +188,7 @@ fn convert_membership(old: Membership<OldNode>, cluster: ClusterId) -> Membershi
     Membership { nodes: nodes.into_iter().map(convert).collect(), voters }
 }
 
-/// Gives the result that a lagging member reaches by applying the converted entries.
+/// Returns the state that a lagging member reaches by applying the converted entries.
 fn convert_members(old: OldMembers, cluster: ClusterId) -> NewMembers {
     let OldMembers { log_id, membership, profiles, retired } = old;
     let started = membership.voters.iter().flatten().chain(profiles.keys());

@@ -79,8 +79,8 @@ impl Source {
     }
 }
 
-/// fjall takes any unreadable journal entry for the end of the journal. That is right for a
-/// torn final write, but loses acknowledged writes if complete batches follow.
+/// Fails if fjall has discarded complete batches. It treats any unreadable entry as the end of the
+/// journal, which is right for a torn final write but otherwise loses acknowledged writes.
 fn check_discarded(journal: &Path, kept_bytes: u64) -> Result<()> {
     const ZEROS: [u8; 4096] = [0; 4096];
     let mut file = File::open(journal)?;
