@@ -8,7 +8,7 @@ pub use ::load::driver::{Api, Client};
 
 use crate::cluster::Cluster;
 
-/// The number of the node that leads a cluster, if one does and tells.
+/// The index of the cluster's leader, if a node reports being one.
 pub fn leader(api: Api, cluster: &Cluster) -> Option<usize> {
     match api {
         Api::EtcdV2 | Api::EtcdV3 => cluster.leader(),
@@ -18,7 +18,7 @@ pub fn leader(api: Api, cluster: &Cluster) -> Option<usize> {
     }
 }
 
-/// What a ZooKeeper server answers to the one word that it serves everybody.
+/// Returns a ZooKeeper server's response to `srvr`, the only command that it allows by default.
 fn server_state(url: &str) -> Option<String> {
     const TIMEOUT: Duration = Duration::from_secs(2);
     let address = address::Address::parse(url)?.authority().parse().ok()?;

@@ -1,19 +1,18 @@
-//! Histories in the words of [Jepsen](https://jepsen.io): others can check ours, and ours
-//! judges theirs.
+//! Histories in the format of [Jepsen](https://jepsen.io), so that other checkers can read ours and
+//! our checker can read theirs. Start at `read` and `write`.
 //!
-//! A history is a list of maps, one for the begin of each request and one for its end:
+//! A history is a list of maps, one for each invocation and one for each completion:
 //!
 //! ```clojure
 //! {:process 0, :type :invoke, :f :cas, :value ["x" [1 2]], :time 1200}
 //! {:process 0, :type :ok, :f :cas, :value ["x" [1 2]], :time 3400}
 //! ```
 //!
-//! `:f` is `:read`, `:write` or `:cas`; `nil` is the value of a key that is not there. The
-//! value is a pair with the key in front, or stands alone where there is one key. `:type` of
-//! an end is `:ok`, `:fail` (it had no effect) or `:info` (it may have one at any time).
-//! The same as JSON, one map on a line, has texts for keywords. The key may also be given
-//! in a field `:key`. A history that is read may also have `:incr`, which adds 1 and completes
-//! with the new value.
+//! `:f` is `:read`, `:write` or `:cas`, and `nil` is the value of an absent key. `:value` is a pair
+//! of key and value, or just the value if there is only one key. The key may also be in a `:key`
+//! field. A completion's `:type` is `:ok`, `:fail` (no effect) or `:info` (it may take effect at
+//! any time). The JSON form has one map per line, with strings for keywords. Input may also
+//! contain `:incr`, which adds 1 and completes with the new value.
 
 mod events;
 mod syntax;
@@ -26,30 +25,30 @@ use kv::{Command, Compare, Verdict};
 
 use linearizability::{End, History};
 
-/// Why a text is no history.
+/// Why a text is not a valid history.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum HistoryError {
-    /// It is neither EDN nor JSON.
+    /// The text is neither valid EDN nor valid JSON.
     #[error("line {line}: {why}")]
     Unreadable {
-        /// Where.
+        /// The line number.
         line: usize,
-        /// What is wrong.
+        /// The syntax error.
         why: String,
     },
-    /// It is, and says something else.
+    /// The syntax is valid, but an event cannot be interpreted.
     #[error("operation {number}: {why}: {shown}")]
     Unknown {
-        /// Which one, from 1.
+        /// The event's position in the history, starting at 1.
         number: usize,
-        /// What is wrong.
+        /// Why the event is rejected.
         why: &'static str,
-        /// What it says.
+        /// The offending event or field, possibly truncated.
         shown: String,
     },
 }
 
-/// The word for the end of an operation, and the value that it shows.
+/// Returns the `:type` of an operation's completion, and the value that it read.
 fn ending(command: &Command, end: &End) -> (&'static str, Option<Bytes>) {
     match end {
         End::Returned { observation, .. } => match observation.verdict {
@@ -62,15 +61,15 @@ fn ending(command: &Command, end: &End) -> (&'static str, Option<Bytes>) {
     }
 }
 
-/// A history of counters as EDN, a map on each line.
+/// Formats a history of counters as EDN, one map per line.
 ///
 /// # Panics
 ///
-/// When it has other commands than get, create, and compare-and-swap by value.
+/// If the history has commands other than get, create, and compare-and-swap by value.
 pub fn write(history: &History) -> String {
-    // When, in which order at that time, and what.
+    // Each line with its time. The stable sort below keeps the order of equal times.
     let mut lines: Vec<(u64, String)> = Vec::new();
-    // Whoever got no answer may not ask again, in Jepsen's words: another process does.
+    // In Jepsen, a process ends at an unknown outcome, so its client continues as a new process.
     let mut processes: BTreeMap<u64, u64> = BTreeMap::new();
     let mut next_process = history.operations().iter().map(|it| it.client + 1).max().unwrap_or(0);
     for operation in history.operations() {
@@ -111,7 +110,7 @@ pub fn write(history: &History) -> String {
     lines.into_iter().map(|(_, line)| line).collect()
 }
 
-/// A value: a number where it is one.
+/// Converts a value to an EDN integer if it is one, and to a string otherwise.
 fn scalar(value: &Bytes) -> Edn<'static> {
     let text = String::from_utf8_lossy(value);
     match text.parse::<i64>() {
@@ -166,7 +165,7 @@ mod tests {
             "{:process 0, :type :invoke, :f :read, :value [\"x\" nil], :time 1}\n\
              {:process 0, :type :ok, :f :read, :value [\"x\" nil], :time 2}\n"
         ));
-        // A process that got no answer asks nothing more.
+        // A process sends no more requests after an unknown outcome.
         assert!(text.contains("{:process 2, :type :ok, :f :read, :value [\"x\" 0], :time 6}"));
         let back = read(&text).unwrap();
         let commands = |history: &History| {

@@ -1,14 +1,14 @@
-//! Perseus: load, histories and their verdict; the same on every protocol,
-//! and on a real etcd beside them.
+//! Perseus: load tests, fault experiments and benchmarks that run the same way on every protocol,
+//! and on a real etcd for comparison. Start with `suite` or `lab`.
 //!
-//! The [`lab`] has faults happen to whole products. [`load`] holds the workloads and what
-//! is told of them each second; a [`suite`] is a run that ends, and is judged. A
-//! [`driver`] speaks a product's own API. The crate [`linearizability`] has the histories of
-//! clients, and judges them.
+//! The [`lab`] injects faults into whole products. [`load`] has the workloads and their per-second
+//! output. A [`suite`] is a finite run whose history is checked, and `bench` measures speed. A
+//! [`driver`] speaks a product's own API. The [`linearizability`] crate records client histories
+//! and checks them.
 //!
-//! This layer knows commands and their outcomes ([`kv`]), how clients speak to a node
-//! ([`client`]), and cluster files ([`config`]): a cluster is its addresses. It does
-//! not know the actors that answer.
+//! This layer depends on commands and their outcomes ([`kv`]), the client protocol ([`client`]),
+//! and cluster files ([`config`]). It sees a cluster only as addresses, and does not depend on the
+//! server's actors.
 
 pub mod bench;
 pub mod cluster;

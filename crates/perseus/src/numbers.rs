@@ -1,7 +1,6 @@
-//! Numbers as people read them.
+//! Medians and number formatting for reports.
 
-/// The middle one of some figures, or what is between the two in the middle;
-/// `None` when there are none.
+/// The median, which is the mean of the two middle values for an even count. `None` if empty.
 pub fn median(figures: &[f64]) -> Option<f64> {
     let mut figures = figures.to_vec();
     figures.sort_unstable_by(f64::total_cmp);
@@ -10,7 +9,7 @@ pub fn median(figures: &[f64]) -> Option<f64> {
     Some((lower + upper) / 2.0)
 }
 
-/// A number with as many digits as say something.
+/// Formats a number with fewer decimals the larger it is, and with thousands separators.
 pub fn short(number: f64) -> String {
     match number {
         0.0 => "0".into(),

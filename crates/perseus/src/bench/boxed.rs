@@ -1,7 +1,7 @@
 //! The entry point of `gryadka-bench`: the benchmarks as boxed futures.
 //!
-//! An `async fn` is compiled by each crate that awaits it, with that crate's optimization. These
-//! functions have it compiled here instead, with less. The originals keep their released signatures.
+//! An `async fn` is compiled by each crate that awaits it, at that crate's optimization level.
+//! These wrappers compile it here, at a lower level. The wrapped functions keep their signatures.
 
 use std::num::NonZeroUsize;
 

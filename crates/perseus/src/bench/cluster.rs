@@ -1,5 +1,4 @@
-//! What is measured: a cluster of real processes on loopback with files of its own,
-//! which are removed with it.
+//! The cluster under test: real processes on loopback, whose files are removed when it is dropped.
 
 use std::fmt;
 use std::fs;
@@ -19,32 +18,32 @@ use crate::cluster::{
     Cluster, Node, Process, Protocol, cluster_file, ends_with_stdin, etcd, written_to_disk_of,
 };
 
-/// What is measured.
+/// The system that a benchmark measures.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Subject {
-    /// Ours, without a leader, on embedded stores.
+    /// gryadka with CASPaxos and embedded stores.
     Caspaxos,
-    /// Ours, with a leader.
+    /// gryadka with Raft.
     Raft,
-    /// Ours, without a leader, on Redis.
+    /// gryadka with CASPaxos and acceptors in Redis.
     CaspaxosOnRedis,
     /// A real etcd, over its v2 API.
     EtcdV2,
-    /// The same, over the JSON gateway of its v3 API.
+    /// A real etcd, over its v3 API.
     EtcdV3,
-    /// HTTP servers of the same library that do nothing else.
+    /// A no-op server on the same HTTP library, as an upper bound.
     Limits,
-    /// Ours without a leader, of an earlier build.
+    /// `Caspaxos` from an earlier build.
     CaspaxosBefore,
-    /// Ours with a leader, of an earlier build.
+    /// `Raft` from an earlier build.
     RaftBefore,
-    /// Ours on Redis, of an earlier build.
+    /// `CaspaxosOnRedis` from an earlier build.
     CaspaxosOnRedisBefore,
 }
 
 impl Subject {
-    /// The same of an earlier build; none of what is not ours.
+    /// The same subject from an earlier build. `None` unless this is gryadka's current build.
     pub fn before(self) -> Option<Subject> {
         match self {
             Subject::Caspaxos => Some(Subject::CaspaxosBefore),
@@ -54,7 +53,7 @@ impl Subject {
         }
     }
 
-    /// The same of this build.
+    /// The same subject from the current build.
     pub fn now(self) -> Subject {
         match self {
             Subject::CaspaxosBefore => Subject::Caspaxos,
@@ -94,12 +93,12 @@ impl fmt::Display for Subject {
     }
 }
 
-/// How large a cluster is.
+/// The size of a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ClusterSize {
-    /// How many nodes it has.
+    /// The number of nodes.
     pub nodes: u16,
-    /// How many event loops of a node share the keys, on CASPaxos.
+    /// The number of event loops per node that share the keys, on CASPaxos.
     pub shards: u16,
 }
 
@@ -109,7 +108,7 @@ impl Default for ClusterSize {
     }
 }
 
-/// What differs from our nodes' default settings.
+/// Overrides of the default node settings.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Settings {
     pub(super) threads: Option<usize>,
@@ -123,7 +122,7 @@ pub(super) struct Settings {
 const SLOW_DISK_DELAY: Duration = Duration::from_millis(4);
 
 impl Settings {
-    /// The words that run a program on this disk.
+    /// The command prefix that runs a program with the configured sync delay.
     fn launcher(self) -> Vec<String> {
         let delay_us = match self.sync_delay {
             Duration::ZERO if self.has_slow_disk => SLOW_DISK_DELAY.as_micros(),
@@ -137,7 +136,7 @@ impl Settings {
         strace.split(' ').map(String::from).collect()
     }
 
-    /// Runs another project's server on this disk, until this process ends.
+    /// A command for a third-party server, with the sync delay. It exits when this process does.
     fn foreign(self, program: &str) -> Command {
         let launcher = self.launcher();
         let mut command = ends_with_stdin(&launcher[0]);
@@ -146,41 +145,41 @@ impl Settings {
     }
 }
 
-/// Where clusters run, and whose programs do.
+/// Where clusters keep their files, and where an earlier build is.
 #[derive(Clone, Debug)]
 pub struct Place {
-    /// Their files are in there.
+    /// The directory for the clusters' files.
     pub directory: PathBuf,
-    /// The programs of an earlier build, for what is measured of one.
+    /// The directory with the binaries of an earlier build, for comparison.
     pub before: Option<PathBuf>,
 }
 
 impl Place {
-    /// These subjects, each of ours behind the same of the earlier build if there is one.
+    /// Returns the subjects, each gryadka one preceded by its earlier build if there is one.
     pub fn with_before(&self, subjects: &[Subject]) -> Vec<Subject> {
         let before = |now: Subject| now.before().filter(|_| self.before.is_some());
         subjects.iter().flat_map(|now| before(*now).into_iter().chain([*now])).collect()
     }
 }
 
-/// A cluster that runs.
+/// A running cluster. Dropping it kills its processes and removes its files.
 pub struct RunningCluster {
-    /// Where its files are.
+    /// The directory with the cluster's files.
     pub directory: PathBuf,
     cluster: Cluster,
-    /// Where clients are served, by node.
+    /// The client URL of each node.
     pub urls: Vec<String>,
 }
 
-/// The listeners of clients are above it; those of Redis 300 higher.
+/// Client ports follow this one. The ports of Redis acceptors are 300 higher.
 const BASE_PORT: u16 = 28_000;
-/// Where the first node serves Redis's clients.
+/// The port of the first node's Redis listener.
 const REDIS_CLIENT_PORT: u16 = BASE_PORT + 351;
 const REDIS_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl RunningCluster {
-    /// Starts a cluster with empty stores, and waits until all of its nodes serve. Those that
-    /// are there at the same time have other numbers.
+    /// Starts a cluster with empty stores, and waits until all nodes serve. Clusters that exist at
+    /// the same time need different `number`s.
     pub async fn start(
         subject: Subject,
         size: ClusterSize,
@@ -224,7 +223,7 @@ impl RunningCluster {
         Ok(running)
     }
 
-    /// Starts one Redis that syncs every write, in the place of cluster 1.
+    /// Starts one Redis that syncs every write, using the directory and address of cluster 1.
     pub(super) async fn start_redis(
         settings: Settings,
         place: &Place,
@@ -251,7 +250,7 @@ impl RunningCluster {
         Ok(running)
     }
 
-    /// Where a node of cluster 1 serves Redis's clients, if it does.
+    /// The address of a node's Redis listener in cluster 1.
     pub(super) fn redis_address(&self, node: usize) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], REDIS_CLIENT_PORT + node as u16))
     }
@@ -260,12 +259,12 @@ impl RunningCluster {
         self.cluster.nodes.iter().filter_map(|node| node.process.id())
     }
 
-    /// Stops all processes where they are, so that another cluster can be measured.
+    /// Suspends all processes with SIGSTOP, so that another cluster can be measured.
     pub fn pause(&mut self) {
         self.signal("STOP");
     }
 
-    /// Has them go on, and waits until all serve.
+    /// Resumes the processes, and waits until all nodes serve.
     pub async fn resume(&mut self) -> Result<(), BenchError> {
         self.signal("CONT");
         Ok(self.cluster.start().await?)
@@ -276,8 +275,7 @@ impl RunningCluster {
         processes.for_each(|process| process.signal(name));
     }
 
-    /// Kills all processes, starts them again on the same data, and tells how
-    /// long it took until all of them served.
+    /// Kills all processes and restarts them on the same data. Returns the time until all served.
     pub async fn restart(&mut self) -> Result<Duration, BenchError> {
         self.cluster.nodes.iter_mut().for_each(Node::kill);
         let began = Instant::now();
@@ -294,12 +292,12 @@ impl RunningCluster {
         Ok(self.cluster.nodes[node].process.start()?)
     }
 
-    /// The node that leads, or the first one where none does.
+    /// The index of the leader, or 0 if there is none.
     pub fn leader(&self) -> usize {
         self.cluster.leader().unwrap_or(0)
     }
 
-    /// What the largest node holds in memory, in bytes.
+    /// The highest memory use of any node, in bytes.
     pub fn memory_bytes(&self) -> u64 {
         let nodes = self.cluster.nodes.iter().map(|node| node.process.memory_bytes());
         nodes.max().unwrap_or(0)
@@ -310,19 +308,19 @@ impl RunningCluster {
         self.cluster.nodes.iter().map(|node| node.process.processor_time()).sum()
     }
 
-    /// What all nodes have written to their disk, and whoever else did, in bytes.
+    /// The bytes written to the cluster's disk, including writes by other processes.
     pub fn written_bytes(&self) -> Option<u64> {
         written_to_disk_of(&self.directory)
     }
 
-    /// What the cluster holds on disk, in bytes.
+    /// The cluster's disk use, in bytes.
     pub fn disk_bytes(&self) -> u64 {
         fn size(path: &Path) -> u64 {
             let entries = fs::read_dir(path).into_iter().flatten().flatten();
             entries
                 .map(|entry| match entry.metadata() {
                     Ok(metadata) if metadata.is_dir() => size(&entry.path()),
-                    // What is gone by now takes nothing; blocks are of 512 bytes.
+                    // A file that was deleted meanwhile counts as empty. A block has 512 bytes.
                     metadata => metadata.map_or(0, |file| file.blocks() * 512),
                 })
                 .sum()
@@ -334,7 +332,7 @@ impl RunningCluster {
 impl Drop for RunningCluster {
     fn drop(&mut self) {
         self.cluster.nodes.clear();
-        // What cannot be removed is in the way of nobody but the disk.
+        // Leftover files only waste disk space.
         let _ = fs::remove_dir_all(&self.directory);
     }
 }
@@ -348,13 +346,13 @@ fn empty_directory(place: &Place, number: u8) -> Result<PathBuf, BenchError> {
     Ok(directory)
 }
 
-/// Where the programs are that were built with this one.
+/// The directory of this binary, which also holds the others from the same build.
 fn own_programs() -> Result<PathBuf, BenchError> {
     let own = std::env::current_exe().map_err(BenchError::of_file("this program's own path"))?;
     Ok(own.with_file_name(""))
 }
 
-/// Our nodes with the Redis servers that they need.
+/// Configures gryadka nodes, and any Redis servers that they need.
 fn own(
     subject: Subject,
     ClusterSize { nodes, shards }: ClusterSize,

@@ -1,41 +1,41 @@
-//! Why something could not be measured.
+//! Benchmark errors.
 
 use std::io;
 use std::path::PathBuf;
 
 use crate::cluster::ClusterError;
 
-/// Why something could not be measured.
+/// Why a benchmark failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
     /// A program is missing or fails.
     #[error("{program}: {error}; bin/bench installs it with apt, as root")]
     Program {
-        /// Which one.
+        /// The program's name.
         program: String,
-        /// What the system says.
+        /// The underlying error.
         error: io::Error,
     },
-    /// `wrk` printed something else.
+    /// The output of `wrk` could not be parsed.
     #[error("wrk printed no figures but:\n{0}")]
     Figures(String),
-    /// Nothing succeeded.
+    /// No request succeeded.
     #[error("not one of the requests to {0} succeeded")]
     NoSuccess(String),
-    /// Keys that were to be there are not.
+    /// Preloading the keys failed.
     #[error("PUT {url} failed {attempts} times, the last time with: {why}")]
     NotFilled {
-        /// One of them.
+        /// The URL of the node that was written to.
         url: String,
-        /// How often it was tried.
+        /// The number of attempts.
         attempts: u32,
         /// How the last attempt failed.
         why: String,
     },
-    /// What was measured has holes.
+    /// This many curves are incomplete, because a measurement failed.
     #[error("{0} of the curves broke off")]
     BrokenOff(usize),
-    /// No picture of the figures could be made.
+    /// The chart could not be drawn.
     #[error("the picture cannot be drawn: {0}")]
     Picture(String),
     /// The cluster does not run, or a file cannot be read or written.

@@ -1,4 +1,4 @@
-//! Keys that are there before something is measured.
+//! Preloads keys before a measurement.
 
 use std::ops::Range;
 use std::process::Stdio;
@@ -12,12 +12,11 @@ use super::{BenchError, RunningCluster};
 
 const CONNECTIONS: u64 = 64;
 
-/// How often it is tried, since a server may stall or refuse for a moment: etcd does for its
-/// snapshots of many keys.
+/// A server may stall or reject requests briefly, as etcd does while it snapshots many keys.
 const ATTEMPTS: u32 = 10;
 
-/// Writes each of these keys, as [`Load`](super::Load) names them, over etcd's v2 API, which
-/// all but v3 share.
+/// Writes these keys, named as in [`Load`](super::Load), over etcd's v2 API. Every subject but
+/// etcd v3 serves that API.
 pub async fn fill(
     cluster: &RunningCluster,
     keys: Range<u64>,
@@ -32,7 +31,7 @@ pub async fn fill(
     let mut why = String::new();
     for _ in 0..ATTEMPTS {
         let mut wrk = Command::new("wrk");
-        // It is ended when it has done its work; only then does it stop.
+        // wrk is killed once the script reports completion, so its duration is effectively endless.
         wrk.args(["-t1", &format!("-c{CONNECTIONS}"), "-d24h", "--timeout", "10s", "-s"]);
         wrk.arg(&path).arg(url).stdout(Stdio::piped()).kill_on_drop(true);
         let started = wrk.spawn();
@@ -55,8 +54,8 @@ pub async fn fill(
     Err(BenchError::NotFilled { url: url.clone(), attempts: ATTEMPTS, why })
 }
 
-/// Writes the keys in turn, and says so when as many answers have come. The answer to a key
-/// may be behind those to the next ones, at most by the number of connections.
+/// Returns a wrk script that writes the keys in turn, and prints `done` after enough responses. It
+/// waits for one extra response per connection, because responses may arrive out of order.
 fn script(Range { start, end }: &Range<u64>, value_bytes: usize) -> String {
     format!(
         r#"

@@ -1,7 +1,7 @@
-//! The goals: what each figure is divided by, and what the ratio is to be.
+//! The benchmark goals: the baseline that each result is divided by, and the required ratio.
 //!
-//! A goal guards a claim of the manual, whatever the machine's speed. Other figures are shown
-//! without one.
+//! A goal checks a claim in the manual, independently of the machine's speed. Other results are
+//! shown without a goal.
 
 use self::Beside::{Nothing, Number, Other, Own, Same};
 use self::Goal::{AtLeast, AtMost};
@@ -56,7 +56,7 @@ impl Table {
         lines.join("\n") + "\n"
     }
 
-    /// The same of the earlier build, and how much it is now.
+    /// Formats the earlier build's result, and the ratio of the current result to it.
     fn before(&self, metric: Metric, subject: Subject) -> String {
         let before = subject.before().and_then(|before| {
             let ratio = self.ratio((metric, subject), (metric, before))?;
@@ -70,13 +70,13 @@ impl Table {
     }
 }
 
-/// The goal for many clients: the README's three times etcd's rate, less the third by which it varies.
+/// The goal for many clients: the README's three times etcd's rate, less a third for variance.
 pub(super) const WELL_AHEAD: f64 = 2.0;
 
 pub(super) const ONE_CLIENT: &str = "a lone client waits for as many round trips as in etcd";
 pub(super) const SHARED_CORES: &str = "the nodes and the client share this machine's cores";
 
-/// What bounds a figure, other than the speed of our code.
+/// Describes what limits a result, other than the speed of our code.
 fn limit(metric: Metric, beside: Beside, subject: Subject) -> &'static str {
     match (metric, beside, subject) {
         // Two thirds of the keys were last written through another node: 1 / (1 + 2/3).
@@ -93,22 +93,22 @@ fn limit(metric: Metric, beside: Beside, subject: Subject) -> &'static str {
     }
 }
 
-/// Increments a second of the original program on Redis with fsync always, as
-/// it was measured on a machine of this kind.
+/// Increments per second of the upstream program on Redis with `appendfsync always`, as measured
+/// on a similar machine.
 const ORIGINAL: Beside = Number(1_300.0);
 
-/// What a figure is divided by.
+/// The baseline that a result is divided by.
 #[derive(Clone, Copy)]
 enum Beside {
-    /// The same figure of another subject.
+    /// The same metric of another subject.
     Same(Subject),
-    /// Another figure of another subject.
+    /// Another metric of another subject.
     Other(Metric, Subject),
-    /// Another figure of the same subject.
+    /// Another metric of the same subject.
     Own(Metric),
-    /// A number that was read elsewhere.
+    /// A constant that was measured elsewhere.
     Number(f64),
-    /// Nothing: a goal applies to the figure itself.
+    /// No baseline: the goal applies to the result itself.
     Nothing,
 }
 
@@ -132,7 +132,7 @@ impl Goal {
     }
 }
 
-/// The label, the figure, what it is divided by, the subjects, and their goal.
+/// The label, the metric, its baseline, the subjects, and their goal.
 type Row = (&'static str, Metric, Beside, &'static [Subject], Goal);
 
 const BOTH: &[Subject] = &[Caspaxos, Raft];

@@ -1,5 +1,5 @@
-//! How the cost of a write grows: with the connections, the keys, the size of
-//! the values and the nodes; one of them at a time, the others as in the table.
+//! Measures how the cost of a write scales. One `Dimension` varies at a time, and the others keep
+//! their values from the main table. Start at `measure_growth`.
 
 mod accumulation;
 mod goals;
@@ -21,28 +21,28 @@ use super::table::{CONNECTIONS, KEYS, VALUE_BYTES};
 use super::{BenchError, ClusterSize, Figure, Load, Place, RunningCluster, Subject, Work};
 use crate::numbers::{median, short};
 
-/// The requests that a load leaves behind are over by then. They would count against those of
-/// the next one, as if there were twice the connections.
+/// A pause in which the requests left over from a load finish. Otherwise they would compete with
+/// the next load, as if there were twice the connections.
 const SETTLING: Duration = Duration::from_millis(250);
 
-/// What grows.
+/// A parameter that is varied.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Dimension {
-    /// How many connections write, one request at a time each.
+    /// The number of writing connections, each with one request in flight.
     Connections,
-    /// How many keys there are; all are there before it is measured.
+    /// The number of keys, all of which are preloaded.
     Keys,
     /// The size of a value, in bytes.
     ValueBytes,
-    /// How many nodes the cluster has.
+    /// The number of nodes in the cluster.
     Nodes,
-    /// How many event loops of a node share the keys; on CASPaxos alone.
+    /// The number of event loops per node that share the keys; CASPaxos only.
     Shards,
 }
 
 impl Dimension {
-    /// All of them.
+    /// All dimensions.
     pub const ALL: [Dimension; 5] = [
         Dimension::Connections,
         Dimension::Keys,
@@ -51,12 +51,12 @@ impl Dimension {
         Dimension::Shards,
     ];
 
-    /// Whether it can be measured on this.
+    /// Whether the dimension applies to this subject.
     fn is_of(self, subject: Subject) -> bool {
         self != Dimension::Shards || subject.now() == Subject::Caspaxos
     }
 
-    /// Where it is measured.
+    /// The values at which the dimension is measured.
     fn points(self) -> &'static [u64] {
         match self {
             Dimension::Connections => &[1, 8, 64, 256, 1_024],
@@ -88,22 +88,22 @@ impl FromStr for Dimension {
     }
 }
 
-/// How growth is measured.
+/// The settings of a scaling benchmark.
 #[derive(Clone, Debug)]
 pub struct GrowthOptions {
     /// How often each point is measured on each subject.
     pub rounds: usize,
     /// How long a point is measured.
     pub duration: Duration,
-    /// What grows.
+    /// The dimensions to vary.
     pub dimensions: Vec<Dimension>,
-    /// On what it is measured: clusters that can be filled over the v2 API.
+    /// The subjects to measure, which must serve the v2 API for preloading.
     pub subjects: Vec<Subject>,
-    /// Where the clusters run. Ours are measured of an earlier build too if it has one.
+    /// Where the clusters run. If it names an earlier build, that is measured too.
     pub place: Place,
 }
 
-/// What came of it.
+/// The results of a scaling benchmark.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Growth {
     points: Vec<Point>,
@@ -126,16 +126,15 @@ struct Point {
     at: u64,
     subject: Subject,
     figures: Vec<Figure>,
-    /// What a node wrote to its disk for each byte of a value, where the system tells.
+    /// The bytes that a node wrote to disk per byte of value, in each round, if the OS reports it.
     written: Vec<f64>,
 }
 
-/// Measures durable writes of one node along each dimension. A curve that breaks
-/// off leaves the others alone: each is minutes of work.
+/// Measures durable writes to one node along each dimension. A failed curve does not abort the
+/// others, because each takes minutes.
 ///
-/// The clusters of a dimension are there at once and take turns: one runs, and the others
-/// are stopped where they are. So a machine that becomes slower does so for all of them, and
-/// each is filled once.
+/// All clusters of a dimension exist at the same time and take turns: one runs while the others
+/// are suspended. So a slowdown of the machine affects all alike, and each is filled only once.
 pub async fn measure_growth(options: &GrowthOptions) -> Growth {
     let mut growth = Growth::default();
     let subjects = options.place.with_before(&options.subjects);
@@ -169,7 +168,7 @@ pub async fn measure_growth(options: &GrowthOptions) -> Growth {
     growth
 }
 
-/// A cluster for a point, with all keys, that waits for its turn.
+/// Starts the cluster for a point, preloads it if necessary, and suspends it until its turn.
 async fn start(
     (dimension, at): (Dimension, u64),
     subject: Subject,
@@ -199,7 +198,7 @@ impl Growth {
         }
     }
 
-    /// Has a cluster go on, and measures it.
+    /// Resumes a cluster, measures it, and suspends it again.
     async fn measure(
         &mut self,
         (dimension, at): (Dimension, u64),
@@ -224,10 +223,10 @@ impl Growth {
             Dimension::ValueBytes => load.value_bytes = at as usize,
             Dimension::Nodes | Dimension::Shards => {}
         }
-        // A server that is warm, and values of that size.
+        // Warm the server up, and write values of the measured size.
         let warm_up = Load { duration: Duration::from_secs(1), ..load.clone() };
         match warm_up.run(subject, &cluster.directory).await {
-            // That second may go to an election.
+            // An election may take up the whole warm-up.
             Ok(_) | Err(BenchError::NoSuccess(_)) => {}
             Err(error) => return Err(error),
         }
@@ -306,7 +305,7 @@ impl Growth {
         median(&point.figures.iter().map(what).collect::<Vec<f64>>())
     }
 
-    /// Of all rounds: a median would hide those of one.
+    /// The highest error count of any round. A median would hide errors in a single round.
     fn most_errors(&self, dimension: Dimension, at: u64, subject: Subject) -> Option<u64> {
         self.point(dimension, at, subject)?.figures.iter().map(|figure| figure.errors).max()
     }
@@ -348,7 +347,7 @@ impl Growth {
         text
     }
 
-    /// An error when there are holes in it.
+    /// Fails if any curve or workload is incomplete.
     pub fn check(&self) -> Result<(), BenchError> {
         match self.broken_off.len() + self.costs.iter().filter(|it| it.has_failed()).count() {
             0 => Ok(()),
@@ -356,7 +355,7 @@ impl Growth {
         }
     }
 
-    /// The same as a picture, in SVG.
+    /// Plots the write rates as SVG.
     pub fn svg(&self) -> Result<String, BenchError> {
         let curve = |dimension: Dimension, subject: Subject| {
             let at = |&at: &u64| self.median(dimension, at, subject, Figure::per_second);
@@ -371,7 +370,7 @@ impl Growth {
             .map_err(|error| BenchError::Picture(error.to_string()))
     }
 
-    /// On what a dimension was measured, in the order of the first point.
+    /// The subjects that were measured along a dimension, in order of first appearance.
     fn subjects(&self, dimension: Dimension) -> Vec<Subject> {
         let mut subjects = Vec::new();
         for point in self.points.iter().filter(|point| point.dimension == dimension) {

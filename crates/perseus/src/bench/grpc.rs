@@ -13,7 +13,7 @@ use rand::RngCore;
 use super::table::{KEYS, VALUE_BYTES};
 use super::{BenchError, RunningCluster};
 
-/// Each has one request in flight.
+/// The number of clients, each with one request in flight.
 const CLIENTS: usize = 64;
 /// How long filling or watching may make no progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -77,7 +77,7 @@ impl Clients {
         try_join_all(writers).await.map(drop)
     }
 
-    /// Every client sends at least one request. Fails if none succeeds.
+    /// Writes while `goes_on` holds, at least once per client. Fails if no write succeeds.
     pub(super) async fn put_while(&self, goes_on: impl Fn() -> bool) -> Result<Sample, Status> {
         let run = async |client: &Client| {
             let (mut latencies, mut errors) = (Vec::new(), Vec::new());

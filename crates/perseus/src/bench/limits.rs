@@ -1,5 +1,5 @@
-//! How far the HTTP library gets on this machine with nothing behind it: a
-//! server that answers the same, and one whose writes pass one actor.
+//! The upper bound that the HTTP library sets on this machine: a server whose reads return a
+//! constant, and whose writes pass through one no-op actor.
 
 use actix::{Actor, Addr, Context, Handler, Message};
 use actix_web::dev::ServerHandle;
@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use super::BenchError;
 
-/// Servers in this process that do nothing.
+/// A no-op HTTP server in this process.
 pub struct Limits {
     handle: ServerHandle,
-    /// Where they are.
+    /// The server's base URL.
     pub url: String,
 }
 
@@ -34,11 +34,11 @@ impl Handler<Write> for Nothing {
 }
 
 const PORT: u16 = 28_900;
-/// As many as a node has.
+/// The same number of workers as a node has.
 const WORKERS: usize = 1;
 
 impl Limits {
-    /// Starts them. GET answers 100 bytes, PUT has an actor see the body.
+    /// Starts the server. GET returns 100 bytes, and PUT sends the body to an actor.
     pub fn start() -> Result<Limits, BenchError> {
         let actor = web::Data::new(Nothing.start());
         let server = HttpServer::new(move || {
@@ -54,7 +54,7 @@ impl Limits {
         Ok(Limits { handle, url: format!("http://127.0.0.1:{PORT}") })
     }
 
-    /// Ends them.
+    /// Stops the server.
     pub async fn stop(self) {
         self.handle.stop(false).await;
     }

@@ -1,6 +1,9 @@
-//! The server's speed, beside a real etcd on the same machine: whole clusters
-//! of real processes, loads from `wrk` and from Perseus, and the limits of the
-//! machine in the same run. It measures; it judges nothing but its own goals.
+//! Benchmarks gryadka against a real etcd on the same machine, with clusters of real processes.
+//! Load comes from `wrk` and from Perseus, and the same run measures the machine's limits. Results
+//! are checked only against the benchmarks' own goals.
+//!
+//! Start with `table`, which measures each `Subject` on a `RunningCluster` and returns a `Table`.
+//! `rows` has the selectable workloads, `growth` the scaling curves, and `soak` the long runs.
 
 #[doc(hidden)]
 pub mod boxed;

@@ -5,12 +5,12 @@ use plotters::prelude::*;
 use crate::numbers::short;
 use charts::picture::{Area, COLOURS, beside_names, svg};
 
-/// A chart with a curve for each name. The points lie at equal distances, each
-/// over its tick; the ordinate begins at zero.
+/// A line chart with named curves. Points are evenly spaced, one per tick, and the y-axis starts
+/// at zero.
 pub struct Panel {
-    /// What stands above it.
+    /// The chart's title.
     pub title: String,
-    /// What stands below the points.
+    /// The x-axis label of each point.
     pub ticks: Vec<String>,
     /// The curves, by name; some may lack points.
     pub curves: Vec<(String, Vec<Option<f64>>)>,

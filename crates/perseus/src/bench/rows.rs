@@ -21,14 +21,14 @@ const LARGE_VALUE_BYTES: usize = 64 << 10;
 /// CPU time is counted in 10 ms ticks, so idle nodes are measured this many times longer.
 const IDLE_FACTOR: u32 = 6;
 
-/// What produces a group of rows in the [`Table`].
+/// A workload, which produces a group of rows in the [`Table`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Workload {
     /// gRPC puts: rate, p99 latency and server CPU.
     Put,
-    /// The same for linearizable reads of one key.
+    /// Linearizable gRPC reads of one key: rate, p99 latency and server CPU.
     Range,
     /// Events delivered to many v3 watchers.
     Watch,
@@ -176,14 +176,14 @@ impl RowResults {
         Ok(())
     }
 
-    /// The results beside their goals, as Markdown tables.
+    /// Formats the results and their goals as Markdown tables.
     pub fn markdown(&self) -> String {
         let speed = (!self.samples.is_empty()).then(|| speed::markdown(&self.samples));
         Vec::from_iter(speed.into_iter().chain(self.table.iter().map(Table::markdown))).join("\n")
     }
 }
 
-/// The figures of every round, as one array.
+/// Serializes the results of every round as one array.
 impl Serialize for RowResults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut all = serializer.serialize_seq(None)?;

@@ -1,5 +1,5 @@
-//! Full load for long: whether the throughput holds, and whether memory and disk
-//! stay bounded.
+//! A soak test: checks that throughput holds, and memory and disk use stay bounded, under sustained
+//! full load.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -12,22 +12,22 @@ use super::table::{CONNECTIONS, VALUE_BYTES};
 use super::{BenchError, ClusterSize, Figure, Load, Place, RunningCluster, Subject, Work};
 use crate::numbers::short;
 
-/// How long, and what.
+/// The settings of a soak test.
 #[derive(Clone, Debug)]
 pub struct SoakOptions {
-    /// What is loaded.
+    /// The system under test.
     pub subject: Subject,
-    /// How many windows there are.
+    /// The number of measurement windows.
     pub windows: u32,
-    /// How long one is.
+    /// The length of a measurement window.
     pub window: Duration,
-    /// How many keys are written; all are there before the first window.
+    /// The number of keys, all of which are preloaded.
     pub keys: u64,
     /// Where the cluster runs.
     pub place: Place,
 }
 
-/// What came of it.
+/// The results of a soak test.
 #[derive(Debug, Serialize)]
 pub struct Soak {
     subject: Subject,
@@ -37,16 +37,16 @@ pub struct Soak {
 #[derive(Debug, Serialize)]
 struct Window {
     figure: Figure,
-    /// Of the largest node at the end of the window.
+    /// The highest memory use of any node at the end of the window.
     memory_bytes: u64,
-    /// Of all nodes, the most that was seen in the window.
+    /// The peak disk use of all nodes together during the window.
     disk_bytes: u64,
 }
 
-/// How often the disk is looked at.
+/// How often disk use is sampled.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Puts durable writes on one node without a pause.
+/// Sends durable writes to one node continuously.
 pub async fn soak(options: &SoakOptions) -> Result<Soak, BenchError> {
     let subject = options.subject;
     let cluster = RunningCluster::start(subject, ClusterSize::default(), &options.place, 1).await?;

@@ -2,7 +2,8 @@
 //!
 //! A machine with few cores cannot show how a server scales, but it can show the limit: with
 //! cores to spare, the rate is at most the inverse of the busiest thread's time per operation.
-//! In each round, every server is started once and runs all rows that apply to it.
+//! In each round, every server is started once and runs all rows that apply to it. Start with
+//! `rows`, which defines each `Row`; one run of a row yields a `Sample`.
 
 mod arrivals;
 mod cells;

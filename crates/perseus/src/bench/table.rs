@@ -1,4 +1,4 @@
-//! The figures of the table of goals: each work on each subject, in alternation.
+//! Measures the main table: each workload on each subject, alternating between subjects.
 
 use std::time::Duration;
 
@@ -12,51 +12,50 @@ use super::{BenchError, ClusterSize, Load, Place, RunningCluster, Subject, Work}
 use crate::load::{LoadGenerator, LoadPlan};
 use crate::numbers::{median, short};
 
-/// How the table is measured.
+/// The settings for measuring the table.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How often each work is done on each subject.
+    /// How often each workload runs on each subject.
     pub rounds: usize,
-    /// How long each work lasts.
+    /// How long each workload runs.
     pub duration: Duration,
-    /// What is measured.
+    /// The systems to measure.
     pub subjects: Vec<Subject>,
-    /// How many keys there are when memory and start are measured; none: they
-    /// are not.
+    /// The number of keys for measuring memory and restart time; 0 skips those measurements.
     pub many_keys: u64,
-    /// Where the clusters run. Ours are measured of an earlier build too if it has one.
+    /// Where the clusters run. If it names an earlier build, that is measured too.
     pub place: Place,
 }
 
-/// What a number says.
+/// A measured quantity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Metric {
-    /// Durable writes of one node, each second.
+    /// Durable writes per second to one node.
     Put,
-    /// The time within which 99 of 100 of them were done, in ms.
+    /// The p99 latency of those writes, in ms.
     PutP99,
-    /// Linearizable reads of one node, each second.
+    /// Linearizable reads per second from one node.
     Get,
-    /// Reads of one node that may be old, each second.
+    /// Stale reads per second from one node.
     StaleGet,
-    /// Writes spread over all nodes, each second.
+    /// Writes per second, spread over all nodes.
     SpreadPut,
-    /// The median time of a write over one connection, in ms.
+    /// The median latency of writes over one connection, in ms.
     OnePutP50,
-    /// Increments of 30 connections over all nodes, each second.
+    /// Increments per second, with 30 connections over all nodes.
     Increments,
-    /// Writes of 9 keys over all nodes, each second.
+    /// Writes per second to 9 keys, over all nodes.
     HotPut,
-    /// Those of them that failed.
+    /// The number of failed `HotPut` writes.
     HotErrors,
     /// Memory of the largest node with many keys, in MiB.
     Memory,
-    /// How much of it a key takes, in bytes.
+    /// The memory per key, in bytes.
     MemoryPerKey,
-    /// How long nodes that were killed take until they serve many keys, in s.
+    /// The seconds until killed nodes with many keys serve again.
     Start,
-    /// Durable writes of one node through the v2 API, each second.
+    /// Durable writes per second to one node, through the v2 API.
     V2Put,
     // The rows in `goals.rs` describe the rest.
     GrpcPut,
@@ -82,7 +81,7 @@ pub enum Metric {
     WriteAmplification,
 }
 
-/// All figures of a run.
+/// All results of a run.
 #[derive(Default, Debug, Serialize)]
 pub struct Table(Vec<Cell>);
 
@@ -99,7 +98,7 @@ const HOT_KEYS: u64 = 9;
 pub(super) const VALUE_BYTES: usize = 100;
 const PERSEUS_CONNECTIONS: usize = 10;
 
-/// Measures everything.
+/// Measures the main table on all subjects.
 pub async fn measure(options: &Options) -> Result<Table, BenchError> {
     let mut table = Table::default();
     let subjects = options.place.with_before(&options.subjects);
@@ -160,7 +159,7 @@ impl Table {
         let leader = cluster.leader();
         let (one, all) = (&cluster.urls[leader..=leader], &cluster.urls[..]);
         let run = async |load: Load<'_>| load.run(subject, &cluster.directory).await;
-        // A server that is warm, and every key there.
+        // Warm the server up, and create every key.
         run(load(Work::Put, one, options)).await?;
         if subject.now() != Subject::CaspaxosOnRedis {
             if subject != Subject::EtcdV3 {
@@ -215,7 +214,7 @@ impl Table {
         Ok(())
     }
 
-    /// The median of a cell; of errors the most, which it would hide.
+    /// The median of a cell. For error counts it is the maximum, because a median would hide them.
     pub(super) fn median(&self, metric: Metric, subject: Subject) -> Option<f64> {
         let figures = &self.cell(metric, subject)?.figures;
         match metric {
@@ -224,8 +223,8 @@ impl Table {
         }
     }
 
-    /// How often the second figure goes into the first. The machine's speed changes: where
-    /// both were read in each round, it is the median of what the rounds say.
+    /// Divides the first result by the second. If both were measured in each round, this is the
+    /// median of the per-round ratios, because the machine's speed drifts.
     pub(super) fn ratio(
         &self,
         (metric, subject): (Metric, Subject),
@@ -243,7 +242,7 @@ impl Table {
         self.0.iter().find(|cell| (cell.metric, cell.subject) == (metric, subject))
     }
 
-    /// The median, and what the figures lie between.
+    /// Formats the median and the range of a cell.
     pub(super) fn show(&self, metric: Metric, subject: Subject) -> String {
         let found = self.cell(metric, subject).zip(self.median(metric, subject));
         let Some((cell, median)) = found else {
@@ -269,7 +268,7 @@ pub(super) fn load<'a>(work: Work, urls: &'a [String], options: &Options) -> Loa
     }
 }
 
-/// Increments a second, by the load generator of this package.
+/// Measures increments per second with the `load` crate's generator.
 pub(super) async fn increments(urls: &[String], options: &Options) -> f64 {
     let endpoints = urls
         .iter()

@@ -1,5 +1,5 @@
-//! Load from `wrk`, which takes few cycles for itself, so that on a small
-//! machine the servers are measured and not the client.
+//! Load from `wrk`, which uses little CPU, so that on a small machine the benchmark measures the
+//! servers and not the client.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,70 +9,70 @@ use tokio::process::Command;
 
 use super::{BenchError, Subject};
 
-/// What is asked.
+/// The kind of request in a load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Work {
     /// A write of a random key.
     Put,
     /// A linearizable read of a random key.
     Get,
-    /// A read of a random key that may be old.
+    /// A stale read of a random key.
     StaleGet,
 }
 
-/// A load.
+/// The parameters of one `wrk` run.
 #[derive(Clone, Debug)]
 pub struct Load<'a> {
-    /// What is asked.
+    /// The kind of request.
     pub work: Work,
-    /// Whom, by base URL; each has a thread of its own.
+    /// The base URLs of the target nodes. Each gets its own `wrk` thread.
     pub urls: &'a [String],
-    /// Connections, over all of them.
+    /// The total number of connections, over all nodes.
     pub connections: usize,
-    /// How many keys there are.
+    /// The number of distinct keys.
     pub keys: u64,
     /// The size of a value.
     pub value_bytes: usize,
-    /// How long it lasts.
+    /// How long the load runs.
     pub duration: Duration,
 }
 
-/// What came of a load.
+/// The results of a load.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Figure {
     /// Requests that succeeded.
     pub requests: u64,
-    /// How long they took together.
+    /// The duration of the run.
     pub duration_us: u64,
-    /// Half of the requests took no longer.
+    /// The median latency.
     pub p50_us: u64,
-    /// 99 of 100.
+    /// The 99th percentile of latency.
     pub p99_us: u64,
-    /// 999 of 1,000.
+    /// The 99.9th percentile of latency.
     pub p999_us: u64,
-    /// Answers that were no success, and connections that broke.
+    /// Error responses, connection errors and timeouts.
     pub errors: u64,
 }
 
 impl Figure {
-    /// Requests a second.
+    /// Successful requests per second.
     pub fn per_second(&self) -> f64 {
         self.requests as f64 * 1e6 / self.duration_us.max(1) as f64
     }
 }
 
-/// How often a load is tried of which nothing succeeds.
+/// The maximum attempts for a load in which no request succeeds.
 const TRIES: usize = 10;
 
-/// What is in front of the figures in what `wrk` prints.
+/// The prefix of the result line in the output of `wrk`.
 const MARK: &str = "figures: ";
 
 impl Load<'_> {
-    /// Puts the load on a cluster. The script is written to the directory.
+    /// Runs the load against a cluster. The Lua script is written to `directory`.
     pub async fn run(&self, subject: Subject, directory: &Path) -> Result<Figure, BenchError> {
         let path = directory.join("wrk.lua");
         std::fs::write(&path, self.script(subject)).map_err(BenchError::of_file(&path))?;
-        // On a busy machine no request may be through in a short time.
+        // On a busy machine, a short run may complete no request at all.
         for _ in 0..TRIES {
             let figure = self.run_once(&path).await?;
             if figure.requests > 0 {
@@ -145,13 +145,13 @@ end
             addresses = addresses.join(", "),
             value_bytes = self.value_bytes,
             keys = self.keys,
-            // Else each run would ask for the same few of many keys, and find them cached.
+            // Otherwise every run would request the same few keys, and find them cached.
             seed = rand::random::<u32>(),
             request = self.request(subject),
         )
     }
 
-    /// The Lua statement that makes a request of a key.
+    /// The Lua statement that builds the request for a key.
     fn request(&self, subject: Subject) -> &'static str {
         match (subject, self.work) {
             (Subject::EtcdV2, Work::Put) => {
@@ -183,7 +183,7 @@ end
     }
 }
 
-/// Lua's own library has none.
+/// A base64 encoder, which Lua's standard library lacks.
 const BASE64: &str = r#"
 local letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 local known = {}

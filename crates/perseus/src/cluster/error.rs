@@ -1,4 +1,4 @@
-//! Why a cluster does not run.
+//! Errors in setting up and starting a cluster.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,53 +6,53 @@ use std::process::ExitStatus;
 
 use config::{ConfigError, DeployError};
 
-/// Why a cluster does not run.
+/// Why a cluster could not be set up or started.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// Its file is not a good one.
+    /// The cluster file is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The deployment files could not be written.
     #[error(transparent)]
     Deploy(#[from] DeployError),
-    /// Another file could not.
+    /// Another file could not be read or written.
     #[error("{}: {error}", .path.display())]
     File {
-        /// Which one.
+        /// The file's path.
         path: PathBuf,
-        /// What the system says.
+        /// The underlying error.
         error: io::Error,
     },
     /// A program cannot be started.
     #[error("{program}: {error}")]
     Program {
-        /// Which one.
+        /// The program's name.
         program: String,
-        /// What the system says.
+        /// The underlying error.
         error: io::Error,
     },
-    /// A node ended before all of them were ready.
+    /// A node exited before all nodes were ready.
     #[error("node {node} did not start ({status}); its log {} ends with:\n{tail}", .log.display())]
     Ended {
-        /// Which one.
+        /// The node's name.
         node: String,
-        /// How it ended.
+        /// The node's exit status.
         status: ExitStatus,
-        /// Where it logs.
+        /// The path of the node's log file.
         log: PathBuf,
-        /// The end of that.
+        /// The last lines of the log file.
         tail: String,
     },
-    /// A node did not get ready.
+    /// A node did not become ready in time.
     #[error("node {node} was not ready after {seconds} s; its log {} ends with:\n{tail}", .log.display())]
     NotReady {
-        /// Which one.
+        /// The node's name.
         node: String,
-        /// How long it had.
+        /// The timeout, in seconds.
         seconds: u64,
-        /// Where it logs.
+        /// The path of the node's log file.
         log: PathBuf,
-        /// The end of that.
+        /// The last lines of the log file.
         tail: String,
     },
 }

@@ -1,14 +1,14 @@
-//! A real etcd beside our own nodes.
+//! Sets up a real etcd cluster, for comparison with gryadka.
 
 use std::path::Path;
 use std::process::Command;
 
 use super::{Cluster, ClusterError, Node, Process};
 
-/// Nodes `n1`, `n2`, ... of an etcd with its v2 API, one at each of these IP addresses;
-/// none runs yet. They keep their data and logs in `directory`; node i serves clients at
-/// `base_port` + i, and its peers 100 ports above. `program` makes the command that runs
-/// the node of a number, from 0; it is given its arguments here.
+/// Configures etcd nodes `n1`, `n2`, ... with the v2 API, one per IP address, without starting
+/// them. Their data and logs go in `directory`. Node i serves clients at `base_port` + i, and peers
+/// 100 ports higher. `program` returns the command for a zero-based node index, and this function
+/// adds the arguments.
 pub fn etcd(
     addresses: &[impl AsRef<str>],
     base_port: u16,

@@ -1,20 +1,20 @@
-//! A cluster file as most clusters need it.
+//! Generates a typical cluster file.
 
 use serde_json::{Value, json};
 
 use linearizability::IndexOrder;
 
-/// What replicates the data of a cluster.
+/// The consensus protocol of a cluster.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Protocol {
-    /// Without a leader, on embedded stores.
+    /// CASPaxos, which has no leader, with embedded stores.
     Caspaxos,
-    /// With a leader.
+    /// Raft, which has a leader.
     Raft,
 }
 
 impl Protocol {
-    /// How its answers number changes.
+    /// How the protocol assigns indices to changes.
     pub fn index_order(self) -> IndexOrder {
         match self {
             Protocol::Caspaxos => IndexOrder::PerKey,
@@ -23,9 +23,9 @@ impl Protocol {
     }
 }
 
-/// The file of a cluster of full nodes `p1`, `p2`, ... with the settings that are
-/// shipped, one at each of these IP addresses. Node i serves clients at `base_port` + i,
-/// its peers 100 ports above, and operators 200 above.
+/// Returns a cluster file with default settings and full nodes `p1`, `p2`, ..., one per IP address.
+/// Node i has its client listener at `base_port` + i, its peer listener 100 ports higher, and its
+/// admin listener 200 higher.
 pub fn cluster_file(
     name: &str,
     protocol: Protocol,
@@ -34,7 +34,7 @@ pub fn cluster_file(
 ) -> Value {
     let mut file = json!({ "cluster": name, "nodes": {} });
     if addresses.iter().any(|address| !address.as_ref().starts_with("127.")) {
-        // Hosts of the laboratory, which nobody else reaches.
+        // These are laboratory hosts, which are unreachable from outside.
         file["insecure"] = true.into();
     }
     let acceptors: Vec<String> = (1..=addresses.len()).map(|i| format!("a{i}")).collect();

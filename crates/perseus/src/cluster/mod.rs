@@ -1,8 +1,8 @@
-//! Clusters of real processes: started, killed, started again on their data, and gone
-//! with this process, however it ends.
+//! Clusters of real processes, which can be started, killed and restarted on their data. They exit
+//! with this process, even if it crashes.
 //!
-//! A [`Cluster`] is made of a cluster file ([`cluster_file`] writes one). It is known by
-//! what it answers: who is ready, who leads.
+//! Start at [`Cluster`], which is built from a cluster file ([`cluster_file`] generates one). It
+//! finds the ready nodes and the leader over HTTP. Each `Node` owns a `Process`.
 
 mod error;
 pub(crate) mod etcd;
@@ -27,21 +27,21 @@ pub use process::{Process, ends_with_stdin};
 
 /// How long nodes may take until they serve.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long they may take to end when they are told to.
+/// How long nodes may take to exit when they are asked to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 
 /// The nodes of a cluster.
 #[derive(Debug)]
 pub struct Cluster {
-    /// In the order of their names.
+    /// The nodes, sorted by name.
     pub nodes: Vec<Node>,
 }
 
-/// A node, and where it is reached.
+/// A node's process and addresses.
 #[derive(Debug)]
 pub struct Node {
-    /// Its name.
+    /// The node's name.
     pub name: String,
     /// Its client listener, `http://IP:PORT`; `None` when it serves no clients.
     pub url: Option<String>,
@@ -49,14 +49,14 @@ pub struct Node {
     pub admin_url: Option<String>,
     /// The process.
     pub process: Process,
-    /// The Redis server that keeps its data, where it does not do so itself.
+    /// The Redis server that stores the node's data, if the node has no embedded store.
     pub store: Option<Process>,
 }
 
 impl Cluster {
-    /// The nodes of a cluster file, none of which runs yet. The file, a deployment and a
-    /// log for each node are written to `directory`. `program` makes the command that runs
-    /// the node of a number, from 0; it is given its arguments here.
+    /// Sets up the nodes of a cluster file without starting them. The file, and a deployment and a
+    /// log for each node, are written to `directory`. `program` returns the command for a
+    /// zero-based node index, and this function adds the arguments.
     pub fn new(
         file: &Value,
         directory: &Path,
@@ -85,7 +85,7 @@ impl Cluster {
         Ok(Cluster { nodes: nodes.collect::<Result<_, _>>()? })
     }
 
-    /// Starts the nodes that do not run, and waits until all of them serve.
+    /// Starts the nodes that are not running, and waits until all of them serve.
     pub async fn start(&mut self) -> Result<(), ClusterError> {
         self.nodes.iter_mut().try_for_each(Node::start)?;
         let began = Instant::now();
@@ -101,7 +101,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Tells our nodes to end, and kills those that do not.
+    /// Asks the nodes to exit by closing their standard input, and kills those that do not.
     pub async fn stop(&mut self) {
         self.nodes.iter_mut().for_each(|node| node.process.close_stdin());
         let began = Instant::now();
@@ -117,13 +117,13 @@ impl Cluster {
         }
     }
 
-    /// Where clients are served.
+    /// The client URLs of the nodes that have one.
     pub fn urls(&self) -> Vec<String> {
         self.nodes.iter().filter_map(|node| node.url.clone()).collect()
     }
 
-    /// The number of the node that leads, if one does. One that was deposed and does not
-    /// know it yet has an older term.
+    /// The index of the leader, if any. The highest term wins, because a deposed leader may not
+    /// have noticed yet.
     pub fn leader(&self) -> Option<usize> {
         let leads = |(number, node): (usize, &Node)| Some((node.leads_in()?, number));
         self.nodes.iter().enumerate().filter_map(leads).max().map(|(_, number)| number)
@@ -131,41 +131,41 @@ impl Cluster {
 }
 
 impl Node {
-    /// Starts it and its store, as far as they do not run.
+    /// Starts the node and its store, unless they are running.
     pub fn start(&mut self) -> Result<(), ClusterError> {
         self.processes().try_for_each(Process::start)
     }
 
-    /// `kill -9`, of its store too.
+    /// Kills the node and its store with SIGKILL.
     pub fn kill(&mut self) {
         self.processes().for_each(Process::kill);
     }
 
-    /// What writes its data to a disk.
+    /// The process that writes the node's data to disk.
     pub fn keeper(&self) -> &Process {
         self.store.as_ref().unwrap_or(&self.process)
     }
 
-    /// All that runs for it; the store comes first.
+    /// The node's processes, with the store first.
     pub fn processes(&mut self) -> impl Iterator<Item = &mut Process> {
         self.store.iter_mut().chain([&mut self.process])
     }
 
-    /// Whether it serves, as far as it has clients. Its port may be that of another
-    /// cluster, and then our node is about to end.
+    /// Whether the node serves; true if it has no client listener. The PID is checked because
+    /// another cluster may hold the port, in which case this node is about to exit.
     pub fn is_ready(&self) -> bool {
         let Some(url) = &self.url else { return true };
         let is_ours = |version: Value| match version["pid"].as_u64() {
             Some(pid) => self.process.id().map(u64::from) == Some(pid),
-            // An etcd does not tell.
+            // etcd does not report its PID.
             None => true,
         };
-        // A full node fails the first, and is still ready.
+        // A node that is out of space fails `/health`, but is still ready.
         let passes = |probe| get(url, probe).is_some();
         get(url, "/version").is_some_and(is_ours) && (passes("/health") || passes("/readyz"))
     }
 
-    /// The term in which it leads, if it does; an etcd tells none.
+    /// The node's term if it is the leader. For etcd, that is always 0.
     fn leads_in(&self) -> Option<u64> {
         match &self.admin_url {
             Some(url) => {
@@ -182,7 +182,7 @@ impl Node {
         }
     }
 
-    /// An error when it has ended.
+    /// Fails if the node's process has exited.
     pub fn check(&mut self) -> Result<(), ClusterError> {
         let Some(status) = self.process.ended() else { return Ok(()) };
         let (node, log) = (self.name.clone(), self.process.log_path().to_path_buf());
@@ -196,9 +196,9 @@ impl Node {
     }
 }
 
-/// What was written to the disk that has a directory, by whomever, in bytes; `None` where the
-/// system does not tell. What it counts for a process is no measure: a few bytes may count as
-/// a megabyte.
+/// The bytes that all processes have written to the disk that holds `directory`, or `None` if the
+/// OS does not report them. The per-process counters are unusable: they may count a write of a few
+/// bytes as a megabyte.
 pub fn written_to_disk_of(directory: &Path) -> Option<u64> {
     let device = fs::metadata(directory).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
@@ -207,12 +207,12 @@ pub fn written_to_disk_of(directory: &Path) -> Option<u64> {
     Some(sectors * 512)
 }
 
-/// The JSON that a server answers with 200 to a GET.
+/// Sends a GET, and returns the JSON body if the status is 200.
 fn get(url: &str, path: &str) -> Option<Value> {
     serde_json::from_str(&get_text(url, path)?).ok()
 }
 
-/// It uses HTTP/1.0, so that a long body is not sent in chunks.
+/// Like `get`, for a text body. It uses HTTP/1.0, so that a long body is not chunked.
 fn get_text(url: &str, path: &str) -> Option<String> {
     const TIMEOUT: Duration = Duration::from_secs(2);
     let host = address::Address::parse(url)?.authority();

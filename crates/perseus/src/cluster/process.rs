@@ -1,4 +1,4 @@
-//! A program that this process runs.
+//! Runs and supervises a child process.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use super::ClusterError;
 
-/// A program with a log, which can be started again when it has ended. It is killed when
-/// this is dropped, and all that it started with it.
+/// A restartable child process with a log file. Dropping it kills its whole process group.
 #[derive(Debug)]
 pub struct Process {
     command: Command,
@@ -18,9 +17,8 @@ pub struct Process {
     child: Option<Child>,
 }
 
-/// The command of a program that is killed when its standard input is closed: so it ends
-/// with this process, however that ends. Our nodes do so by themselves, when they are
-/// given `--exit-with-stdin`.
+/// Returns a command whose program is killed when its standard input closes, so that it exits with
+/// this process even after a crash. gryadka nodes do that themselves with `--exit-with-stdin`.
 pub fn ends_with_stdin(program: impl AsRef<OsStr>) -> Command {
     const GUARD: &str = r#"exec 3<&0; (read _ <&3; kill -KILL -$$) & exec "$@" </dev/null 3<&-"#;
     let mut shell = Command::new("/bin/sh");
@@ -29,16 +27,16 @@ pub fn ends_with_stdin(program: impl AsRef<OsStr>) -> Command {
 }
 
 impl Process {
-    /// One that does not run yet; its log begins anew.
+    /// Prepares a process without starting it, and truncates its log file.
     pub fn new(mut command: Command, log: &Path) -> Result<Process, ClusterError> {
         let output = File::create(log).and_then(|file| Ok((file.try_clone()?, file)));
         let (output, errors) = output.map_err(ClusterError::of_file(log))?;
-        // Ctrl-C is for this process, which then ends the others in order.
+        // A separate group keeps Ctrl-C for this process, which then stops the others in order.
         command.process_group(0).stdin(Stdio::piped()).stdout(output).stderr(errors);
         Ok(Process { command, log: log.to_path_buf(), child: None })
     }
 
-    /// Starts it, unless it runs.
+    /// Starts the process, unless it is running.
     pub fn start(&mut self) -> Result<(), ClusterError> {
         if !self.is_running() {
             let child = self.command.spawn().map_err(|error| {
@@ -50,49 +48,49 @@ impl Process {
         Ok(())
     }
 
-    /// Its id, unless it was never started or was killed here.
+    /// The PID, or `None` if the process was never started or after `kill`.
     pub fn id(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
 
-    /// How it ended, if it did so by itself.
+    /// The exit status, if the process has exited other than through `kill`.
     pub fn ended(&mut self) -> Option<ExitStatus> {
         self.child.as_mut()?.try_wait().expect("it is a child of this process")
     }
 
-    /// Whether it was started and has not ended.
+    /// Whether the process was started and has not exited.
     pub fn is_running(&mut self) -> bool {
         self.child.is_some() && self.ended().is_none()
     }
 
-    /// Sends it a signal by name, such as `TERM`.
+    /// Sends the process a signal by name, such as `TERM`.
     pub fn signal(&self, name: &str) {
         if let Some(id) = self.id() {
             send(name, &id.to_string());
         }
     }
 
-    /// Closes its standard input, by which a node is told to end.
+    /// Closes the standard input, which makes a node exit.
     pub fn close_stdin(&mut self) {
         self.child.as_mut().map(|child| child.stdin.take());
     }
 
-    /// `kill -9`, of all that it has started too.
+    /// Kills the process and its process group with SIGKILL.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // Either works, or it is gone.
+            // This fails only if the process is already gone.
             let _ = child.kill();
             send("KILL", &format!("-{}", child.id()));
             let _ = child.wait();
         }
     }
 
-    /// What it has written since [`Process::new`].
+    /// The process's output since [`Process::new`].
     pub fn log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// Where that is.
+    /// The path of the log file.
     pub fn log_path(&self) -> &Path {
         &self.log
     }
@@ -104,16 +102,16 @@ impl Process {
         lines[lines.len().saturating_sub(10)..].join("\n")
     }
 
-    /// What it holds in memory, in bytes; 0 when it does not run.
+    /// The resident memory in bytes; 0 if the process is not running.
     pub fn memory_bytes(&self) -> u64 {
         self.figure("status", "VmRSS:").unwrap_or(0) * 1024
     }
 
-    /// How long it has kept processors busy since it was started.
+    /// The user and system CPU time since the process was started.
     pub fn processor_time(&self) -> Duration {
         let Some(stat) = self.read("stat") else { return Duration::ZERO };
-        // Behind its name, which may hold anything: the 14th and 15th of all, in hundredths
-        // of a second.
+        // utime and stime are fields 14 and 15, in hundredths of a second. They follow the name,
+        // which may contain any character.
         let rest = stat.rsplit(')').next().unwrap_or_default();
         let ticks = rest.split_whitespace().skip(11).take(2).map(|it| it.parse().unwrap_or(0));
         Duration::from_millis(10 * ticks.sum::<u64>())
@@ -129,14 +127,14 @@ impl Process {
             .ok()
     }
 
-    /// What the system tells of it.
+    /// Reads one of the process's files in `/proc`.
     fn read(&self, file: &str) -> Option<String> {
         fs::read_to_string(format!("/proc/{}/{file}", self.id()?)).ok()
     }
 }
 
-/// Signals a process, or its group where the id has a `-` in front; nothing happens when
-/// it is gone. Every shell can do it, and the standard library cannot.
+/// Signals a process, or a group if `target` starts with `-`, and ignores a missing target. It
+/// uses a shell, because the standard library cannot send arbitrary signals.
 fn send(signal: &str, target: &str) {
     let mut kill = Command::new("/bin/sh");
     kill.args(["-c", r#"kill -"$0" "$1""#, signal, target]).stderr(Stdio::null());
@@ -160,7 +158,7 @@ mod tests {
 
     use super::*;
 
-    /// Waits for the end of a process that must come.
+    /// Waits for a process that is expected to exit.
     fn end_of(process: &mut Process) -> ExitStatus {
         let began = Instant::now();
         loop {
@@ -183,7 +181,7 @@ mod tests {
         assert!(!end_of(&mut process).success());
         process.start().unwrap();
         assert!(process.is_running());
-        // As it happens when this process ends.
+        // This is what happens when the parent process exits.
         process.close_stdin();
         assert!(!end_of(&mut process).success());
         process.start().unwrap();

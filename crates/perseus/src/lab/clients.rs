@@ -1,13 +1,13 @@
-//! Clients that stay with one node each, and what they saw.
+//! The laboratory's clients, each of which stays with one node, and their recorded results.
 //!
-//! Each counts up a key of its own, as the original's do: it reads, then creates the key
-//! or swaps its value for the next. One more client of each node does the same with keys
-//! that all of them share, so that a node that answers wrongly is found out.
+//! Each client increments its own key, as in the upstream Perseus: it reads, then creates the key
+//! or swaps in the next value. A second client per node does the same with shared keys, which
+//! exposes a node that returns wrong results.
 //!
-//! A client goes on when it is answered, or keeps to a rate. Then an increment counts from
-//! when it was due: a node that stands still makes all of them late, not one.
+//! A client runs either in a closed loop or at a fixed rate. At a fixed rate, latency counts from
+//! when an increment was due, so a stalled node delays all increments and not just one.
 //!
-//! They have a thread of their own, so that they do not wait for what makes faults.
+//! Clients run on their own thread, so that fault injection does not block them.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -24,41 +24,41 @@ use super::plan::Plan;
 use crate::driver::{Api, Client};
 use linearizability::{End, History, Observation};
 
-/// How long a client waits after an error, and after each increment of a shared key: those
-/// are there to be checked, not to put load on the nodes.
+/// The pause after an error, and after each increment of a shared key. Shared keys are there to be
+/// checked, not to load the nodes.
 const PAUSE: Duration = Duration::from_millis(10);
 /// How many keys all clients share.
 const SHARED_KEYS: usize = 3;
 
-/// A request that was not answered, or not as it should be.
+/// A request that got no usable response.
 #[derive(Clone, Debug)]
 pub struct Failure {
     /// The node that it was sent to.
     pub node: usize,
     /// Whether it may have taken effect.
     pub is_unknown: bool,
-    /// Why.
+    /// The error message.
     pub why: String,
 }
 
-/// What clients saw.
+/// The observations of all clients in a run.
 #[derive(Debug)]
 pub struct Record {
     began: Instant,
-    /// Their requests. The number of a client is its node's, and for those of shared keys
-    /// [`SHARED`] more.
+    /// All requests. A client's number is its node's index, plus [`SHARED`] for the clients of
+    /// shared keys.
     pub history: History,
-    /// Those that failed.
+    /// The requests that failed.
     pub failures: Vec<Failure>,
-    /// The increments of keys of a client's own: its node, and when.
+    /// The increments of unshared keys, each with its node's index.
     increments: Vec<(usize, Increment)>,
 }
 
-/// From here on clients are numbered that share keys.
+/// The first client number for the clients of shared keys.
 const SHARED: u64 = 1000;
 
 impl Default for Record {
-    /// Of clients that begin now.
+    /// An empty record whose clock starts now.
     fn default() -> Record {
         let (history, failures, increments) = Default::default();
         Record { began: Instant::now(), history, failures, increments }
@@ -66,7 +66,7 @@ impl Default for Record {
 }
 
 impl Record {
-    /// The time now.
+    /// The nanoseconds since the record was created.
     pub fn now(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_nanos()).expect("a run takes minutes")
     }
@@ -76,24 +76,24 @@ impl Record {
         self.increments.iter().map(|(_, increment)| *increment).collect()
     }
 
-    /// Those of a node's client.
+    /// The increments of one node's client with its own key.
     pub fn increments_at(&self, node: usize) -> Increments {
         let increments = self.increments.iter().filter(|(its, _)| *its == node);
         increments.map(|(_, increment)| *increment).collect()
     }
 }
 
-/// Clients at work. They stop when this is dropped.
+/// Running clients. They stop when this is dropped.
 pub struct Clients {
     record: Arc<Mutex<Record>>,
     nodes: usize,
-    /// None once they have stopped.
+    /// `None` once the clients have stopped.
     thread: Option<Arbiter>,
 }
 
 impl Clients {
-    /// Two clients of each node, on keys that begin with `prefix`. They belong to an actix
-    /// system.
+    /// Starts two clients per node, on keys that begin with `prefix`. Must be called within an
+    /// actix system.
     pub fn start(api: Api, urls: &[String], prefix: &str, plan: &Plan) -> Clients {
         let record = Arc::new(Mutex::new(Record::default()));
         let thread = Arbiter::new();
@@ -123,19 +123,19 @@ impl Clients {
         Clients { record, nodes: urls.len(), thread: Some(thread) }
     }
 
-    /// The time now, in nanoseconds since they began.
+    /// The nanoseconds since the clients started.
     pub fn now(&self) -> u64 {
         locked(&self.record).now()
     }
 
-    /// Whether there was an increment at each node since then.
+    /// Whether every node has served an increment since `time`.
     pub fn are_all_served_since(&self, time: u64) -> bool {
         let record = locked(&self.record);
         let since = record.increments.iter().rev().take_while(|(_, it)| it.at >= time);
         since.map(|(node, _)| node).collect::<BTreeSet<_>>().len() == self.nodes
     }
 
-    /// Stops them, and tells what they saw.
+    /// Stops the clients, and returns their observations.
     pub fn stop(mut self) -> Record {
         self.end();
         std::mem::take(&mut *locked(&self.record))
@@ -164,7 +164,7 @@ struct Worker {
     node: usize,
     number: u64,
     keys: Vec<Key>,
-    /// The time from one increment to the next, in nanoseconds, if it keeps to a rate.
+    /// The interval between increments in nanoseconds, if the rate is fixed.
     every: Option<u64>,
     random: SmallRng,
     record: Arc<Mutex<Record>>,
@@ -190,7 +190,7 @@ impl Worker {
                 let increment = Increment { at: record.now(), called: due };
                 record.increments.push((self.node, increment));
             }
-            // One that failed stays due.
+            // A failed increment stays due, so its latency includes the retries.
             if done.is_some() {
                 due += self.every.unwrap_or_default();
             }
@@ -200,7 +200,7 @@ impl Worker {
         }
     }
 
-    /// Whether it was counted up: others may have been faster. `None` when a request failed.
+    /// Increments a key. Returns false if another client won the race, and `None` on failure.
     async fn count_up(&mut self, key: &Key) -> Option<bool> {
         let seen = self.ask(key, Command::Get).await?.after;
         let command = match (seen.value.flatten(), seen.modified_index) {
@@ -215,7 +215,7 @@ impl Worker {
         Some(answer.verdict == Some(Verdict::Done))
     }
 
-    /// Asks once, and notes what came of it.
+    /// Sends one request without retries, and records its outcome.
     async fn ask(&mut self, key: &Key, command: Command) -> Option<Observation> {
         let id = {
             let mut record = locked(&self.record);

@@ -1,4 +1,4 @@
-//! An experiment: each target, each fault, so many times.
+//! Runs an experiment: every fault on every target, a number of times.
 
 use std::fs;
 use std::path::Path;
@@ -18,26 +18,26 @@ use super::target::Target;
 use crate::cluster::ClusterError;
 use crate::jepsen;
 
-/// What is tried.
+/// The targets, faults and settings of an experiment.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Experiment {
-    /// On what.
+    /// The systems under test.
     pub targets: Vec<Target>,
-    /// What goes wrong.
+    /// The faults to inject.
     pub faults: Vec<Fault>,
-    /// How often each fault happens to each target.
+    /// The number of runs for each target and fault.
     pub runs: u32,
-    /// What is the same in all runs.
+    /// The settings that all runs share.
     pub plan: Plan,
-    /// Whether all requests of all runs are written to files.
+    /// Whether every run's history is saved. Otherwise only non-linearizable ones are.
     pub keeps_histories: bool,
 }
 
-/// The nodes of a target.
+/// The number of nodes in each target.
 const NODES: u8 = 3;
 
 impl Experiment {
-    /// How many runs there are.
+    /// The total number of runs.
     pub fn len(&self) -> usize {
         self.targets.len() * self.faults.len() * self.runs as usize
     }
@@ -47,19 +47,18 @@ impl Experiment {
         self.len() == 0
     }
 
-    /// About how long it takes.
+    /// Estimates the duration of the experiment.
     pub fn duration(&self) -> Duration {
-        /// To start a target, or to have it serve again after a run, and to judge it.
+        /// The time per run for starting or recovering the target, and for checking the history.
         const REST: Duration = Duration::from_secs(3);
         let Plan { before, fault, after, .. } = self.plan;
         (before + fault + after + REST) * u32::try_from(self.len()).unwrap_or(u32::MAX)
     }
 
-    /// Does all of it, in the process that [`isolated`](super::isolated) starts. What the
-    /// targets write is in `directory/run`, and stays when there was an error. A target that
-    /// does not serve again after a fault is begun anew. Runs that are in `results` already are
-    /// not done again. What is there counts also when this is dropped before its end, and is
-    /// written each time that all runs of a fault are done.
+    /// Runs the experiment, in the process that [`isolated`](super::isolated) starts. The targets'
+    /// files are in `directory/run`, and are kept after an error. A target that does not recover
+    /// from a fault is restarted from scratch. Runs that are already in `results` are skipped.
+    /// `results` stays valid if the future is dropped, and is saved after each fault's runs.
     pub async fn perform(&self, directory: &Path, results: &mut Results) -> Result<(), LabError> {
         for target in &self.targets {
             results.note_target(Tried { name: target.to_string(), version: target.version()? })?;
@@ -74,7 +73,7 @@ impl Experiment {
             all.map(|(target, fault)| self.runs - done(results, target, *fault)).sum::<u32>();
         let hosts = Host::make(NODES)?;
         if results.runs.is_empty() {
-            // Those of an earlier sitting; mostly there are none.
+            // Remove the histories of an earlier experiment, if there are any.
             let _ = fs::remove_dir_all(directory.join("histories"));
         }
         let style = "{bar:30} {pos}/{len} runs, {eta} left: {msg}";
@@ -84,7 +83,7 @@ impl Experiment {
             let mut site: Option<Site> = None;
             for fault in &self.faults {
                 for _ in done(results, target, *fault)..self.runs {
-                    // As it is counted in the results.
+                    // Numbered by its position in the results, so a failed run takes no number.
                     let number = done(results, target, *fault) + 1;
                     progress.set_message(format!("{target}, {fault}"));
                     let run = self.run(target, *fault, number, &mut site, &hosts, directory);
@@ -101,7 +100,7 @@ impl Experiment {
                     }
                     progress.inc(1);
                 }
-                // What was measured stays when the machine does not.
+                // Save now, so that the results survive a crash of the machine.
                 results.write(directory)?;
             }
         }
@@ -120,7 +119,7 @@ impl Experiment {
     ) -> Result<Run, LabError> {
         let has_small_disks = fault == Fault::FullDisk;
         if site.as_ref().is_none_or(|site| site.has_small_disks != has_small_disks) {
-            // The former one ends first: it has the same addresses.
+            // Drop the previous site first, because it uses the same addresses.
             *site = None;
             let place = directory.join("run").join(target.to_string());
             *site = Some(Site::open(target, hosts, &place, has_small_disks).await?);

@@ -1,4 +1,4 @@
-//! What is done to a node, or to all of them, and undone.
+//! The faults that the laboratory injects, and how each is started and undone.
 
 use std::fmt;
 use std::fs::File;
@@ -14,42 +14,42 @@ use super::hosts::{Direction, Host};
 use super::site::Site;
 use crate::cluster::{ClusterError, Process};
 
-/// What goes wrong.
+/// A fault. It hits one node, the *victim*, unless stated otherwise.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Fault {
-    /// Nothing.
+    /// No fault, as a baseline.
     None,
-    /// A node is killed (`kill -9`), and started again.
+    /// The victim is killed with SIGKILL, and later restarted.
     Kill,
-    /// It is told to stop, and started again.
+    /// The victim is stopped with SIGTERM, and later restarted.
     Terminate,
-    /// It stands still (SIGSTOP), and goes on.
+    /// The victim is suspended with SIGSTOP, and later resumed.
     Pause,
-    /// All nodes are killed, and started again.
+    /// All nodes are killed, and later restarted.
     KillAll,
-    /// The others and it hear nothing of each other.
+    /// The victim is partitioned from the other nodes in both directions.
     Isolate,
-    /// It hears nothing of the others.
+    /// Packets from the other nodes to the victim are dropped.
     IsolateIn,
-    /// They hear nothing of it.
+    /// Packets from the victim to the other nodes are dropped.
     IsolateOut,
-    /// It reaches all others, and they reach nobody but it.
+    /// The victim reaches all other nodes, but they cannot reach each other.
     Bridge,
-    /// It is cut off and back five times a second.
+    /// The victim is partitioned and reconnected five times per second.
     Flap,
-    /// Each of its syncs takes a tenth of a second more.
+    /// Each of the victim's syncs takes 100 ms longer.
     SlowDisk,
-    /// Its disk is full.
+    /// The victim's disk is full.
     FullDisk,
-    /// A fifth of the packets between it and the others are lost.
+    /// A fifth of the packets between the victim and the other nodes are lost.
     Loss,
-    /// All nodes are told to stop and started again, one after the other.
+    /// All nodes are stopped with SIGTERM and restarted, one at a time.
     RollingRestart,
 }
 
 impl Fault {
-    /// All of them.
+    /// All faults.
     pub const ALL: [Fault; 14] = [
         Fault::None,
         Fault::Kill,
@@ -72,10 +72,10 @@ impl Fault {
         matches!(self, Fault::KillAll | Fault::RollingRestart)
     }
 
-    /// Does it to a node.
+    /// Starts the fault on the node with the index `victim`.
     pub async fn begin(self, site: &mut Site, victim: usize) -> Result<(), LabError> {
         match self {
-            // They happen while they last.
+            // These need no setup; `last` does any work.
             Fault::None | Fault::Flap | Fault::RollingRestart => {}
             Fault::Loss => {
                 let others = site.hosts.iter().enumerate().filter(|(other, _)| *other != victim);
@@ -127,7 +127,7 @@ impl Fault {
         Ok(())
     }
 
-    /// Waits as long as it lasts.
+    /// Keeps the fault active for `time`.
     pub async fn last(
         self,
         site: &mut Site,
@@ -152,7 +152,7 @@ impl Fault {
                     process.signal("TERM");
                     wait_for_end(process).await;
                     site.cluster.nodes[node].start()?;
-                    // One after the other, as whoever does it by hand.
+                    // Wait for recovery before the next node, as an operator would.
                     site.wait_until_all_serve().await?;
                     tokio::time::sleep(time / nodes as u32).await;
                 }
@@ -162,7 +162,7 @@ impl Fault {
         Ok(())
     }
 
-    /// Undoes it.
+    /// Undoes the fault.
     pub async fn end(self, site: &mut Site, victim: usize) -> Result<(), LabError> {
         match self {
             Fault::None | Fault::RollingRestart => {}
@@ -186,7 +186,7 @@ impl Fault {
                         let node = "strace".into();
                         return Err(ClusterError::Ended { node, status, log, tail }.into());
                     }
-                    // It lets go of the node first.
+                    // On SIGTERM, strace detaches from the node before it exits.
                     strace.signal("TERM");
                     wait_for_end(&mut strace).await;
                 }
@@ -194,7 +194,7 @@ impl Fault {
             Fault::FullDisk => {
                 let filler = site.filler(victim);
                 std::fs::remove_file(&filler).map_err(ClusterError::of_file(&filler))?;
-                // Not all of them outlive that.
+                // Some products exit on a full disk.
                 site.cluster.nodes[victim].start()?;
             }
         }
@@ -202,7 +202,7 @@ impl Fault {
     }
 }
 
-/// Waits until a process has ended that was told to; one that does not is killed.
+/// Waits for a signalled process to exit, and kills it after a timeout.
 async fn wait_for_end(process: &mut Process) {
     const TIMEOUT: Duration = Duration::from_secs(10);
     let is_over = async {
@@ -228,7 +228,7 @@ impl FromStr for Fault {
 }
 
 impl fmt::Display for Fault {
-    /// As it is written in results.
+    /// Writes the serialized name, as in the results.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.serialize(f)
     }

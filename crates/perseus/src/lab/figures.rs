@@ -1,36 +1,35 @@
-//! What a run shows of the requests of one client or more: pure functions of when they
-//! were done.
+//! Computes rates, latencies and outage lengths from the times of successful increments.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A part of a run, in nanoseconds since its clients began.
+/// A time interval of a run, in nanoseconds since its clients started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Window {
-    /// Its begin.
+    /// The start, inclusive.
     pub from: u64,
-    /// Its end.
+    /// The end, exclusive.
     pub to: u64,
 }
 
 impl Window {
-    /// How long it is.
+    /// The length of the window.
     pub fn length(self) -> Duration {
         Duration::from_nanos(self.to - self.from)
     }
 }
 
-/// An increment that was done, in the same time.
+/// A successful increment. Times are on the same clock as `Window`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Increment {
-    /// When it was answered.
+    /// When the response arrived.
     pub at: u64,
-    /// When it was begun, or due where clients keep to a rate.
+    /// When the increment started, or when it was due if the rate is fixed.
     pub called: u64,
 }
 
-/// Increments in the order in which they came.
+/// Increments, sorted by completion time.
 #[derive(Clone, Default, Debug)]
 pub struct Increments(Vec<Increment>);
 
@@ -42,19 +41,19 @@ impl FromIterator<Increment> for Increments {
     }
 }
 
-/// How long requests took, in milliseconds.
+/// Latency percentiles, in milliseconds.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Latency {
-    /// Half of them took no longer.
+    /// The median.
     pub p50: f64,
-    /// 99 of 100.
+    /// The 99th percentile.
     pub p99: f64,
-    /// 999 of 1,000.
+    /// The 99.9th percentile.
     pub p999: f64,
 }
 
 impl Latency {
-    /// Of durations in nanoseconds, if there are any.
+    /// Computes the percentiles of durations in nanoseconds. Returns `None` if there are none.
     pub(super) fn of(mut took: Vec<u64>) -> Option<Latency> {
         took.sort_unstable();
         let last = took.len().checked_sub(1)?;
@@ -70,12 +69,12 @@ impl Increments {
         &self.0[from..to]
     }
 
-    /// How many there were in a second of a window.
+    /// The average number of increments per second in a window.
     pub fn per_second(&self, window: Window) -> f64 {
         self.within(window).len() as f64 / window.length().as_secs_f64()
     }
 
-    /// The longest part of a window without any.
+    /// The longest gap without an increment in a window.
     pub fn longest_silence(&self, window: Window) -> Duration {
         let mut last = window.from;
         let mut longest = 0;
@@ -86,15 +85,14 @@ impl Increments {
         Duration::from_nanos(longest)
     }
 
-    /// How long it took from the begin of a window until there was one.
+    /// The time from the start of a window to its first increment, or to its end if it has none.
     pub fn until_first(&self, window: Window) -> Duration {
         let first = self.within(window).first().map_or(window.to, |increment| increment.at);
         Duration::from_nanos(first - window.from)
     }
 
-    /// How long it took from the begin of a window until there were so many a second
-    /// again, counted over the half second that begins then; `None` when the window ended
-    /// before.
+    /// The time from the start of a window until the rate reaches `per_second`, measured over the
+    /// following half second. Returns `None` if that does not happen within the window.
     pub fn recovery(&self, window: Window, per_second: f64) -> Option<Duration> {
         const HALF_SECOND: u64 = 500_000_000;
         let wanted = per_second / 2.0;
@@ -106,13 +104,13 @@ impl Increments {
         Some(Duration::from_nanos(recovered - window.from))
     }
 
-    /// How long those took that came in a window; `None` when none did.
+    /// The latency of the increments that completed in a window; `None` if there were none.
     pub fn latency(&self, window: Window) -> Option<Latency> {
         let took = self.within(window).iter().map(|increment| increment.at - increment.called);
         Latency::of(took.collect())
     }
 
-    /// How many came in each tenth of a second of a window.
+    /// The number of increments in each tenth of a second of a window.
     pub fn by_tenth_of_second(&self, window: Window) -> Vec<u32> {
         let mut counts = vec![0; tenths(window)];
         for increment in self.within(window) {
@@ -123,8 +121,8 @@ impl Increments {
         counts
     }
 
-    /// How many took how long, in each tenth of a second of a window: less than 1 ms, less
-    /// than 2, 4, and so on up to [`CLASSES`] classes, the last of which has all others.
+    /// A latency histogram for each tenth of a second of a window. Its [`CLASSES`] buckets end at
+    /// 1 ms, 2 ms, 4 ms and so on, and the last one is unbounded.
     pub fn by_time_and_latency(&self, window: Window) -> Vec<[u32; CLASSES]> {
         let mut counts = vec![[0; CLASSES]; tenths(window)];
         for increment in self.within(window) {
@@ -141,10 +139,10 @@ impl Increments {
 /// A tenth of a second, in nanoseconds.
 const TENTH: u64 = 100_000_000;
 
-/// The classes of how long requests took.
+/// The number of buckets in a latency histogram.
 pub const CLASSES: usize = 12;
 
-/// The whole ones.
+/// The number of whole tenths of a second in a window.
 fn tenths(window: Window) -> usize {
     ((window.to - window.from) / TENTH) as usize
 }
@@ -156,7 +154,7 @@ mod tests {
     const MS: u64 = 1_000_000;
     const SECOND: Window = Window { from: 0, to: 1000 * MS };
 
-    /// One at each of these milliseconds, each after 2 ms.
+    /// Increments that complete at these milliseconds, each with a latency of 2 ms.
     fn increments(at: impl IntoIterator<Item = u64>) -> Increments {
         at.into_iter().map(|at| Increment { at: at * MS, called: (at - 2) * MS }).collect()
     }

@@ -1,38 +1,37 @@
-//! Hosts on this machine: network namespaces that a bridge joins. To a server each is a
-//! machine with an address of its own, and a packet between two of them can be dropped.
+//! Simulated hosts: network namespaces joined by a bridge. To a server, each looks like a machine
+//! with its own address, and packets between two hosts can be dropped.
 //!
-//! They belong to a process in namespaces of its own ([`isolated`]), and are gone with it
-//! however it ends, with all that it has started.
+//! The hosts belong to a process that has its own namespaces ([`isolated`]). They and everything
+//! that runs on them disappear with that process, even if it crashes.
 
 use std::ffi::OsStr;
 use std::io::{self, Write};
 use std::process::{Command, Stdio};
 
-/// Why there are no hosts.
+/// Why hosts could not be created or configured.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
     /// A program cannot be started.
     #[error("{program}: {error}; apt-get install iproute2 iptables")]
     Program {
-        /// Which one.
+        /// The program's name.
         program: &'static str,
-        /// What the system says.
+        /// The underlying error.
         error: io::Error,
     },
-    /// It did not do what it was told.
+    /// A command or a setup step failed.
     #[error("{what} failed: {said}")]
     Failed {
-        /// What it was told.
+        /// The command line or the step.
         what: String,
-        /// What it printed.
+        /// The error output.
         said: String,
     },
 }
 
-/// The command of a program that may make hosts. It has namespaces of its own for
-/// processes, mounts and the network; when it ends, or who started it, so does all in them.
-/// Who is not root needs a kernel that gives user namespaces to everybody, as that of
-/// Debian does.
+/// Returns a command that runs `program` in its own PID, mount and network namespaces, where it may
+/// create hosts. Everything in them exits when the program or its parent does. Users other than
+/// root need a kernel that allows unprivileged user namespaces, as Debian's does.
 pub fn isolated(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "KILL", "unshare"]);
@@ -44,30 +43,30 @@ pub fn isolated(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// One of them.
+/// A simulated host, which is a network namespace.
 #[derive(Clone, Debug)]
 pub struct Host {
-    /// Its IP address.
+    /// The host's IP address.
     pub address: String,
     namespace: String,
 }
 
-/// What is dropped of what a host and others say to each other.
+/// Which packets between a host and the others are dropped.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Direction {
-    /// All of it.
+    /// Incoming and outgoing packets.
     Both,
-    /// What it hears.
+    /// Incoming packets.
     In,
-    /// What it says.
+    /// Outgoing packets.
     Out,
 }
 
 impl Host {
-    /// Makes so many, at 198.18.0.1 and above (RFC 2544: never routed). The process that
-    /// calls this, which must be an [`isolated`] one, is at 198.18.0.254.
+    /// Creates `count` hosts, at 198.18.0.1 and above (RFC 2544: never routed). The calling
+    /// process, which must be [`isolated`], is at 198.18.0.254.
     pub fn make(count: u8) -> Result<Vec<Host>, HostError> {
-        // Names of namespaces are files there, and others may have the same.
+        // Namespace names are files in /run, so a private /run avoids clashes with other runs.
         run("mount", &["-t", "tmpfs", "none", "/run"])?;
         for line in [
             "link set lo up",
@@ -100,14 +99,14 @@ impl Host {
         ip(&format!("-n {} route add {} via 198.18.0.254", self.namespace, to.address))
     }
 
-    /// The command of a program that runs there.
+    /// Returns a command that runs `program` on this host.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.namespace]).arg(program);
         command
     }
 
-    /// Drops what it and others say to each other from now on.
+    /// Starts dropping the packets between this host and `others`.
     pub fn cut_off<'a>(
         &self,
         others: impl IntoIterator<Item = &'a Host>,
@@ -125,13 +124,13 @@ impl Host {
         self.filter(&rules)
     }
 
-    /// Drops nothing any more.
+    /// Removes all rules from the host's packet filter.
     pub fn heal(&self) -> Result<(), HostError> {
         self.restore(&[], &[])
     }
 
-    /// Adds rules to its packet filter, in the words of `iptables`: all of them at once, and
-    /// by one process, which takes less of the time that is measured.
+    /// Adds `iptables` rules to the host's packet filter. One process applies them atomically,
+    /// which takes less of the measured time.
     pub fn filter(&self, rules: &[String]) -> Result<(), HostError> {
         self.restore(&["--noflush"], rules)
     }
@@ -147,17 +146,17 @@ fn ip(line: &str) -> Result<(), HostError> {
     run("ip", &line.split(' ').collect::<Vec<_>>())
 }
 
-/// Runs a program of the system to its end.
+/// Runs a system program to completion.
 pub(super) fn run(program: &'static str, arguments: &[&str]) -> Result<(), HostError> {
     run_with(program, arguments, "")
 }
 
-/// The same, with something to read.
+/// Like `run`, with `input` on the program's standard input.
 fn run_with(program: &'static str, arguments: &[&str], input: &str) -> Result<(), HostError> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
     let output = command.spawn().and_then(|mut child| {
-        // Whoever does not read it says why.
+        // If the program does not read its input, its own error says why.
         let _ = child.stdin.take().expect("it is piped").write_all(input.as_bytes());
         child.wait_with_output()
     });

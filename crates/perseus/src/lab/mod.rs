@@ -1,10 +1,10 @@
-//! The laboratory: what clients see when a node dies, hangs or is cut off, on our own
-//! protocols and on other products.
+//! The laboratory: measures what clients see when a node crashes, hangs or is partitioned, on
+//! gryadka and on other products.
 //!
-//! An [`Experiment`] starts each [`Target`] as real processes, each on a [`Host`] of its
-//! own, and has each [`Fault`] happen to one of them while clients count up keys through
-//! every node. A [`Run`] tells how long each of them got no answer, and whether all answers
-//! were right. In a [`Playground`] somebody else says what happens.
+//! Start at [`Experiment`]. It runs each [`Target`] as real processes, one per [`Host`], and
+//! injects each [`Fault`] while clients increment keys through every node. A [`Run`] records how
+//! long each client got no response, and whether the history was linearizable. In a
+//! [`Playground`], the user injects the faults.
 
 mod clients;
 mod distance;
@@ -44,45 +44,45 @@ pub use verdict::{Evidence, Interval, Verdict};
 
 use crate::cluster::ClusterError;
 
-/// Why something was not tried.
+/// Why an experiment or a run failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LabError {
-    /// There are no hosts.
+    /// The hosts could not be created or configured.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// A target does not run.
+    /// A target could not be set up or started.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     /// A target is not installed.
     #[error("{target} is not there: {why}")]
     Missing {
-        /// Which one.
+        /// The target's name.
         target: String,
-        /// What is wrong, and how to mend it.
+        /// The problem, and how to fix it.
         why: String,
     },
-    /// The runs that there are already were of another version of a target.
+    /// The existing results were measured with another version of a target.
     #[error("{target} was {before} in the runs that there are; begin anew in another directory")]
     OtherVersion {
-        /// Which one.
+        /// The target's name.
         target: String,
-        /// Its version then.
+        /// The version in the existing results.
         before: String,
     },
-    /// A node does not serve, or not again.
+    /// A node did not start serving in time, initially or after a fault.
     #[error("node {node} does not serve its clients: {error}")]
     NotServing {
-        /// Which one.
+        /// The node's name.
         node: String,
-        /// What the last client was told.
+        /// The error of the last probe.
         error: ClientError,
     },
-    /// A file cannot be read or written, or says something else.
+    /// A file cannot be read or written, or has invalid contents.
     #[error("{}: {why}", .path.display())]
     File {
-        /// Which one.
+        /// The file's path.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason.
         why: String,
     },
 }

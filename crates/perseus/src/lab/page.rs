@@ -1,5 +1,4 @@
-//! The results as one page that a browser opens from disk and that asks nobody for
-//! anything.
+//! Renders the results as one self-contained HTML page, which needs no network access.
 
 use super::results::Results;
 use crate::uplot;
@@ -7,10 +6,10 @@ use crate::uplot;
 const PAGE: &str = include_str!("../../assets/report.html");
 
 impl Results {
-    /// The page.
+    /// Renders the results as an HTML page.
     pub fn html(&self) -> String {
         let results = serde_json::to_string(self).expect("numbers and texts");
-        // No text of a server ends the script that holds it.
+        // Escape `<`, so that text from a server cannot close the enclosing script element.
         let results = results.replace('<', "\\u003c");
         let page =
             PAGE.replace("/*UPLOT-CSS*/", uplot::STYLE).replace("/*UPLOT-JS*/", uplot::SCRIPT);

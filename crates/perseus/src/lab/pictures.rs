@@ -1,4 +1,4 @@
-//! The results as pictures, in SVG.
+//! Plots the results as SVG.
 
 use plotters::prelude::*;
 
@@ -14,8 +14,8 @@ type Drawn = Result<(), Box<dyn std::error::Error>>;
 const PANEL: (u32, u32) = (460, 200);
 
 impl Results {
-    /// The pictures by name: of each fault what the clients saw in a run of each target, and
-    /// of all faults how long clients got no answer.
+    /// Returns SVG charts with their file names: one per fault, with a typical run of each target,
+    /// and one with the distribution of outage lengths for all faults.
     pub fn pictures(&self) -> Vec<(String, String)> {
         let mut pictures = Vec::new();
         for fault in &self.faults {
@@ -45,7 +45,7 @@ impl Results {
         pictures
     }
 
-    /// The run in whose middle the others lie.
+    /// The run with the median outage length.
     fn typical(&self, target: &str, fault: Fault) -> Option<&Run> {
         let mut runs: Vec<&Run> = self.runs_of(target, fault).collect();
         runs.sort_by(|one, other| {
@@ -54,7 +54,7 @@ impl Results {
         runs.get(runs.len() / 2).copied()
     }
 
-    /// Which part of the runs had no longer silence than so many milliseconds.
+    /// Draws the cumulative distribution of the runs' longest outages.
     fn draw_spread(&self, area: &Area<'_>, fault: Fault) -> Drawn {
         let title = format!("{fault}: runs whose longest silence was at most so many ms");
         let area = beside_names(area, self.targets.iter().map(|target| &target.name))?;
@@ -84,14 +84,14 @@ fn drawn(size: (u32, u32), draw: impl FnOnce(&Area<'_>) -> Drawn) -> String {
     svg(size, draw).expect("there is room in memory")
 }
 
-/// How long its fault lasted, and the whole run, in seconds.
+/// The start and end of the fault, and the end of the run, in seconds since its start.
 fn times(run: &Run) -> (f64, f64, f64) {
     let [before, during, after] = run.windows;
     let seconds = |at: u64| (at - before.from) as f64 / 1e9;
     (seconds(during.from), seconds(during.to), seconds(after.to))
 }
 
-/// Increments a second at each node, with the time of the fault.
+/// Draws each node's increments per second, and shades the duration of the fault.
 fn draw_successes(area: &Area<'_>, run: &Run) -> Drawn {
     let (begin, end, over) = times(run);
     let counts = run.nodes.iter().flat_map(|node| &node.by_tenth_of_second);
@@ -118,7 +118,7 @@ fn draw_successes(area: &Area<'_>, run: &Run) -> Drawn {
     Ok(())
 }
 
-/// How long increments took, at all nodes: the darker, the more of them.
+/// Draws a heat map of latencies over time, for all nodes together.
 fn draw_latencies(area: &Area<'_>, run: &Run) -> Drawn {
     let (begin, end, over) = times(run);
     let mut chart = ChartBuilder::on(area)
@@ -127,7 +127,7 @@ fn draw_latencies(area: &Area<'_>, run: &Run) -> Drawn {
         .x_label_area_size(25)
         .y_label_area_size(45)
         .build_cartesian_2d(0.0..over, 0.0..CLASSES as f64)?;
-    // A class ends where the next one begins.
+    // Each tick is the lower bound of a bucket.
     let class = |y: &f64| format!("{}", (1_u32 << (y.round() as u32)) / 2);
     let mut mesh = chart.configure_mesh();
     mesh.disable_mesh().y_labels(6).y_label_formatter(&class).draw()?;
@@ -137,7 +137,7 @@ fn draw_latencies(area: &Area<'_>, run: &Run) -> Drawn {
         cells.map(move |(class, count)| {
             let (x, y) = (f64::from(tenth) / 10.0, f64::from(class));
             let part = f64::from(*count) / f64::from(all);
-            // One among many is seen too.
+            // A minimum opacity keeps a single outlier visible.
             let colour = COLOURS[0].mix(0.15 + 0.85 * part);
             Rectangle::new([(x, y), (x + 0.1, y + 1.0)], colour.filled())
         })

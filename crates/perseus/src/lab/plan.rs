@@ -1,19 +1,19 @@
-//! What is the same in all runs.
+//! The settings that all runs share.
 
 use std::str::FromStr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Whom a fault hits.
+/// Which node a fault hits.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Victim {
-    /// The node that leads; any where none does.
+    /// The leader, or a random node if there is none.
     Leader,
-    /// One that does not.
+    /// A random node that is not the leader.
     Follower,
-    /// Any.
+    /// A random node.
     Random,
 }
 
@@ -30,24 +30,23 @@ impl FromStr for Victim {
     }
 }
 
-/// What is the same in all runs of an experiment.
+/// The settings that all runs of an experiment share.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Plan {
-    /// Whom the fault hits.
+    /// Which node the fault hits.
     pub victim: Victim,
-    /// How long clients work before the fault; what they see in the first second is not
-    /// counted.
+    /// How long clients run before the fault. The first second is a warm-up, and is not measured.
     pub before: Duration,
-    /// From the begin of the fault until it is undone.
+    /// How long the fault lasts.
     pub fault: Duration,
-    /// From then on.
+    /// How long clients run after the fault is undone, at least.
     pub after: Duration,
-    /// How many increments a second each node's client makes; as many as it can unless given.
+    /// The increments per second of each node's client; `None` means as fast as possible.
     pub rate: Option<u32>,
-    /// How long clients wait for an answer, before they ask again.
+    /// How long clients wait for a response before they try again.
     pub timeout: Duration,
-    /// Whether clients read what their node has by itself. That may be old, and is called
-    /// wrong then.
+    /// Whether clients read their node's local state. A stale result then counts as a
+    /// linearizability violation.
     #[serde(default)]
     pub stale_reads: bool,
 }

@@ -1,5 +1,4 @@
-//! A target to play with: it runs until it is told to end, and has faults when it is told
-//! to, by lines that come over a socket.
+//! An interactive target, which takes commands over a Unix socket to inject faults or shut down.
 
 use std::path::Path;
 
@@ -13,30 +12,30 @@ use super::site::Site;
 use super::target::Target;
 use crate::cluster::ClusterError;
 
-/// A target, and the faults that it has.
+/// A running target and its active faults.
 pub struct Playground {
     site: Site,
     begun: Vec<(Fault, usize)>,
 }
 
-/// The longest line that is taken.
+/// The maximum length of a command line.
 const MAX_LINE_BYTES: u64 = 200;
 
 impl Playground {
-    /// Starts a target with three nodes. What it writes is in `directory`.
+    /// Starts a target with three nodes, whose files go in `directory`.
     pub async fn open(target: &Target, directory: &Path) -> Result<Playground, LabError> {
         let hosts = Host::make(3)?;
         let site = Site::open(target, &hosts, directory, true).await?;
         Ok(Playground { site, begun: Vec::new() })
     }
 
-    /// The names of the nodes, and where each serves clients.
+    /// The name and client URL of each node.
     pub fn nodes(&self) -> impl Iterator<Item = (&str, &str)> {
         let nodes = self.site.cluster.nodes.iter();
         nodes.map(|node| (&*node.name, node.url.as_deref().unwrap_or_default()))
     }
 
-    /// Does what comes over a socket at this path, until that is `down`.
+    /// Executes the commands that arrive on a socket at this path, until the command `down`.
     pub async fn serve(&mut self, socket: &Path) -> Result<(), LabError> {
         let failed = || ClusterError::of_file(socket);
         let listener = UnixListener::bind(socket).map_err(failed())?;
@@ -54,7 +53,7 @@ impl Playground {
                 false => self.obey(line.trim()).await,
             };
             let answer = answer.err().unwrap_or_default();
-            // Who left does not want to know.
+            // The client may have disconnected already.
             let _ = stream.write_all(answer.as_bytes()).await;
             if is_over {
                 return Ok(());
@@ -62,11 +61,11 @@ impl Playground {
         }
     }
 
-    /// `FAULT NODE`, or `heal`, which undoes all faults.
+    /// Executes `FAULT NODE`, or `heal`, which undoes all faults.
     async fn obey(&mut self, line: &str) -> Result<(), String> {
         let said = |error: LabError| error.to_string();
         if line == "heal" {
-            // One that cannot be undone does not stop the others.
+            // A fault that cannot be undone does not keep the others from being undone.
             let mut healed = Ok(());
             while let Some((fault, node)) = self.begun.pop() {
                 healed = healed.and(fault.end(&mut self.site, node).await.map_err(said));
@@ -89,7 +88,7 @@ impl Playground {
     }
 }
 
-/// Has the playground at a socket do what a line says; the error is what it answers.
+/// Sends a command to the playground at `socket`. A non-empty response is returned as the error.
 pub async fn tell(socket: &Path, line: &str) -> Result<(), String> {
     let failed = |error: std::io::Error| format!("{}: {error}", socket.display());
     let mut stream = UnixStream::connect(socket).await.map_err(failed)?;

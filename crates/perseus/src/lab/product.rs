@@ -1,4 +1,4 @@
-//! Products that a file describes, so that they can be tried without any code.
+//! Products that are described by a JSON file, so that testing them needs no code.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,29 +10,28 @@ use super::hosts::{Host, HostError, run};
 use crate::cluster::{Cluster, ClusterError, Node, Process};
 use crate::driver::Api;
 
-/// A product that runs a node on each host. The laboratory starts, kills and cuts off its
-/// processes as it does with ours.
+/// A product that runs one node on each host. The laboratory starts, kills and partitions its
+/// processes just as it does gryadka's.
 #[derive(PartialEq, Eq, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Product {
-    /// What it is called.
+    /// The product's name.
     pub name: String,
-    /// How its clients speak to it.
+    /// The protocol that its clients use.
     #[serde(default = "default_api")]
     pub api: Api,
-    /// Where a node serves them.
+    /// The port on which each node serves clients.
     pub port: u16,
-    /// What to do when it is not installed.
+    /// Installation advice, shown if the product is missing.
     #[serde(default)]
     needs: String,
     /// A shell command that prints its version.
     version: String,
-    /// The lines of a shell script that runs a node and ends with an `exec` of it. It is
-    /// begun in an empty directory, and later again in what the node has left there;
-    /// `$ADDRESS` is that of the host, `$NUMBER` is 1, 2 or 3. The three hosts are
-    /// 198.18.0.1 to 198.18.0.3.
+    /// The lines of a shell script that ends by `exec`ing a node. It first runs in an empty
+    /// directory, and on a restart in the same directory with the node's data. `$ADDRESS` is the
+    /// host's address, from 198.18.0.1 to 198.18.0.3, and `$NUMBER` is 1, 2 or 3.
     start: Vec<String>,
-    /// The same for a second process on each host, which starts first and shares the faults.
+    /// Like `start`, for a second process on each host, which starts first and shares the faults.
     #[serde(default)]
     store: Vec<String>,
     /// A shell script that succeeds when the node on `$ADDRESS` serves. It replaces a read
@@ -52,8 +51,8 @@ fn programs() -> Result<PathBuf, ClusterError> {
 }
 
 impl Product {
-    /// Those that come with the laboratory: Debian's ZooKeeper, with the settings of its
-    /// documentation, and an etcd with the heartbeats and election times of our Raft.
+    /// The built-in products: Debian's ZooKeeper with the settings from its documentation, and an
+    /// etcd with the heartbeat interval and election timeout of gryadka's Raft.
     pub fn shipped() -> [Product; 2] {
         let files = [
             include_str!("../../assets/zookeeper.json"),
@@ -68,7 +67,7 @@ impl Product {
             .expect("a test reads it")
     }
 
-    /// Reads such a file.
+    /// Reads a product's JSON file.
     pub fn read(path: &Path) -> Result<Product, LabError> {
         let failed = |why: String| LabError::File { path: path.to_path_buf(), why };
         let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
@@ -103,7 +102,7 @@ impl Product {
         (!self.ready.is_empty()).then(|| run("env", &[&address, "sh", "-ec", &script]))
     }
 
-    /// The nodes, one on each host, none of which runs.
+    /// Sets up one node on each host, without starting them.
     pub fn prepare(&self, hosts: &[Host], directory: &Path) -> Result<Cluster, ClusterError> {
         let node = |(number, host): (usize, &Host)| {
             let name = format!("n{number}");

@@ -19,7 +19,7 @@ use crate::driver::{Client, leader};
 const NAMES: [&str; 3] = ["A", "B", "C"];
 /// Clients per region, each with its own key.
 const CLIENTS: usize = 4;
-/// Requests that start earlier open connections and create keys, and are not counted.
+/// Requests in this initial period open connections and create keys, and are not counted.
 const WARM_UP: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(5);
 const ERROR_PAUSE: Duration = Duration::from_millis(50);
@@ -81,7 +81,7 @@ impl Regions {
         Site::remove(&directory)
     }
 
-    /// Writes `regions.md` and `regions.svg` to a directory, and returns the former.
+    /// Writes `regions.md` and `regions.svg` to a directory, and returns the Markdown.
     pub fn report(&self, directory: &Path) -> Result<String, LabError> {
         let (table, plot) = (self.table(), directory.join("regions.svg"));
         let panels = [

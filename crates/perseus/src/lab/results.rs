@@ -1,5 +1,4 @@
-//! What came of an experiment, and its table: a row for each target, a column for each
-//! fault.
+//! The results of an experiment, and their tables: a row per target and a column per fault.
 
 use std::fs;
 use std::path::Path;
@@ -14,43 +13,43 @@ use super::run::{NodeFigures, Run};
 use super::verdict::Verdict;
 use crate::numbers::{median, short};
 
-/// What came of an experiment.
+/// The results of an experiment.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Results {
-    /// When it began.
+    /// The local date and time at which the experiment started.
     pub began: String,
-    /// What was tried.
+    /// The targets that were tested.
     pub targets: Vec<Tried>,
-    /// What went wrong.
+    /// The faults that were injected.
     pub faults: Vec<Fault>,
-    /// What was the same in all runs.
+    /// The settings that all runs shared.
     pub plan: Plan,
     /// All runs.
     pub runs: Vec<Run>,
-    /// What could not be done.
+    /// The error messages of the runs that failed.
     pub errors: Vec<String>,
 }
 
-/// A target that was tried.
+/// A target that was tested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Tried {
-    /// Its name.
+    /// The target's name.
     pub name: String,
-    /// Its version.
+    /// The target's version.
     pub version: String,
 }
 
 const FILE: &str = "results.json";
 
 impl Results {
-    /// None yet.
+    /// Creates empty results.
     pub fn new(faults: &[Fault], plan: Plan) -> Results {
         let began = jiff::ZonedDateTime::now().strftime("%Y-%m-%d %H:%M").to_string();
         let (targets, runs, errors) = Default::default();
         Results { began, targets, faults: faults.to_vec(), plan, runs, errors }
     }
 
-    /// Reads what an experiment wrote to its directory.
+    /// Reads the results that an experiment wrote to its directory.
     pub fn read(directory: &Path) -> Result<Results, LabError> {
         let path = directory.join(FILE);
         let failed = |why: String| LabError::File { path: path.clone(), why };
@@ -58,7 +57,7 @@ impl Results {
         serde_json::from_slice(&text).map_err(|error| failed(error.to_string()))
     }
 
-    /// What was tried already with the same plan, to go on with; none where there is nothing.
+    /// Loads earlier results with the same plan, to resume them. They are empty if there are none.
     pub fn continued(directory: &Path, faults: &[Fault], plan: Plan) -> Result<Results, LabError> {
         if !directory.join(FILE).exists() {
             return Ok(Results::new(faults, plan));
@@ -71,12 +70,12 @@ impl Results {
         }
         let new = faults.iter().filter(|fault| !results.faults.contains(fault));
         results.faults.extend(new.copied().collect::<Vec<_>>());
-        // What could not be done is tried again.
+        // Failed runs are retried.
         results.errors.clear();
         Ok(results)
     }
 
-    /// Notes what is tried, once. An error when that was another version before.
+    /// Records a target once. Fails if earlier runs used another version of it.
     pub(super) fn note_target(&mut self, tried: Tried) -> Result<(), LabError> {
         match self.targets.iter().find(|other| other.name == tried.name) {
             None => self.targets.push(tried),
@@ -91,7 +90,7 @@ impl Results {
         Ok(())
     }
 
-    /// Writes all of it there: the figures, the table, its pictures, and the page.
+    /// Writes the JSON results, the Markdown report, the charts and the HTML page to `directory`.
     pub fn write(&self, directory: &Path) -> Result<(), LabError> {
         let json = serde_json::to_string(self).expect("numbers and texts");
         let mut files = vec![
@@ -108,7 +107,7 @@ impl Results {
         Ok(())
     }
 
-    /// Whether all was tried, and all answers were right.
+    /// Whether every run completed and was linearizable.
     pub fn is_good(&self) -> bool {
         self.errors.is_empty() && self.runs.iter().all(|run| run.verdict == Verdict::Linearizable)
     }
@@ -118,7 +117,7 @@ impl Results {
         self.runs.iter().filter(move |run| run.target == target && run.fault == fault)
     }
 
-    /// The tables in Markdown: what clients saw, and what the nodes took.
+    /// Formats Markdown tables of the outages that clients saw, and of the nodes' resource use.
     pub fn markdown(&self) -> String {
         let mut lines = self.wrong();
         lines.push(
@@ -153,7 +152,7 @@ impl Results {
         Ok(format!("{}\n{title}\n\n{}\n", self.markdown(), table.join("\n")))
     }
 
-    /// The same figures of two experiments, of what both have tried.
+    /// Compares two experiments side by side, for the targets and faults of `self`.
     pub fn beside(&self, other: &Results) -> String {
         let mut lines = vec![format!("{} | {}\n", self.began, other.began)];
         lines.extend(self.table(&|target, fault| {
@@ -209,7 +208,7 @@ impl Results {
         lines
     }
 
-    /// Targets that answered wrongly, or may have, which is said before all else.
+    /// Returns the report's first lines, on targets with non-linearizable or undecided runs.
     fn wrong(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for Tried { name, .. } in &self.targets {
@@ -230,7 +229,7 @@ impl Results {
     }
 }
 
-/// Median and maximum.
+/// Formats the median and the maximum.
 fn summary(figures: &[f64]) -> Option<String> {
     let highest = figures.iter().copied().max_by(f64::total_cmp)?;
     Some(format!("{:.0} / {highest:.0}", median(figures)?))

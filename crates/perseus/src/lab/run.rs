@@ -1,4 +1,4 @@
-//! One run: clients at work, a fault, and what they saw of it.
+//! One run: starts the clients, injects a fault, and computes the results.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,70 +16,69 @@ use super::verdict::Verdict;
 use crate::cluster::{Node, written_to_disk_of};
 use crate::driver::leader;
 
-/// What came of a run.
+/// The results of one run.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Run {
-    /// What was tried.
+    /// The target's name.
     pub target: String,
-    /// What was done to it.
+    /// The injected fault.
     pub fault: Fault,
-    /// The node that it was done to, from 0; none where it was done to nobody, or to all.
+    /// The index of the node that was hit; `None` if the fault hit no node or all nodes.
     pub victim: Option<usize>,
-    /// Whether that node led.
+    /// Whether the chosen node was the leader.
     pub hit_the_leader: bool,
-    /// Before, during and after the fault.
+    /// The periods before, during and after the fault.
     pub windows: [Window; 3],
-    /// What the clients of each node saw.
+    /// The results for each node.
     pub nodes: Vec<NodeFigures>,
-    /// How long increments took at all nodes, in each tenth of a second: so many took less
-    /// than 1 ms, so many less than 2, than 4, and so on.
+    /// A latency histogram of all nodes for each tenth of a second. The buckets end at 1 ms, 2 ms,
+    /// 4 ms and so on.
     pub latencies: Vec<[u32; CLASSES]>,
-    /// The requests that failed, by reason.
+    /// The number of failed requests, by error message.
     pub failures: BTreeMap<String, usize>,
-    /// How many of them may have taken effect.
+    /// The number of failed requests that may have taken effect.
     pub unknown: usize,
-    /// Whether all answers were right.
+    /// Whether the history was linearizable.
     pub verdict: Verdict,
 }
 
-/// What the client of one node saw that has a key of its own, before, during and after the
-/// fault; and what the node took.
+/// One node's resource use, and the results of its client with an unshared key. Arrays hold the
+/// values before, during and after the fault.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct NodeFigures {
-    /// Increments a second.
+    /// Increments per second.
     pub per_second: [f64; 3],
-    /// The longest time without one, in milliseconds.
+    /// The longest time without a successful increment, in milliseconds.
     pub silence_ms: [f64; 3],
-    /// How long they took.
+    /// The latency of the increments.
     pub latency: [Option<Latency>; 3],
-    /// From the end of the fault until the first increment.
+    /// The time from the end of the fault to the first increment.
     pub return_ms: f64,
-    /// From the end of the fault until nine tenths of the former rate were back.
+    /// The time from the end of the fault until the rate is back to 90% of its earlier value.
     pub recovery_ms: Option<f64>,
-    /// How many increments there were in each tenth of a second.
+    /// The number of increments in each tenth of a second.
     pub by_tenth_of_second: Vec<u32>,
-    /// What it took before the fault.
+    /// The node's resource use before the fault.
     pub usage: Usage,
 }
 
-/// What the processes of a node took.
+/// The resource use of a node's processes.
 #[derive(Clone, Copy, PartialEq, Default, Debug, Serialize, Deserialize)]
 pub struct Usage {
-    /// How many processors it kept busy.
+    /// The average number of busy CPU cores.
     pub processors: f64,
-    /// What it wrote to the disk in MiB a second, where the system tells: its share of what
-    /// all nodes did.
+    /// An equal share of the disk writes of all nodes, if the OS reports them.
     pub written_mib_per_second: Option<f64>,
-    /// What it held in memory, in MiB.
+    /// The resident memory, in MiB.
     pub memory_mib: f64,
 }
 
 const WARM_UP: Duration = Duration::from_secs(1);
-/// How long clients go on, at most, until each node has served its own after the fault.
+/// How long clients keep running after the fault, at most, until every node has served one.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Puts clients to work on a target that serves, and has a fault happen. `name` begins the
-/// keys, and is new for each run. What the clients saw is given too.
+/// Runs clients against a serving target, and injects a fault. `name` is the key prefix, and must
+/// be unique to the run. Returns the results and the clients' raw observations.
 pub async fn run(
     site: &mut Site,
     fault: Fault,
@@ -101,7 +100,7 @@ pub async fn run(
     let ended = now();
     fault.end(site, hit).await?;
     tokio::time::sleep(plan.after).await;
-    // A silence is measured to its end.
+    // Keep running until all nodes serve, so that an outage is measured to its end.
     let returned = async {
         while !clients.are_all_served_since(ended) {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -142,8 +141,7 @@ fn choose(victim: Victim, leader: Option<usize>, nodes: usize) -> usize {
     chosen.or_else(|| random(&|_| true)).expect("there are nodes")
 }
 
-/// What was taken until some moment: the time of processors by each node, and what was
-/// written to the disk that all of them have.
+/// A reading of the resource counters: each node's CPU time, and the writes to the shared disk.
 struct Taken {
     processor_time: Vec<Duration>,
     written_bytes: Option<u64>,
@@ -170,7 +168,7 @@ fn usage_since(before: &Taken, site: &mut Site, window: Window) -> Vec<Usage> {
     usage.collect()
 }
 
-/// All that is counted.
+/// The whole measured period.
 fn whole([before, _, after]: [Window; 3]) -> Window {
     Window { from: before.from, to: after.to }
 }
@@ -192,8 +190,8 @@ fn figures(record: &Record, node: usize, windows: [Window; 3], usage: Usage) -> 
 }
 
 impl Run {
-    /// The longest silence of the clients of any node that was not hit, in milliseconds:
-    /// while the fault lasted, and after it. Where all were hit, of any node.
+    /// The longest outage at any node other than the victim, in milliseconds, during and after the
+    /// fault. If there is no single victim, all nodes count.
     pub fn others_silence_ms(&self) -> [f64; 2] {
         let others = (0..).zip(&self.nodes).filter(|(node, _)| Some(*node) != self.victim);
         others.fold([0.0, 0.0], |[during, after]: [f64; 2], (_, node)| {
@@ -201,7 +199,7 @@ impl Run {
         })
     }
 
-    /// How long it took after the fault until the node that was hit served its clients.
+    /// The time from the end of the fault until the victim served its client again.
     pub fn victims_return_ms(&self) -> Option<f64> {
         Some(self.nodes[self.victim?].return_ms)
     }

@@ -1,4 +1,4 @@
-//! Where a target is tried: its hosts, its processes and its files.
+//! A deployed target: its hosts, its processes and its files.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,22 +18,22 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A target on its hosts.
 pub struct Site {
-    /// What it is.
+    /// The system under test.
     pub target: Target,
     /// A host for each node.
     pub hosts: Vec<Host>,
     /// The nodes.
     pub cluster: Cluster,
-    /// Where all files are.
+    /// The directory with all files.
     pub directory: PathBuf,
-    /// What slows the disks of nodes.
+    /// The `strace` processes that slow down syncs, by node index.
     pub tracers: BTreeMap<usize, Process>,
-    /// Whether each node has a disk of 300 MiB, which is in memory.
+    /// Whether each node has its own 300 MiB tmpfs.
     pub has_small_disks: bool,
 }
 
 impl Site {
-    /// Starts a target that has nothing stored, and waits until it serves.
+    /// Starts a target with empty stores, and waits until it serves.
     pub async fn open(
         target: &Target,
         hosts: &[Host],
@@ -41,7 +41,7 @@ impl Site {
         has_small_disks: bool,
     ) -> Result<Site, LabError> {
         Site::remove(directory)?;
-        // Nodes work in directories of their own.
+        // The path must be absolute, because nodes have their own working directories.
         let absolute = fs::create_dir_all(directory).and_then(|()| directory.canonicalize());
         let directory = absolute.map_err(ClusterError::of_file(directory))?;
         let cluster = target.prepare(hosts, &directory)?;
@@ -60,7 +60,7 @@ impl Site {
         Ok(site)
     }
 
-    /// Waits until a client of each node is answered.
+    /// Waits until every node serves a read, or passes the product's `ready` script.
     pub async fn wait_until_all_serve(&mut self) -> Result<(), LabError> {
         let key = Key::try_from("ready").expect("a key");
         let began = Instant::now();
@@ -93,12 +93,12 @@ impl Site {
         self.directory.join(&self.cluster.nodes[node].name)
     }
 
-    /// The file that fills its disk.
+    /// The file that fills a node's disk.
     pub fn filler(&self, node: usize) -> PathBuf {
         self.data(node).join("filler")
     }
 
-    /// Removes what targets wrote to a directory, which is of no use any more.
+    /// Removes a target's directory, if it exists.
     pub fn remove(directory: &Path) -> Result<(), LabError> {
         match fs::remove_dir_all(directory) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -108,12 +108,12 @@ impl Site {
         }
     }
 
-    /// Sends a signal to all that runs on a host.
+    /// Sends a signal to all processes of a node.
     pub fn signal(&mut self, node: usize, signal: &str) {
         self.cluster.nodes[node].processes().for_each(|process| process.signal(signal));
     }
 
-    /// Cuts a node off from the others, but not from its clients.
+    /// Partitions a node from the others, but not from its clients.
     pub fn cut_off(&self, node: usize, direction: Direction) -> Result<(), LabError> {
         let others = (0..self.hosts.len()).filter(|other| *other != node);
         let others = others.map(|other| &self.hosts[other]);
@@ -124,7 +124,7 @@ impl Site {
 impl Drop for Site {
     fn drop(&mut self) {
         for node in (0..self.hosts.len()).filter(|_| self.has_small_disks) {
-            // It is gone as soon as its node is, which ends after this.
+            // A lazy unmount completes when the node exits, which happens after this.
             if let Err(error) = run("umount", &["--lazy", &self.data(node).to_string_lossy()]) {
                 log::error!("{error}");
             }

@@ -1,4 +1,4 @@
-//! What is tried: a product with its default settings, a node on each host.
+//! The systems under test. Each runs with its default settings, with one node per host.
 
 use std::fmt;
 use std::path::Path;
@@ -14,30 +14,30 @@ use super::product::Product;
 use crate::cluster::{Cluster, ClusterError, Process, Protocol, cluster_file, etcd};
 use crate::driver::Api;
 
-/// What is tried.
+/// A system under test.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Target {
-    /// Ours, without a leader, on embedded stores.
+    /// gryadka with CASPaxos and embedded stores.
     Caspaxos,
-    /// Ours, without a leader, on a Redis server on each host.
+    /// gryadka with CASPaxos and a Redis server on each host.
     CaspaxosRedis,
-    /// Ours, with a leader.
+    /// gryadka with Raft.
     Raft,
     /// etcd, over its v2 API.
     Etcd2,
     /// etcd, over its v3 API.
     Etcd3,
-    /// What a file describes.
+    /// A product that a JSON file describes.
     Product(Arc<Product>),
 }
 
 const BASE_PORT: u16 = 2400;
 const REDIS_PORT: u16 = 6379;
-/// Where CASPaxos nodes serve Redis's clients.
+/// The port of the Redis listener on CASPaxos nodes.
 const REDIS_CLIENT_PORT: u16 = 6380;
 
 impl Target {
-    /// All that are known by name.
+    /// All built-in targets.
     pub fn all() -> Vec<Target> {
         use Target::{Caspaxos, CaspaxosRedis, Etcd2, Etcd3, Raft};
         let products = Product::shipped().map(|it| Target::Product(Arc::new(it)));
@@ -47,7 +47,7 @@ impl Target {
         all
     }
 
-    /// How its clients speak to it.
+    /// The protocol that the target's clients use.
     pub fn api(&self) -> Api {
         match self {
             Target::Etcd3 => Api::EtcdV3,
@@ -56,7 +56,7 @@ impl Target {
         }
     }
 
-    /// The version of what is tried; an error when it is not installed.
+    /// Returns the target's version. Fails if it is not installed.
     pub fn version(&self) -> Result<String, LabError> {
         let ask = |program: &Path, needs: &str| {
             let missing = |why: String| LabError::Missing { target: self.to_string(), why };
@@ -81,8 +81,8 @@ impl Target {
         }
     }
 
-    /// The nodes, one on each host, none of which runs. They keep what they write in the
-    /// subdirectories of `directory` that have their names.
+    /// Sets up one node on each host, without starting them. Each keeps its data in a subdirectory
+    /// of `directory` with the node's name.
     pub fn prepare(&self, hosts: &[Host], directory: &Path) -> Result<Cluster, LabError> {
         let addresses: Vec<&str> = hosts.iter().map(|host| &*host.address).collect();
         let protocol = match self {
@@ -126,7 +126,7 @@ impl Target {
     }
 }
 
-/// The program of our nodes, which stands beside this one.
+/// The path of the `gryadka` binary, which is in the same directory as this one.
 fn own_node() -> Result<std::path::PathBuf, ClusterError> {
     let own = std::env::current_exe().map_err(ClusterError::of_file("this program's path"))?;
     Ok(own.with_file_name("gryadka"))
@@ -135,7 +135,7 @@ fn own_node() -> Result<std::path::PathBuf, ClusterError> {
 impl FromStr for Target {
     type Err = String;
 
-    /// A name, or the path of a [`Product`]'s file.
+    /// Parses a built-in name, or the path of a [`Product`]'s file.
     fn from_str(text: &str) -> Result<Self, String> {
         if text.ends_with(".json") {
             let product = Product::read(Path::new(text)).map_err(|error| error.to_string())?;

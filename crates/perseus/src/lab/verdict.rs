@@ -1,48 +1,48 @@
-//! Whether the answers of a run were right, and what shows that they were not.
+//! Checks a run's history for linearizability, and collects the evidence of a violation.
 
 use serde::{Deserialize, Serialize};
 
 use linearizability::{CheckError, End, History, IndexOrder, check_numbered};
 
-/// Whether all answers of a run can be explained by one register for each key.
+/// The result of checking a run's history.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// They can.
+    /// The history is linearizable.
     Linearizable,
-    /// The search was given up.
+    /// The checker gave up, for this reason.
     Undecided(String),
-    /// They cannot.
+    /// The history is not linearizable.
     Wrong(Evidence),
 }
 
-/// What cannot be explained.
+/// The evidence of a linearizability violation.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Evidence {
-    /// The longest explanation, and what does not fit in.
+    /// The checker's report: the longest linearizable prefix, and the operations that do not fit.
     pub text: String,
-    /// The requests around it, on the same key.
+    /// The requests on the same key around the violation.
     pub requests: Vec<Interval>,
 }
 
-/// A request as it is drawn.
+/// A request, as drawn on the report's timeline.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Interval {
-    /// Who asked.
+    /// The client's number.
     pub client: u64,
-    /// When, in nanoseconds since the clients began.
+    /// The invocation time, in nanoseconds since the clients started.
     pub from: u64,
-    /// When it was answered, if it was.
+    /// The time of the response, if there was a usable one.
     pub to: Option<u64>,
-    /// What was asked, and what the answer showed.
+    /// The command and its observed result.
     pub text: String,
 }
 
-/// How many requests are shown on each side of what does not fit.
+/// How many requests are shown on each side of a violation.
 const SHOWN: usize = 20;
 
 impl Verdict {
-    /// Judges a history.
+    /// Checks a history.
     pub fn of(history: &History) -> Verdict {
         match check_numbered(history, IndexOrder::Global) {
             Ok(()) => Verdict::Linearizable,
@@ -51,7 +51,7 @@ impl Verdict {
         }
     }
 
-    /// Whether the answers were wrong.
+    /// Whether the history was shown not to be linearizable.
     pub fn is_wrong(&self) -> bool {
         matches!(self, Verdict::Wrong(_))
     }

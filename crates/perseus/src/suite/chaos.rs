@@ -1,4 +1,4 @@
-//! Kills nodes and revives them, one at a time, and says who leads.
+//! Kills and revives nodes, one at a time, and finds the leader.
 
 use std::cell::Cell;
 use std::fmt;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::nodes::Nodes;
 use super::{Layout, SuiteError, SuiteNode};
 
-/// What was done in a round.
+/// The fault action of a round.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Disturbance {
     /// This node was killed.
@@ -44,16 +44,16 @@ pub(super) struct Chaos {
 }
 
 impl Chaos {
-    /// How long a node may take to die or to come back.
+    /// The timeout of a request to a node.
     const TIMEOUT: Duration = Duration::from_secs(2);
-    /// How often a node is told to come back.
+    /// The maximum attempts to revive a node.
     const REVIVALS: u32 = 5;
-    /// How long a cluster may be without a leader before that is what is said.
+    /// How long to look for a leader before reporting that there is none.
     const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
     const PAUSE: Duration = Duration::from_millis(100);
 
     pub(super) fn new(layout: Layout, nodes: Rc<Nodes>, seed: u64) -> Chaos {
-        // Another sequence than that of any client.
+        // The inverted seed gives a different sequence from those of the clients.
         let random = SmallRng::seed_from_u64(!seed);
         Chaos { layout, nodes, random, killed: Cell::new(None) }
     }
@@ -67,7 +67,7 @@ impl Chaos {
         let victims = victims.filter_map(|(number, node)| Some((number, node.killed_at.as_ref()?)));
         let (number, url) = victims.choose(&mut self.random).expect("the layout was checked");
         let node = self.layout.nodes[number].name.clone();
-        // From the moment at which it is asked for, it may be dead.
+        // Record it first: the node may be dead as soon as the request is sent.
         self.killed.set(Some(number));
         match Operator::new(url).post("/chaos/kill", &json!({}), Self::TIMEOUT).await {
             Ok(_) => self.nodes.set_dead(Some(number)),
@@ -81,7 +81,7 @@ impl Chaos {
         Ok(Disturbance::Killed(node))
     }
 
-    /// Revives the node that is dead, if one is or may be; gives its name.
+    /// Revives the node that is or may be dead, if any, and returns its name.
     pub(super) async fn revive(&self) -> Result<Option<String>, SuiteError> {
         let Some(number) = self.killed.get() else { return Ok(None) };
         let SuiteNode { name, killed_at, .. } = &self.layout.nodes[number];
@@ -104,10 +104,10 @@ impl Chaos {
         Ok(Some(name.clone()))
     }
 
-    /// The name of the node that leads, as a living one has it.
+    /// The leader's name, according to a live node.
     pub(super) async fn leader(&self) -> Option<String> {
         match self.layout.serving {
-            // In CASPaxos nobody leads.
+            // CASPaxos has no leader.
             Serving::Proposer => return None,
             Serving::Raft => {}
         }
@@ -125,7 +125,7 @@ impl Chaos {
         None
     }
 
-    /// A node that was told of a dead leader names it until the next election.
+    /// Returns the leader's name if it is alive. Nodes name a dead leader until the next election.
     fn name_of(&self, leader: &Value) -> Option<String> {
         let name = leader["name"].as_str()?;
         let number = self.layout.nodes.iter().position(|node| node.name == name)?;

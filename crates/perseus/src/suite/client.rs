@@ -1,4 +1,4 @@
-//! A client of a suite: one request at a time, to any living node.
+//! A suite's client, which sends one request at a time to any live node.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -18,24 +18,23 @@ use crate::load::PAUSE_AFTER_ERROR;
 use crate::perform;
 use linearizability::{End, IndexOrder, Observation};
 
-/// How often a request is tried before it is given up.
+/// The maximum number of attempts for one request.
 pub(super) const MAX_ATTEMPTS: u32 = 10;
 
-/// After so many requests in a row for which no node could be spoken to, whatever
-/// the attempt, a client makes no more of them.
+/// A client stops after this many consecutive requests in which no attempt reached a node.
 const MAX_UNHEARD: u32 = 3;
 
-/// What the clients of a suite have in common.
+/// The state that all clients of a suite share.
 pub(super) struct Shared {
     /// The client listener of each node.
     pub(super) urls: Vec<String>,
-    /// Which of them live.
+    /// Which nodes are alive.
     pub(super) nodes: Rc<Nodes>,
     /// The keys; at least one.
     pub(super) keys: Vec<Key>,
-    /// Where all is entered.
+    /// The record of all requests.
     pub(super) recorder: SharedRecorder,
-    /// Moves on with each request.
+    /// Advances with each counted request.
     pub(super) bar: ProgressBar,
     /// How long an attempt may take.
     pub(super) request_timeout: Duration,
@@ -48,27 +47,27 @@ pub(super) struct SuiteClient {
     connections: Vec<Connection>,
     random: SmallRng,
     values: u64,
-    /// The keys that it has written, by place in the list.
+    /// The indices of the keys that this client has written.
     written: BTreeSet<usize>,
-    /// The last requests in a row for which no node could be spoken to.
+    /// The number of consecutive requests that reached no node.
     unheard: u32,
 }
 
-/// What came of a request, or of one attempt.
+/// The outcome of a request, or of one attempt.
 enum AttemptResult {
-    /// What the client saw of the record.
+    /// A usable response, with what it revealed about the record.
     Seen(Observation),
-    /// It may have taken effect, or the answer is of no use.
+    /// The request may have taken effect, or the response is unusable.
     InDoubt,
-    /// It took no effect.
+    /// The request had no effect.
     Refused {
-        /// No node was spoken to.
+        /// Whether the cause was the network, and not a rejection by a node.
         by_network: bool,
     },
 }
 
 impl SuiteClient {
-    /// The client of this number, from 0.
+    /// Creates the client with this zero-based number.
     pub(super) fn new(number: u64, seed: u64, shared: Rc<Shared>) -> SuiteClient {
         let connection =
             |url: &String| Connection::new(url, shared.request_timeout).with_retries(None);
@@ -78,13 +77,13 @@ impl SuiteClient {
         SuiteClient { number, shared, connections, random, values: 0, written, unheard: 0 }
     }
 
-    /// Whether a node answers a get of the first key, uncounted.
+    /// Whether any node responds to a get of the first key. The request is not counted.
     pub(super) async fn is_answered(&mut self) -> bool {
         let ending = self.perform(0, Command::Get, None).await;
         matches!(ending, Ending::Succeeded | Ending::Absent)
     }
 
-    /// Writes every key once, uncounted; false when one could not be written.
+    /// Writes every key once, without counting the requests. Returns false if any write failed.
     pub(super) async fn fill(&mut self) -> bool {
         let mut is_filled = true;
         for place in 0..self.shared.keys.len() {
@@ -95,7 +94,7 @@ impl SuiteClient {
         is_filled
     }
 
-    /// Makes the requests of one round, as long as nodes can be spoken to.
+    /// Sends the requests of one round. Stops early if no node is reachable.
     pub(super) async fn run(&mut self, workload: Workload, requests: usize) {
         for _ in 0..requests {
             match workload {
@@ -144,7 +143,7 @@ impl SuiteClient {
         (0..self.shared.keys.len()).choose(&mut self.random).expect("there is a key")
     }
 
-    /// A key that this client has written, if there is one.
+    /// Picks a key that this client has written, or any key if there is none.
     fn written_place(&mut self) -> usize {
         match self.written.iter().choose(&mut self.random) {
             Some(place) => *place,
@@ -152,7 +151,7 @@ impl SuiteClient {
         }
     }
 
-    /// Its value is unique in the run.
+    /// Returns a put whose value is unique in the run.
     fn next_put(&mut self) -> Command {
         self.values += 1;
         Command::Set(format!("{}-{}", self.number, self.values).into())
@@ -167,7 +166,7 @@ impl SuiteClient {
         self.perform(place, Command::Get, Some(Asked::Get)).await;
     }
 
-    /// One request with all its attempts, entered in the recorder.
+    /// Runs one request with all its attempts, and records it.
     async fn perform(&mut self, place: usize, command: Command, counted: Option<Asked>) -> Ending {
         let shared = self.shared.clone();
         let key = &shared.keys[place];
@@ -188,7 +187,7 @@ impl SuiteClient {
         ending
     }
 
-    /// Tries until it is answered or in doubt, or too often.
+    /// Retries until there is a response or an unknown outcome, or the attempts are used up.
     async fn ask(&mut self, key: &Key, command: &Command) -> AttemptResult {
         let mut node = self.shared.nodes.any(&mut self.random);
         let mut only_network = true;
@@ -197,7 +196,7 @@ impl SuiteClient {
                 AttemptResult::Refused { by_network } => only_network &= by_network,
                 answer @ (AttemptResult::Seen(_) | AttemptResult::InDoubt) => return answer,
             }
-            // The next node may well answer at once.
+            // The first retry is immediate, because the next node may well respond.
             if (2..MAX_ATTEMPTS).contains(&attempt) {
                 tokio::time::sleep(PAUSE_AFTER_ERROR).await;
             }
@@ -208,7 +207,7 @@ impl SuiteClient {
 
     async fn attempt(&mut self, node: usize, key: &Key, command: &Command) -> AttemptResult {
         let connection = &mut self.connections[node];
-        // No index of a refusal is of use here: neither puts nor gets are refused for one.
+        // `Global` ignores the index in a rejection. Puts and gets have no index precondition.
         let answer = perform(connection, key, command, IndexOrder::Global).await;
         answer.map_or_else(|error| self.not_answered(error), AttemptResult::Seen)
     }
@@ -237,7 +236,7 @@ impl AttemptResult {
         }
     }
 
-    /// For the history, when it came at this time.
+    /// Converts the outcome for the history. `at` is the time of the response.
     fn end(self, at: u64) -> End {
         match self {
             AttemptResult::Seen(observation) => End::Returned { at, observation },

@@ -1,32 +1,32 @@
-//! How many requests ended in each way, under the original's names.
+//! Counts requests by outcome, under the upstream project's names.
 
 use super::{Asked, Ending, Sample};
 
-/// How many requests ended in each way.
+/// The number of requests with each outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Counts {
-    /// Puts that were done.
+    /// Puts that succeeded.
     pub put_succeed: u64,
-    /// Puts that may have been done or not.
+    /// Puts with an unknown outcome.
     pub put_unknown_error: u64,
-    /// Puts for which no node could be spoken to.
+    /// Puts that reached no node.
     pub put_connection_error: u64,
-    /// Puts that were refused too often.
+    /// Puts that used up their attempts, with at least one rejection.
     pub put_failed_after_many_attempts: u64,
-    /// Gets that were answered with a value.
+    /// Gets that returned a value.
     pub get_succeed: u64,
-    /// Gets that were answered with "no such key".
+    /// Gets that found the key absent.
     pub get_key_doesnt_exist: u64,
-    /// Gets whose answer was of no use.
+    /// Gets with an unusable response.
     pub get_unknown_error: u64,
-    /// Gets for which no node could be spoken to.
+    /// Gets that reached no node.
     pub get_connection_error: u64,
-    /// Gets that were refused too often.
+    /// Gets that used up their attempts, with at least one rejection.
     pub get_failed_after_many_attempts: u64,
 }
 
 impl Counts {
-    /// Of these requests.
+    /// Counts these requests.
     pub fn of(samples: &[Sample]) -> Counts {
         let mut counts = Counts::default();
         samples.iter().for_each(|sample| *counts.place_of(sample) += 1);
@@ -36,7 +36,7 @@ impl Counts {
     fn place_of(&mut self, sample: &Sample) -> &mut u64 {
         match (sample.asked, sample.ending) {
             (Asked::Put, Ending::Succeeded) => &mut self.put_succeed,
-            // No put is answered so; whatever it means, it is not known.
+            // A put never finds its key absent, so such a response counts as unknown.
             (Asked::Put, Ending::Absent | Ending::UnknownError) => &mut self.put_unknown_error,
             (Asked::Put, Ending::ConnectionError) => &mut self.put_connection_error,
             (Asked::Put, Ending::FailedAfterManyAttempts) => {
@@ -52,13 +52,13 @@ impl Counts {
         }
     }
 
-    /// Requests that did what they should.
+    /// The number of successful puts, plus the gets that returned a value.
     pub fn succeeded(&self) -> u64 {
         self.put_succeed + self.get_succeed
     }
 
-    /// With the original's names, in its order. It counts the correct gets
-    /// beside the others, and only the end of a run knows them.
+    /// Returns the counts with the upstream names, in the upstream order. `correct` adds the number
+    /// of correct gets, which is known only at the end of a run.
     pub fn named(&self, correct: Option<u64>) -> Vec<(&'static str, u64)> {
         let mut named = vec![
             ("put_succeed_cnt", self.put_succeed),

@@ -1,4 +1,4 @@
-//! Why a suite cannot go on.
+//! The errors that abort a suite.
 
 use std::io;
 
@@ -6,37 +6,37 @@ use client::OperatorError;
 
 use super::PlotError;
 
-/// Why a suite cannot go on.
+/// Why a suite was aborted.
 #[derive(Debug, thiserror::Error)]
 pub enum SuiteError {
-    /// No node answers, or none does any more.
+    /// No node responds.
     #[error("no node answers, so nothing is checked; the last error: {error}")]
     NoAnswer {
         /// Why the last attempt failed.
         error: String,
     },
-    /// A node was to be killed.
+    /// A node could not be killed.
     #[error("node {node} was not killed: {error}")]
     Kill {
-        /// Its name.
+        /// The node's name.
         node: String,
-        /// Why not.
+        /// The error of the request.
         error: Box<OperatorError>,
     },
-    /// A killed node was to be revived.
+    /// A killed node could not be revived.
     #[error("node {node} is not revived: {error}; POST {{}} to {url}/chaos/revive, or restart it")]
     Revive {
-        /// Its name.
+        /// The node's name.
         node: String,
-        /// Its admin listener.
+        /// The node's admin listener.
         url: String,
-        /// Why not.
+        /// The error of the last attempt.
         error: Box<OperatorError>,
     },
     /// A line could not be printed.
     #[error("the output cannot be written: {0}")]
     Output(#[from] io::Error),
-    /// There is no picture.
+    /// The plot could not be drawn.
     #[error(transparent)]
     Plot(#[from] PlotError),
 }

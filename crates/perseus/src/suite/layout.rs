@@ -1,4 +1,4 @@
-//! What the cluster file says: where the nodes are, and which may be killed.
+//! Reads from the cluster file where the nodes are, and which of them may be killed.
 
 use std::path::{Path, PathBuf};
 
@@ -11,30 +11,29 @@ pub struct SuiteNode {
     pub name: String,
     /// Its client listener, `http://HOST:PORT`.
     pub url: String,
-    /// Its admin listener, if the node may be killed there and the others can
-    /// go on without it.
+    /// Its admin listener, if the node allows chaos and the others keep a quorum without it.
     pub killed_at: Option<String>,
 }
 
 /// The nodes of a cluster, as a suite sees them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Layout {
-    /// In the order of their names; at least one.
+    /// The nodes, sorted by name. Never empty.
     pub nodes: Vec<SuiteNode>,
-    /// What serves their clients.
+    /// The protocol that serves their clients.
     pub serving: Serving,
 }
 
 /// Why a suite cannot use a cluster file.
 #[derive(Debug, thiserror::Error)]
 pub enum LayoutError {
-    /// It is not a good one.
+    /// The file is unreadable or invalid.
     #[error("{0}")]
     Config(#[from] ConfigError),
     /// No node serves clients.
     #[error("{}: no node serves clients; give one listen.client and a proposer or a replica", .0.display())]
     NoNodes(PathBuf),
-    /// Some serve by CASPaxos, some by Raft.
+    /// Some nodes serve CASPaxos, and others Raft.
     #[error(
         "{}: some nodes serve the data of proposers, some that of replicas; a suite needs one \
          store; give a file of the one or the other",
@@ -67,7 +66,7 @@ impl Layout {
         Ok(Layout { nodes, serving: protocol })
     }
 
-    /// The same, for a suite that kills nodes.
+    /// Like `load`, but fails unless some node may be killed.
     pub fn load_dynamic(file: &Path) -> Result<Layout, LayoutError> {
         let layout = Layout::load(file)?;
         match layout.nodes.iter().any(|node| node.killed_at.is_some()) {
@@ -89,7 +88,7 @@ fn suite_node(node: &Deployment, serving: &[&Deployment]) -> Option<SuiteNode> {
     })
 }
 
-/// Whether each of the others still has its quorums, and there is another.
+/// Whether there are other serving nodes, and each of them keeps its quorums without `node`.
 fn others_go_on_without(node: &Deployment, serving: &[&Deployment]) -> bool {
     let lost: Vec<_> = node.actors.acceptor.iter().map(|acceptor| acceptor.id.clone()).collect();
     let goes_on = |other: &Deployment| match other.serving() {
@@ -97,7 +96,7 @@ fn others_go_on_without(node: &Deployment, serving: &[&Deployment]) -> bool {
             let quorums = [&configuration.prepare, &configuration.accept];
             quorums.iter().all(|quorum| !quorum.is_out_of_reach_without(&lost))
         }),
-        // One of three or more leaves a majority.
+        // With three or more members, losing one leaves a majority.
         Some(Serving::Raft) => {
             other.actors.raft.as_ref().is_some_and(|raft| raft.members.len() >= 3)
         }

@@ -1,27 +1,24 @@
-//! The suites: so many puts and gets of random keys, and whether all that the
-//! clients saw was right.
+//! Test suites: a fixed number of puts and gets of random keys, whose results are checked for
+//! correctness. Start at `Suite`, in `run.rs`.
 //!
-//! A suite runs on a cluster that is there already. **Static**: all nodes live.
-//! **Dynamic**: in one round a random node is killed, in the next it is
-//! revived, while the clients go on. One client makes the sequential suite,
-//! several make the concurrent one; a [`Workload`] says what each asks for.
+//! A suite runs against an existing cluster. In a **static** suite, all nodes stay up. In a
+//! **dynamic** suite, a random node is killed in one round and revived in the next, while the
+//! clients keep running. A suite with one client is sequential, and with several it is concurrent.
+//! A [`Workload`] defines each client's requests.
 //!
-//! A client asks a random live node. What was refused for certain, or found no
-//! connection, is tried at the next one, a bounded number of times. A put of
-//! unknown outcome is never sent again: it stays unknown, in the counts and in
-//! the history.
+//! A client sends each request to a random live node. After a definite rejection or a failure to
+//! connect, it retries at the next node, a bounded number of times. A put with an unknown outcome
+//! is never resent: it stays unknown, in the counts and in the history.
 //!
-//! All is entered into a [`Recorder`]: the history of each key, and how long each
-//! request took. [`judge`] says at the end which gets were correct and whether
-//! every history is linearizable. That stays quick, because every answer shows
-//! the record that was found and the one that was left: so the order is nearly
-//! given, and a put of unknown outcome that nobody saw is left out. There are at
-//! most [`MAX_REQUESTS`] requests, [`MAX_CLIENTS`] of them at once.
+//! A [`Recorder`] keeps the history of each key and the latency of each request. At the end,
+//! [`judge`] decides which gets were correct and whether every history is linearizable. That is
+//! fast because every response shows the record before and after, which nearly determines the
+//! order, and because an unobserved put with an unknown outcome is left out. A run has at most
+//! [`MAX_REQUESTS`] requests, and at most [`MAX_CLIENTS`] in flight.
 //!
-//! The keys are new ones in each run, so that their history begins with the
-//! run, and they are deleted when it ends.
+//! Each run uses new keys, so that their histories begin with the run, and deletes them at the end.
 //!
-//! Left out: values of other sizes, a set rate, more than one dead node.
+//! Other value sizes, fixed rates and more than one dead node are not supported.
 
 mod chaos;
 mod client;
@@ -51,8 +48,8 @@ pub use run::Suite;
 pub use verdict::{Linearizable, SuiteVerdict, judge};
 pub use workload::{BadWorkload, Ratio, Workload};
 
-/// The most requests of a run.
+/// The maximum number of requests in a run.
 pub const MAX_REQUESTS: usize = 100_000;
 
-/// The most clients of a run.
+/// The maximum number of clients in a run.
 pub const MAX_CLIENTS: usize = 100;

@@ -1,4 +1,4 @@
-//! Which nodes the clients may ask.
+//! Tracks which nodes are alive, so that clients avoid the dead one.
 
 use std::cell::Cell;
 
@@ -13,30 +13,30 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
-    /// So many, at least one, all alive.
+    /// Creates `count` live nodes. Panics if `count` is 0.
     pub(super) fn new(count: usize) -> Nodes {
         assert!(count > 0, "a suite needs a node");
         Nodes { count, dead: Cell::new(None) }
     }
 
-    /// Tells which one is dead from now on.
+    /// Sets which node is dead, if any.
     pub(super) fn set_dead(&self, dead: Option<usize>) {
         assert!(dead.is_none() || self.count > 1, "one node stays alive");
         self.dead.set(dead);
     }
 
-    /// The living, in order.
+    /// The live nodes, in order.
     pub(super) fn living(&self) -> impl Iterator<Item = usize> {
         let dead = self.dead.get();
         (0..self.count).filter(move |node| Some(*node) != dead)
     }
 
-    /// A random living one.
+    /// Picks a random live node.
     pub(super) fn any(&self, random: &mut SmallRng) -> usize {
         self.after(random.random_range(0..self.count))
     }
 
-    /// The next living one after this.
+    /// The next live node after `node`, wrapping around.
     pub(super) fn after(&self, node: usize) -> usize {
         let next = (node + 1) % self.count;
         match self.dead.get() {

@@ -1,4 +1,4 @@
-//! What a suite is to do.
+//! The settings of a suite.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,39 +6,39 @@ use std::time::Duration;
 
 use super::Workload;
 
-/// What happens to the nodes meanwhile.
+/// Whether nodes are killed during a suite.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Condition {
-    /// All nodes live.
+    /// All nodes stay up.
     Static,
-    /// In each round one is killed, or revived in the next.
+    /// Rounds alternate between killing a node and reviving it.
     Dynamic {
-        /// How many rounds; at least 1.
+        /// The number of rounds; at least 1.
         rounds: usize,
     },
 }
 
-/// What a suite is to do.
+/// The workload, size and faults of a suite.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SuitePlan {
-    /// What happens to the nodes meanwhile.
+    /// Whether nodes are killed during the suite.
     pub condition: Condition,
-    /// What each client asks for.
+    /// The requests that each client sends.
     pub workload: Workload,
-    /// How many clients there are; at least 1.
+    /// The number of clients; at least 1.
     pub clients: usize,
     /// The N of the workload, for each client and round.
     pub requests: usize,
-    /// How many keys there are; at least 1.
+    /// The number of keys; at least 1.
     pub keys: usize,
-    /// Where the random choices begin.
+    /// The seed for all random choices.
     pub seed: u64,
     /// How long one attempt of a request may take.
     pub request_timeout: Duration,
 }
 
 impl SuitePlan {
-    /// How many rounds there are.
+    /// The number of rounds.
     pub fn rounds(&self) -> usize {
         match self.condition {
             Condition::Static => 1,
@@ -66,7 +66,7 @@ impl fmt::Display for SuitePlan {
     }
 }
 
-/// `static`, or `dynamic` of ten rounds, as the original had it.
+/// Parses `static`, or `dynamic`, which has ten rounds as in the upstream project.
 impl FromStr for Condition {
     type Err = String;
 

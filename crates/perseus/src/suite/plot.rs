@@ -1,4 +1,4 @@
-//! The time of each request, as a picture.
+//! Plots the latency of each request.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use plotters::prelude::*;
 use super::{Asked, Ending, Mark, Sample};
 use charts::picture::{Area, COLOURS, svg};
 
-/// Why there is no picture.
+/// Why the plot could not be drawn.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the plot cannot be drawn: {0}")]
 pub struct PlotError(String);
@@ -22,8 +22,8 @@ const SERIES: [(&str, RGBColor); 4] = [
 
 const SIZE: (u32, u32) = (1000, 500);
 
-/// Draws an SVG: to the right when a request began, upwards how long it took,
-/// and a line for each thing that happened to a node.
+/// Draws an SVG scatter plot of each request's latency against its start time, with a vertical line
+/// for each kill or revival.
 pub fn plot(title: &str, samples: &[Sample], marks: &[Mark]) -> Result<String, PlotError> {
     let drawn = svg(SIZE, |area| draw(area, title, samples, marks));
     drawn.map_err(|error| PlotError(error.to_string()))
@@ -74,7 +74,7 @@ fn draw(
     Ok(())
 }
 
-/// Which of [`SERIES`] it belongs to.
+/// The index of a request's series in [`SERIES`].
 fn series_of(sample: &Sample) -> usize {
     match (sample.asked, sample.ending) {
         (Asked::Put, Ending::Succeeded) => 0,

@@ -1,4 +1,4 @@
-//! What the clients asked and saw, and how long it took.
+//! Records the clients' requests, with their results and latencies.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,60 +10,60 @@ use tokio::time::Instant;
 
 use linearizability::{End, History, OperationId};
 
-/// What is asked for.
+/// The kind of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asked {
-    /// To write a value.
+    /// A write.
     Put,
-    /// To read it.
+    /// A read.
     Get,
 }
 
 /// How a request ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// A put was done, or a get answered with a value.
+    /// A put succeeded, or a get returned a value.
     Succeeded,
-    /// A get was answered: the key does not exist.
+    /// A get found that the key does not exist.
     Absent,
-    /// A put may have been done or not, or an answer was of no use.
+    /// A put has an unknown outcome, or a response was unusable.
     UnknownError,
-    /// No node could be spoken to, however often it was tried.
+    /// No attempt reached a node.
     ConnectionError,
-    /// It was tried too often, and some node at least refused it.
+    /// The attempts were used up, and at least one was rejected by a node.
     FailedAfterManyAttempts,
 }
 
 /// One request, all its attempts included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
-    /// What was asked.
+    /// The kind of request.
     pub asked: Asked,
-    /// How it ended.
+    /// The outcome.
     pub ending: Ending,
-    /// When it began, since the recorder was opened.
+    /// The start time, relative to the recorder's creation.
     pub began: Duration,
-    /// How long it took.
+    /// The latency.
     pub took: Duration,
 }
 
-/// Something that happened to a node.
+/// An event in a dynamic suite, such as the kill of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Mark {
-    /// When, since the recorder was opened.
+    /// The time, relative to the recorder's creation.
     pub at: Duration,
-    /// What.
+    /// The event's description.
     pub what: String,
 }
 
-/// An entry whose end is not known yet.
+/// A handle on a request in flight.
 pub(super) struct Entry {
     key: Key,
     id: OperationId,
     began: Duration,
 }
 
-/// All that was asked and seen.
+/// The histories, latencies and events of a run.
 #[derive(Debug)]
 pub struct Recorder {
     opened: Instant,
@@ -77,13 +77,13 @@ pub struct Recorder {
 pub(super) type SharedRecorder = Rc<RefCell<Recorder>>;
 
 impl Recorder {
-    /// An empty one, whose time begins now.
+    /// Creates an empty recorder whose clock starts now.
     pub(super) fn open() -> Recorder {
         let (histories, samples, marks, last_error) = Default::default();
         Recorder { opened: Instant::now(), histories, samples, marks, last_error }
     }
 
-    /// Notes that a client asks. Until it is closed the entry counts as unknown.
+    /// Records an invocation. Its outcome counts as unknown until `close` is called.
     pub(super) fn call(&mut self, client: u64, key: &Key, command: Command) -> Entry {
         let began = self.opened.elapsed();
         let history = self.histories.entry(key.clone()).or_default();
@@ -91,43 +91,43 @@ impl Recorder {
         Entry { key: key.clone(), id, began }
     }
 
-    /// The time of an answer that came now.
+    /// The current time on the histories' clock, in nanoseconds.
     pub(super) fn now(&self) -> u64 {
         nanoseconds(self.opened.elapsed())
     }
 
-    /// Notes how it ended.
+    /// Records how a request ended.
     pub(super) fn close(&mut self, entry: &Entry, end: End) {
         self.histories.get_mut(&entry.key).expect("it was called").end(entry.id, end);
     }
 
-    /// Counts it as a request of the suite.
+    /// Adds a request to the suite's samples.
     pub(super) fn count(&mut self, entry: &Entry, asked: Asked, ending: Ending) {
         let took = self.opened.elapsed() - entry.began;
         self.samples.push(Sample { asked, ending, began: entry.began, took });
     }
 
-    /// Notes what has just happened to a node.
+    /// Records an event that has just happened to a node.
     pub(super) fn mark(&mut self, what: String) {
         self.marks.push(Mark { at: self.opened.elapsed(), what });
     }
 
-    /// Notes why an attempt failed.
+    /// Records why an attempt failed.
     pub(super) fn note_error(&mut self, error: String) {
         self.last_error = Some(error);
     }
 
-    /// Why the last attempt that failed did so.
+    /// The error of the most recent failed attempt.
     pub fn last_error(&self) -> Option<&str> {
         self.last_error.as_deref()
     }
 
-    /// What was asked of each key.
+    /// The history of each key.
     pub fn histories(&self) -> &BTreeMap<Key, History> {
         &self.histories
     }
 
-    /// The keys that were to be written.
+    /// The keys that any client has tried to write.
     pub(super) fn written(&self) -> impl Iterator<Item = &Key> {
         let is_written = |history: &History| {
             history.operations().iter().any(|operation| !operation.command.is_read())
@@ -140,7 +140,7 @@ impl Recorder {
         &self.samples
     }
 
-    /// What happened to the nodes.
+    /// The kills and revivals of nodes.
     pub fn marks(&self) -> &[Mark] {
         &self.marks
     }

@@ -1,4 +1,4 @@
-//! What a suite says at its end.
+//! The final report of a suite, as text and as JSON.
 
 use std::time::Duration;
 
@@ -7,30 +7,30 @@ use serde_json::Value;
 use super::round::seconds;
 use super::{Counts, Linearizable, Round, SuiteVerdict};
 
-/// What a suite says at its end.
+/// The results of a suite.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SuiteReport {
-    /// How the requests ended.
+    /// The number of requests with each outcome.
     pub counts: Counts,
-    /// What their answers were worth.
+    /// Whether the responses were correct.
     pub verdict: SuiteVerdict,
-    /// How long all of it took.
+    /// The duration of the run.
     pub total: Duration,
-    /// How long a request took on average; zero when there was none.
+    /// The mean latency; zero if there were no requests.
     pub average: Duration,
     /// The rounds of a dynamic suite.
     pub rounds: Vec<Round>,
-    /// Where the random choices began.
+    /// The seed of the random choices.
     pub seed: u64,
-    /// Why the last attempt that failed did so.
+    /// The error of the most recent failed attempt.
     pub last_error: Option<String>,
 }
 
 impl SuiteReport {
-    /// How many faults are told in full.
+    /// How many violations are shown in full.
     const FAULTS_SHOWN: usize = 5;
 
-    /// A line for each number, `name: value`.
+    /// Formats each result as a line `name: value`.
     pub fn lines(&self) -> String {
         let counts = self.counts.named(Some(self.verdict.correct)).into_iter();
         let mut lines: String = counts.map(|(name, count)| format!("{name}: {count}\n")).collect();
@@ -41,7 +41,7 @@ impl SuiteReport {
         lines
     }
 
-    /// The same as one object, with the rounds and the seed.
+    /// Returns the results as one JSON object, with the rounds and the seed.
     pub fn json(&self) -> Value {
         let counts = self.counts.named(Some(self.verdict.correct)).into_iter();
         let mut json: serde_json::Map<String, Value> =
@@ -59,7 +59,7 @@ impl SuiteReport {
         [("total_elapsed_time", self.total), ("average_elapsed_time", self.average)]
     }
 
-    /// Why the suite fails, in words; `None` when it does not.
+    /// Describes why the suite failed. Returns `None` if it passed.
     pub fn failure(&self) -> Option<String> {
         let SuiteVerdict { faults, linearizable, .. } = &self.verdict;
         if !faults.is_empty() || *linearizable != Linearizable::Yes {

@@ -10,20 +10,20 @@ use super::{Counts, Disturbance};
 /// One round of a dynamic suite.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Round {
-    /// From 1.
+    /// The round's number, starting at 1.
     pub number: usize,
-    /// What was done while its requests were under way.
+    /// The kill or revival that happened during the round's requests.
     pub disturbance: Disturbance,
-    /// Who led when it began; nobody in CASPaxos.
+    /// The leader at the start of the round; always `None` on CASPaxos.
     pub leader: Option<String>,
-    /// How its requests ended.
+    /// The number of requests with each outcome.
     pub counts: Counts,
-    /// How long it took.
+    /// The duration of the round.
     pub elapsed: Duration,
 }
 
 impl Round {
-    /// As JSON.
+    /// Returns the round as a JSON object.
     pub fn json(&self) -> Value {
         let counts = self.counts.named(None).into_iter();
         let mut json: serde_json::Map<String, Value> =
@@ -36,7 +36,7 @@ impl Round {
     }
 }
 
-/// A line; of the counts only those that are not 0.
+/// Writes one line, omitting the counts that are 0.
 impl fmt::Display for Round {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Round { number, disturbance, leader, counts, elapsed } = self;

@@ -16,10 +16,10 @@ use super::nodes::Nodes;
 use super::recorder::Recorder;
 use super::{Condition, Counts, Layout, Round, SuiteError, SuitePlan, SuiteReport, judge};
 
-/// One run of a suite on a cluster. It belongs to an actix system.
+/// One run of a suite on a cluster. It must be used within an actix system.
 ///
-/// After [`run`](Suite::run), also when that was dropped half-way, comes
-/// [`restore`](Suite::restore).
+/// Call [`restore`](Suite::restore) after [`run`](Suite::run), even if that future was dropped
+/// halfway.
 pub struct Suite {
     plan: SuitePlan,
     shared: Rc<Shared>,
@@ -30,11 +30,10 @@ pub struct Suite {
 }
 
 impl Suite {
-    /// A run of this plan on these nodes. A dynamic one needs
-    /// [`Layout::load_dynamic`].
+    /// Prepares a run. A dynamic plan needs a layout from [`Layout::load_dynamic`].
     pub fn new(plan: SuitePlan, layout: Layout) -> Suite {
         let nodes = Rc::new(Nodes::new(layout.nodes.len()));
-        // Not from the seed: no two runs have a key in common.
+        // This does not use the seed, so that no two runs share a key.
         let run = rand::random::<u64>();
         let key = |place| format!("suite/{run:016x}/k{place}");
         let keys = (1..=plan.keys).map(|place| Key::try_from(key(place).as_str()));
@@ -53,8 +52,8 @@ impl Suite {
         Suite { plan, shared, clients, chaos, rounds, total }
     }
 
-    /// Makes all requests, unless no node answers. What is to be done is told to
-    /// `output`, and then each round of a dynamic suite.
+    /// Sends all requests, and fails if no node responds. It writes the plan to `output`, and then
+    /// a line for each round of a dynamic suite.
     pub async fn run(&mut self, output: &mut dyn Write) -> Result<(), SuiteError> {
         writeln!(output, "# {}", self.plan)?;
         if !self.clients[0].is_answered().await {
@@ -119,12 +118,12 @@ impl Suite {
         revived.map(|_| ())
     }
 
-    /// What was asked and seen.
+    /// The recorded requests and events.
     pub fn recorder(&self) -> Ref<'_, Recorder> {
         self.shared.recorder.borrow()
     }
 
-    /// Judges the run.
+    /// Checks the histories, and returns the report.
     pub fn report(&self) -> SuiteReport {
         let recorder = self.recorder();
         let samples = recorder.samples();
@@ -141,7 +140,7 @@ impl Suite {
     }
 }
 
-/// The requests of all clients in one round. Fails when the nodes are gone.
+/// Runs one round of requests on all clients. Fails if a client can no longer reach any node.
 async fn requests(
     clients: &mut [SuiteClient],
     plan: &SuitePlan,
@@ -159,7 +158,7 @@ fn no_answer(shared: &Shared) -> SuiteError {
     SuiteError::NoAnswer { error: recorder.last_error().unwrap_or("none").to_owned() }
 }
 
-/// On a terminal; nothing elsewhere.
+/// Creates a progress bar, which is visible only on a terminal.
 fn progress_bar(requests: usize) -> ProgressBar {
     let style = "suite {bar:40} {pos}/{len} requests, {per_sec}, {eta} left";
     let style = ProgressStyle::with_template(style).expect("a good template");

@@ -1,4 +1,4 @@
-//! Was all that the clients saw right?
+//! Checks that the results that the clients saw are correct.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,11 +11,11 @@ use linearizability::{CheckError, End, History, IndexOrder, Observation, check_n
 /// Whether every history is linearizable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Linearizable {
-    /// All are.
+    /// Every history is linearizable.
     Yes,
-    /// The check of one was given up.
+    /// The checker gave up on a history.
     Unknown,
-    /// One is not.
+    /// A history is not linearizable.
     No,
 }
 
@@ -29,26 +29,25 @@ impl fmt::Display for Linearizable {
     }
 }
 
-/// What is to be said of the histories of a run.
+/// The result of checking the histories of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SuiteVerdict {
-    /// Gets that were answered with a correct value.
+    /// The number of gets that returned a correct value.
     pub correct: u64,
     /// Whether every history is linearizable.
     pub linearizable: Linearizable,
-    /// What is wrong, in words.
+    /// A description of each violation.
     pub faults: Vec<String>,
 }
 
-/// Judges the histories of so many clients.
+/// Checks the histories of a run with this number of clients.
 ///
-/// What a client that is alone reads must be what it wrote last, or a value of
-/// unknown outcome, which may come at any time. Of several clients nobody knows
-/// who was last: their gets are correct when the history of the key is
-/// linearizable. That is looked at in both cases.
+/// A single client must read its last write, or a write with an unknown outcome, which may take
+/// effect at any time. With several clients the last write is not known, so their gets are correct
+/// if the key's history is linearizable. Linearizability is checked in both cases.
 ///
-/// Indices rise with every change, and may leave some out: on Raft they are
-/// those of all keys, and on CASPaxos a new key begins above what was collected.
+/// Indices rise with every change, but may have gaps: on Raft all keys share them, and on CASPaxos
+/// a new key starts above the indices of garbage-collected keys.
 pub fn judge(histories: &BTreeMap<Key, History>, clients: usize) -> SuiteVerdict {
     let (correct, faults) = (0, Vec::new());
     let mut verdict = SuiteVerdict { correct, linearizable: Linearizable::Yes, faults };
@@ -71,7 +70,7 @@ pub fn judge(histories: &BTreeMap<Key, History>, clients: usize) -> SuiteVerdict
 }
 
 impl SuiteVerdict {
-    /// Compares what a client that is alone read with what it wrote.
+    /// Compares a single client's reads with its writes.
     fn compare(&mut self, key: &Key, history: &History) {
         let mut written: Option<&Bytes> = None;
         let mut unknown: Vec<&Bytes> = Vec::new();
@@ -97,12 +96,12 @@ impl SuiteVerdict {
     }
 }
 
-/// The value that an answer showed; `None` when the key was absent.
+/// The value in a response; `None` if the key was absent.
 fn value_of(observation: &Observation) -> Option<&Bytes> {
     observation.after.value.as_ref().and_then(Option::as_ref)
 }
 
-/// How many gets were answered with a value.
+/// The number of gets that returned a value.
 fn values_read(history: &History) -> u64 {
     let read = history.operations().iter().filter(|operation| {
         operation.command.is_read()
@@ -123,9 +122,8 @@ mod tests {
     use super::*;
     use linearizability::Seen;
 
-    /// What one client did, one after the other: puts of known (`w`), unknown
-    /// (`?`) and no (`!`) effect, and gets (`r`), each with its value; `-` is
-    /// absent.
+    /// Parses one client's sequential steps: puts with a known (`w`), an unknown (`?`) and no (`!`)
+    /// effect, and gets (`r`), each with its value. `-` means absent.
     fn histories(steps: &str) -> BTreeMap<Key, History> {
         let key = Key::try_from("k").unwrap();
         let mut history = History::default();

@@ -1,4 +1,4 @@
-//! What a client asks for, and in which order.
+//! The requests that a client sends, and their order.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,36 +6,35 @@ use std::str::FromStr;
 use rand::Rng;
 use rand::rngs::SmallRng;
 
-/// What a client asks for, N times.
+/// A client's pattern of requests. N is the plan's `requests`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Workload {
     /// First N puts of random keys, then N gets of random keys among those.
     PutsThenGets,
     /// N puts of random keys.
     Put,
-    /// N gets of random keys, each of which was written once before.
+    /// N gets of random keys, all of which are preloaded.
     Get,
-    /// N times a put of a random key and then a get of the same one.
+    /// N pairs of a put and then a get of the same random key.
     PutThenGet,
-    /// N requests, each at random a put or a get of a random key, each of which
-    /// was written once before.
+    /// N requests, each randomly a put or a get of a random key. All keys are preloaded.
     Mix(Ratio),
 }
 
-/// So many puts to so many gets; not both are 0.
+/// The ratio of puts to gets. At least one of the two is positive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Ratio {
     puts: u32,
     gets: u32,
 }
 
-/// A text that names no workload or no ratio.
+/// The error for a text that is not a workload or not a ratio.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadWorkload {
-    /// Not a type.
+    /// An unknown workload name.
     #[error("there is no type \"{0}\"; choose put, get, put-then-get or mix")]
     Type(String),
-    /// Not a ratio.
+    /// An invalid ratio.
     #[error("\"{0}\" is not PUTS:GETS; write two numbers up to 1000, as 35:65")]
     Ratio(String),
 }
@@ -94,7 +93,7 @@ impl Ratio {
 }
 
 impl Default for Ratio {
-    /// The original's.
+    /// The upstream project's ratio, 35:65.
     fn default() -> Ratio {
         Ratio { puts: 35, gets: 65 }
     }

@@ -40,7 +40,7 @@ pub enum Accumulation {
 }
 
 impl Accumulation {
-    /// All of them.
+    /// All workloads.
     pub const ALL: &[Accumulation] = &[Self::Leases, Self::Watchers, Self::Versions, Self::Deletes];
 
     /// The smaller size, N.
@@ -111,7 +111,7 @@ pub(super) async fn run(what: Accumulation, client: &Client, count: usize) -> Re
         Accumulation::Deletes => {
             let (key, range_end) = prefix_range("jobs/");
             let clear = DeleteRangeRequest { key, range_end, prev_kv: false };
-            // In turn, so that each deletion finds a key and is stored.
+            // Sequential, so that each deletion finds a key and is stored.
             for _ in 0..count {
                 client.put("jobs/next", "").await?;
                 client.call(clear.clone()).await?;

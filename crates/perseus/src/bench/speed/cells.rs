@@ -1,4 +1,4 @@
-//! Samples as the cells of a [`Table`]: a metric, a subject and a figure for each round.
+//! Converts samples to the cells of a [`Table`]: a metric, a subject and a result for each round.
 
 use serde_json::{Map, Value, json};
 
@@ -6,7 +6,7 @@ use super::super::table::Metric;
 use super::super::{Subject, Table};
 use super::sample::{Sample, Server};
 
-/// The metrics of the table that a sample has a figure for.
+/// The table metrics for which a sample has a result.
 fn figures(sample: &Sample) -> Vec<(Metric, Subject, f64)> {
     let Server::Cluster(subject, None) = sample.server else { return Vec::new() };
     let grpc = |[rate, p99, cpu]: [Metric; 3]| {
@@ -31,9 +31,9 @@ pub fn note(samples: &[Sample], table: &mut Table) {
     }
 }
 
-/// The samples, then the cells that they make. Programs read the array as either, so every element
-/// has the fields of both: a sample's `figures` are the rates of its row, and a cell has the other
-/// fields of its first sample.
+/// Serializes the samples, then their cells. Consumers read the array as either kind, so every
+/// element has the fields of both: a sample's `figures` are the rates of its row, and a cell has
+/// the other fields of its first sample.
 pub fn json(samples: &[Sample]) -> Vec<Value> {
     let mut all = Vec::from_iter(samples.iter().map(|sample| {
         let subject = match sample.server {

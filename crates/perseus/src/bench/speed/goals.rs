@@ -1,4 +1,4 @@
-//! The goals of the rows. Each is a ratio between two figures of the same round.
+//! The goals of the rows. Each is a ratio between two results of the same round.
 
 use super::super::Subject::{Caspaxos, CaspaxosBefore, Raft};
 use super::super::goals::Goal::{self, AtLeast, AtMost};
@@ -21,7 +21,7 @@ const MAIN_THREAD: Field = |sample| sample.main_thread_us;
 /// The number of connection threads that the goals for scaling apply to.
 const THREADS: Option<usize> = Some(4);
 
-/// The least rate over etcd's, with the default threads.
+/// The minimum ratio of each row's rate to etcd's, with the default threads.
 const RATES: &[(&str, f64)] = &[
     ("put", 3.5),
     ("put-1000-in-flight", WELL_AHEAD),
@@ -40,7 +40,7 @@ const RATES: &[(&str, f64)] = &[
 const SERIAL: &[&str] = &["put", "range", "kube-update"];
 /// Up to this share, that thread keeps up with an etcd that makes full use of eight cores.
 const MAX_SERIAL: f64 = 1.0 / 8.0;
-/// The rate of a row over that of another row on the same server.
+/// Goals for the ratio of a row's rate to another row's rate on the same server.
 const RATES_OVER_ROWS: &[(&str, &str, Goal)] = &[
     // These pairs use different clients.
     ("redis-set", "v2-put", Goal::None),
@@ -79,7 +79,7 @@ pub fn ratio(
     median(&rounds.map(|(one, other)| field(one) / by(other)).collect::<Vec<_>>())
 }
 
-/// The measure, result and goal of each goal whose figures were all measured.
+/// Returns the label, result and target of each goal whose inputs were all measured.
 pub fn goals(samples: &[Sample], row: &Row, server: Server) -> Vec<(String, f64, Goal)> {
     let Server::Cluster(subject @ (Raft | Caspaxos), threads) = server else { return Vec::new() };
     let (name, reference, mut goals) = (row.name, (row.name, row.reference()), Vec::new());

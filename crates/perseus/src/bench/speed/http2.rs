@@ -77,7 +77,7 @@ pub enum Until {
     AllSucceeded,
 }
 
-/// What the connections share.
+/// The progress of a load, shared by all connections.
 struct Schedule<'a> {
     calls: &'a [Call],
     until: Until,

@@ -21,7 +21,7 @@ const RENEWAL: &str = "EVAL \"if redis.call('get', KEYS[1]) == ARGV[1] then retu
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub enum Load {
     Incr,
-    /// Both in one packet, which counts as one operation.
+    /// `INCR` and `EXPIRE` in one packet, which counts as one operation.
     IncrAndExpire,
     /// Increments at a fixed rate. The latency is that of a lock's renewals among them.
     Renewals,

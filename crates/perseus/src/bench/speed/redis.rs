@@ -15,7 +15,7 @@ use super::super::table::{KEYS, VALUE_BYTES};
 use super::super::{BenchError, RunningCluster};
 use super::sample::{Meter, Outcome, Usage};
 
-/// Random keys; so many leave none out.
+/// The keys are random, so it takes this many requests to be practically sure of writing each.
 const WARM_UP_REQUESTS: u64 = 20 * KEYS;
 /// Replaced by a random number of twelve digits.
 const RANDOM: &str = "__rand_int__";
@@ -29,9 +29,9 @@ pub enum Command {
 
 #[derive(Clone, Copy, Debug)]
 pub enum Counters {
-    /// All nodes use the same 1,000.
+    /// All nodes use the same 1,000 counters.
     Shared,
-    /// Each node has its own 1,000.
+    /// Each node has its own 1,000 counters.
     PerNode,
     One,
 }

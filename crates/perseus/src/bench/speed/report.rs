@@ -13,7 +13,7 @@ const GOALS_HEAD: &str = "| row | server | measure | result | goal | reached |\n
 const ARRIVALS_HEAD: &str = "| row | server | median, ms | median over etcd's | p99, ms \
     | p99 over etcd's |\n|---|---|---|---|---|---|\n";
 
-/// Medians over the rounds.
+/// Formats the medians over all rounds.
 pub fn markdown(samples: &[Sample]) -> String {
     let (mut figures, mut verdicts) = (String::from(HEAD), String::from(GOALS_HEAD));
     let mut latencies = String::new();

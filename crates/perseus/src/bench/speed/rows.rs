@@ -30,7 +30,7 @@ pub enum Requests {
 
 #[derive(Clone, Copy, Debug)]
 pub enum Nodes {
-    /// The first node, if there is no leader.
+    /// The leader, or the first node if there is none.
     Leader,
     Followers,
     All,
@@ -101,7 +101,7 @@ pub const ROWS: &[Row] = &[
 ];
 
 impl Row {
-    /// Selects all rows of one API.
+    /// The name that selects all rows of this row's API.
     pub fn group(&self) -> &'static str {
         match self.requests {
             Requests::Grpc(_) => "grpc",

@@ -8,7 +8,7 @@ use serde::{Serialize, Serializer};
 
 use super::super::{RunningCluster, Subject};
 
-/// What is measured.
+/// The server under test.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Server {
     /// Three nodes, and their number of connection threads unless it is the default.
@@ -40,7 +40,7 @@ impl Serialize for Server {
     }
 }
 
-/// What the clients saw.
+/// The results as observed by the clients.
 pub struct Outcome {
     pub succeeded: u64,
     pub failed: u64,
@@ -49,7 +49,7 @@ pub struct Outcome {
     pub p99: Option<Duration>,
 }
 
-/// CPU times are per successful operation, and infinite if there was none.
+/// One run of a row. CPU times are per successful operation, and infinite if there was none.
 #[derive(Clone, Debug, Serialize)]
 pub struct Sample {
     #[serde(rename = "metric")]
@@ -59,11 +59,11 @@ pub struct Sample {
     pub failed: u64,
     pub median_ms: Option<f64>,
     pub p99_ms: Option<f64>,
-    /// Of all threads of all nodes.
+    /// The CPU time of all threads on all nodes.
     pub cpu_us: f64,
     pub busiest_thread: String,
     pub busiest_thread_us: f64,
-    /// Of the busiest main thread, which on our nodes is the consensus loop.
+    /// The CPU time of the busiest main thread, which on our nodes is the consensus loop.
     pub main_thread_us: f64,
 }
 
