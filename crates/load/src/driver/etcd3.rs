@@ -147,7 +147,7 @@ mod tests {
         std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
             let _ = stream.read(&mut [0; 4096]);
-            // The system answers with an end of the stream.
+            // Dropping the socket closes the connection without a response.
         });
         let mut client = Etcd3::new(&url, Duration::from_secs(10));
         let key = Key::try_from("k").unwrap();
