@@ -1,5 +1,7 @@
-//! A node: from a deployment file to running actors and listeners, and back
-//! to a quiet process.
+//! Starts a node's actors and listeners from its deployment file, and shuts them down cleanly.
+//!
+//! `run` is the entry point, and `StartError` says why a start failed. Read `assembly.rs` first:
+//! its `Assembly` starts the protocols (`caspaxos.rs`, `replica.rs`) and then the `listeners`.
 
 mod acceptor_repair;
 mod assembly;
@@ -63,13 +65,13 @@ use crate::config::{Deployment, NodeOptions};
 use crate::identity::ClusterId;
 use crate::raft::{self, Replica};
 
-/// How much longer than a request's timeout a node waits for requests once it is told to stop.
+/// How much longer than the request timeout a stopping node waits for requests in flight.
 const DRAIN_MARGIN: Duration = Duration::from_secs(1);
-/// The status of a process that has found an invariant broken (`EX_SOFTWARE` of sysexits).
+/// The exit code after an invariant violation (`EX_SOFTWARE` of sysexits).
 pub(crate) const BROKEN_STATUS: i32 = 70;
 
-/// Runs a node until `stop` is ready, then stops it cleanly: it accepts
-/// nothing new, answers what is under way and closes its stores.
+/// Runs a node until `stop` resolves, then shuts it down cleanly: it stops accepting connections,
+/// finishes the requests in flight and closes its stores.
 pub fn run(
     deployment: Deployment,
     stop: impl Future<Output = &'static str>,
@@ -117,7 +119,7 @@ pub(crate) fn start_and_run(
         }
         node.run_until(stop).await
     })?;
-    // The actors are gone with their system, so the storage threads end after the connection threads.
+    // The actors have stopped, so the storage threads exit once the connection threads have.
     for thread in threads {
         if thread.join().is_err() {
             log::error!("a thread panicked");
@@ -144,10 +146,10 @@ pub fn preflight(
 struct Node {
     name: String,
     services: Vec<Service>,
-    /// Its replica, and what is to be said when that was removed.
+    /// The replica, and the message to log if it is removed from the cluster.
     replica: Option<(Replica, String)>,
     repair: Option<(Repair, Option<ClusterId>)>,
-    /// How an operator replaces a member of `gryadka-etcd`.
+    /// Instructions for replacing a member of `gryadka-etcd`, for error messages.
     replacement: Option<String>,
     listeners: Vec<Listener>,
     /// The connection threads.
@@ -155,7 +157,7 @@ struct Node {
     /// The event loops of acceptors and shards.
     arbiters: Vec<Arbiter>,
     load: Option<LoadHandle>,
-    /// A node that serves no clients has no health.
+    /// `None` if the node serves no clients.
     health: Option<HealthWatch>,
 }
 
@@ -167,7 +169,7 @@ impl Node {
         front: Option<EtcdFront>,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Node, StartError> {
-        // A terminal that is closed ends no node: who has a handler goes on.
+        // With a handler installed, closing the terminal does not terminate the node.
         let hangup = signal(SignalKind::hangup()).expect("a handler for SIGHUP");
         if let Some(old) = deployment.old_data() {
             return Err(StartError::OldData(old));
@@ -208,7 +210,7 @@ impl Node {
         let stop = stop.map(str::to_owned);
         let mut refused = Ok(());
         let why = match self.load {
-            // A node that only puts load on others ends with its load.
+            // A node that only generates load exits when the load ends.
             Some(mut load) if self.listeners.is_empty() => tokio::select! {
                 why = stop => {
                     load.stop();
@@ -220,7 +222,7 @@ impl Node {
             Some(_) | None => match self.replica {
                 Some((replica, farewell)) => tokio::select! {
                     why = stop => {
-                        // First, because the hand-over delays writes.
+                        // Clients move first, because the leadership transfer delays writes.
                         self.listeners.iter().for_each(Listener::drain);
                         replica.hand_over(Instant::now() + replica.transfer_time()).await;
                         why
@@ -249,7 +251,7 @@ impl Node {
         notify_systemd("STOPPING=1");
         self.listeners.iter().for_each(Listener::drain);
         let close = || futures::future::join_all(self.listeners.iter().map(Listener::close));
-        // HTTP/1 can send a client elsewhere only in a response, so that last request is served.
+        // HTTP/1 can turn a client away only in a response, so one last request is served.
         let _ = tokio::time::timeout(context().timeout(), close()).await;
         self.services.iter().for_each(Service::close);
         let timeout = context().timeout() + DRAIN_MARGIN;
@@ -262,21 +264,21 @@ impl Node {
             arbiter.stop();
         }
         for arbiter in self.arbiters {
-            // One that panics ends the process.
+            // A panic there has already terminated the process.
             let _ = arbiter.join();
         }
         refused
     }
 }
 
-/// Ends the process at once when its replica is broken; one that was removed
-/// ends like any other node, and one that can be of no cluster with an error.
+/// Exits immediately if the replica is broken. Returns `Ok` if it was removed from the cluster,
+/// and an error if it cannot join or bootstrap one.
 fn end_if_broken(end: raft::End, node: &str, replica: &Replica) -> Result<(), StartError> {
     match end {
         raft::End::Removed => Ok(()),
         raft::End::Refused(why) => Err(StartError::Stranger(why)),
         raft::End::Broken(why) => {
-            // openraft may hear of it before the storage thread has ended the process.
+            // openraft may see a disk error before the storage thread has exited the process.
             if let Some(error) = replica.state().disk_error() {
                 end_with_broken_disk("replica", error);
             }

@@ -1,4 +1,4 @@
-//! The stores of an embedded acceptor, as its node runs them. Proposers
+//! The wrappers in which a node runs an embedded acceptor's store. Proposers
 //! [drive](crate::caspaxos::repair) a repair.
 
 use std::borrow::Cow;
@@ -19,7 +19,7 @@ use crate::operations::health_checks::is_suspect;
 use crate::rpc::RepeatedWarning;
 use crate::store::{AcceptorStore, EmbeddedStore, Protected, StoreError};
 
-/// Takes the place of a damaged store, until a proposer wipes it.
+/// A placeholder for a corrupt store, until a proposer wipes it.
 pub struct StandIn(pub Repair, pub Nonce);
 
 impl AcceptorStore for StandIn {
@@ -33,7 +33,7 @@ impl AcceptorStore for StandIn {
     }
 }
 
-/// An intact store. It keeps the repair record current, and shows whether it counts.
+/// An intact store. Keeps the repair record current, and reports the cluster it counts in.
 pub struct Followed {
     store: Protected<EmbeddedStore, SafetyCopies>,
     repair: Option<Repair>,
@@ -56,7 +56,7 @@ impl Followed {
         Followed { store, repair, recorded, guard, started: Instant::now(), warning, problems }
     }
 
-    /// The positions of the calls that would make or serve a second cluster.
+    /// Returns the indexes of the calls that would bootstrap or serve a second cluster.
     fn rejected(&mut self, calls: &[Call]) -> Vec<usize> {
         let Some(guard) = &mut self.guard else { return Vec::new() };
         let (now, own) = (self.started.elapsed(), self.store.inner().membership());

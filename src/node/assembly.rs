@@ -37,11 +37,11 @@ pub struct Assembly<'a> {
     /// The event loops of acceptors and shards.
     pub arbiters: Vec<Arbiter>,
     pub services: Vec<Service>,
-    /// The replica, and what is logged when it has been removed.
+    /// The replica, and the message to log if it is removed from the cluster.
     pub replica: Option<(Replica, String)>,
     pub repair: Option<(Repair, Option<ClusterId>)>,
     pub security: Security,
-    /// The state of the protocol that serves clients, if one does.
+    /// The client-facing state of the protocol that serves clients, if any.
     clients: Option<ClientState>,
     acceptors: Option<AcceptorAdmin>,
     peer_state: PeerState,
@@ -188,7 +188,7 @@ impl<'a> Assembly<'a> {
         }
     }
 
-    /// Starts the tasks that fill in the account of room and release freed memory.
+    /// Starts the tasks that account for memory usage and release freed memory.
     pub fn start_memory_watch(&self) {
         let chaos = self.chaos.clone();
         MemoryWatch { voters: self.voters(), disk: self.disk.opened(), chaos }.start();
@@ -205,7 +205,7 @@ impl<'a> Assembly<'a> {
         }
     }
 
-    /// A node that serves no clients needs no threads for them.
+    /// Starts the connection threads, unless the node serves no clients.
     pub fn start_connection_threads(
         &self,
         threads: &mut Vec<JoinHandle<()>>,
@@ -216,7 +216,7 @@ impl<'a> Assembly<'a> {
         }
     }
 
-    /// Sets what clients must wait for or prove. It must precede every copy of their state.
+    /// Makes clients wait for a restore or authenticate. Call it before their state is cloned.
     pub fn restrict_clients(&mut self) {
         let Some(state) = &mut self.clients else { return };
         if self.options.await_restore {
@@ -225,7 +225,7 @@ impl<'a> Assembly<'a> {
         state.require_users();
     }
 
-    /// A node that serves no clients has no health.
+    /// Returns `None` if the node serves no clients.
     pub fn health_watch(&self) -> Option<HealthWatch> {
         Some(HealthWatch {
             state: self.clients.clone()?,
@@ -267,7 +267,7 @@ impl<'a> Assembly<'a> {
     }
 
     fn listen_for_peers(&self, pool: &Pool) -> Result<Option<Listener>, StartError> {
-        // Peers call an acceptor or a replica, which open the disk, or ask a proposer.
+        // Peers call only a proposer, an acceptor or a replica. The last two open the disk.
         if self.disk.opened().is_none() && self.acceptors.is_none() {
             return Ok(None);
         }

@@ -1,4 +1,4 @@
-//! CASPaxos on a node: its acceptor, and its proposer with the links.
+//! Starts CASPaxos on a node: its acceptor, its proposer and the links to the acceptors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -38,7 +38,7 @@ use crate::store::{
     RedisStore, read_configuration,
 };
 
-/// Starts the acceptor of this node, on an event loop of its own.
+/// Starts this node's acceptor on a dedicated event loop.
 pub fn start_own_acceptor(
     deployment: &Deployment,
     acceptor: &AcceptorId,
@@ -47,7 +47,7 @@ pub fn start_own_acceptor(
 ) -> Result<(Recipient<ServeAcceptor>, Arbiter), StartError> {
     let identity =
         AcceptorIdentity { cluster: deployment.cluster.clone(), acceptor: acceptor.clone() };
-    // A replica would lose its log with the store.
+    // Wiping a shared store would also destroy the replica's Raft log.
     let self_repair = options.self_repair && deployment.actors.raft.is_none();
     let flags = Flags { self_repair, ..Flags::default() };
     let repair = Repair::new(format!("acceptor {acceptor}"), &deployment.data_dir, flags);
@@ -60,7 +60,7 @@ pub fn start_own_acceptor(
         let is_member = store.membership().cluster.is_some();
         Ok((store, is_member))
     };
-    // The proposers, which know the other acceptors, find out whether it had an earlier store.
+    // Only the proposers, which know the other acceptors, can detect that it had an earlier store.
     let store: Box<dyn AcceptorStore> = match repair.start(disk, open, unopened)?.0 {
         None => {
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
@@ -68,7 +68,7 @@ pub fn start_own_acceptor(
         }
         Some(opened) => {
             if self_repair && deployment.actors.proposer.is_none() {
-                // It cannot ask the other acceptors.
+                // Without a proposer, the node cannot ask the other acceptors before a repair.
                 spawn_background(repair_after_scrubs(async || true));
             }
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
@@ -88,19 +88,19 @@ pub fn start_own_acceptor(
     Ok((address.recipient(), arbiter))
 }
 
-/// A proposer that runs.
+/// Handles to a running proposer.
 pub struct RunningProposer {
-    /// For clients and operators.
+    /// The state that serves clients and operators.
     pub clients: ClientState,
-    /// For what others ask the acceptor of this node for.
+    /// The shards, which are notified when other proposers preempt them at this node's acceptor.
     pub proposers: Vec<Recipient<Preempted>>,
-    /// For peers that have restarted.
+    /// Responds to the inquiries of peers that have restarted.
     pub acceptors: AcceptorAdmin,
     /// The event loops of all shards but the first.
     pub arbiters: Vec<Arbiter>,
 }
 
-/// Starts a proposer, with the configuration that it knew last.
+/// Starts a proposer with its last known configuration.
 pub fn start_proposer(
     deployment: &Deployment,
     proposer: &ProposerActor,
@@ -120,15 +120,15 @@ pub fn start_proposer(
     };
     let founding = founding(deployment, proposer);
     let cluster = kept.as_ref().map(|kept| kept.cluster);
-    // While the founding configuration is in force, the deployment file has it; the
-    // acceptors say whether it is that of the cluster.
+    // The initial configuration always comes from the deployment file, not from the saved copy.
+    // The acceptors confirm whether it is really the cluster's.
     let newer = kept.map(|kept| kept.configuration).filter(|kept| kept.epoch > founding.epoch);
     let configuration = newer.unwrap_or_else(|| founding.clone());
     check_redis(deployment, &configuration)?;
     let (keeper, thread) = ConfigurationKeeper::start(path)
         .map_err(|error| StartError::Thread { of: "the configuration".into(), error })?;
     threads.push(thread);
-    // Where it has none of its own, any will do, not the same for all proposers.
+    // A proposer without a local acceptor picks one at random, so that proposers spread out.
     let any = || configuration.prepare.acceptors.choose(&mut rand::rng()).cloned();
     let nearest = own.as_ref().map(|(id, _)| id.clone()).or_else(any);
     let founding_addresses = Vec::from_iter(founding.addresses.values().cloned());
@@ -191,7 +191,7 @@ pub fn start_proposer(
     Ok(RunningProposer { clients, proposers, acceptors, arbiters })
 }
 
-/// Asks the other nodes for their countdowns, and whether they reach this node's acceptor.
+/// Asks the other nodes for their TTL countdowns, and whether they can reach this node's acceptor.
 fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) {
     let own = deployment.actors.acceptor.as_ref().map(|acceptor| acceptor.id.clone());
     let deployed = Vec::from_iter(deployment.peers.values().map(ToString::to_string));
@@ -211,8 +211,8 @@ fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) 
     spawn_background(acceptors.await_reach(peers));
 }
 
-/// Starts the proposers that share the keys: the first one on this event loop, with
-/// this view, and each other one on its own. To other nodes each is one by itself.
+/// Starts the proposer's shards, which partition the keys. The first runs on this event loop with
+/// `view`, and each other on its own loop. Other nodes see each shard as an independent proposer.
 fn start_shards(
     proposer: &ProposerActor,
     nearest: Option<AcceptorId>,
@@ -250,8 +250,8 @@ fn start_shards(
     Ok((shards, arbiters))
 }
 
-/// One that is away may come back, and one that is unsafe counts as one that is away; an
-/// error where without those there is no quorum.
+/// Checks the Redis acceptors. An unreachable server may come back, so it only causes a warning.
+/// An unsafe server is treated as down, and the check fails if the rest cannot form a quorum.
 fn check_redis(deployment: &Deployment, configuration: &Configuration) -> Result<(), StartError> {
     let (mut usable, mut first) = (Vec::from_iter(configuration.acceptors().cloned()), None);
     for (acceptor, address) in &configuration.addresses {
@@ -275,7 +275,7 @@ fn check_redis(deployment: &Deployment, configuration: &Configuration) -> Result
     }
 }
 
-/// The configuration that the deployment tells.
+/// Returns the initial configuration that the deployment file defines.
 fn founding(deployment: &Deployment, proposer: &ProposerActor) -> Configuration {
     let location = |acceptor: &AcceptorRef| match &acceptor.place {
         AcceptorPlace::Redis { storage, is_transient } => {
@@ -297,9 +297,9 @@ struct Links {
     cluster: String,
     node: String,
     data_dir: PathBuf,
-    /// The acceptor of this node.
+    /// This node's acceptor.
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
-    /// What the deployment says goes before what others say.
+    /// The addresses in the deployment file, which override those in the cluster's configuration.
     founding: BTreeMap<AcceptorId, AcceptorAddress>,
     chaos: Chaos,
     problems: Arc<StoreProblems>,
@@ -319,7 +319,7 @@ impl Links {
             (None, Some(Ok(Location::Peer(url)))) => {
                 (AcceptorRoute::Remote(PeerClient::new(&url.to_string())), self.chaos.clone())
             }
-            // Redis is no node, so nothing happens to what is said to it.
+            // A Redis server is not a node, so fault injection does not apply to its link.
             (None, Some(Ok(Location::Redis { address, is_transient }))) => {
                 let mut store = RedisStore::new(address, &self.cluster, id, is_transient);
                 let name = clocks::acceptor_name(id);
@@ -330,7 +330,7 @@ impl Links {
                 }));
                 let copies = SafetyCopies::new(id.clone(), &self.data_dir);
                 let store = match is_transient {
-                    // It may be stale after each restart, so its copies would pile up.
+                    // A transient store may be stale after each restart, so copies would pile up.
                     true => self.problems.observe(id, store),
                     false => self.problems.observe(id, Protected::new(id.clone(), store, copies)),
                 };

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use crate::config::Deployment;
 use crate::tls::{Purpose, Tls, TlsError};
 
-/// Whether it runs only a Raft replica that is the sole initial member, and so calls no peer.
+/// Whether the node runs only a Raft replica that is the sole initial member, and so calls no peer.
 pub fn starts_alone(deployment: &Deployment) -> bool {
     let actors = &deployment.actors;
     let is_sole_member =
@@ -13,7 +13,7 @@ pub fn starts_alone(deployment: &Deployment) -> bool {
     is_sole_member && actors.acceptor.is_none() && actors.proposer.is_none()
 }
 
-/// What its certificate must be good for at startup.
+/// The usage that the node's certificate must allow at startup.
 pub fn purpose(deployment: &Deployment) -> Purpose {
     let listen = &deployment.listen;
     if starts_alone(deployment) {

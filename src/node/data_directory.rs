@@ -1,4 +1,4 @@
-//! Reads a data directory into the facts of a [start](crate::identity::start), and changes its files.
+//! Reads the facts for a [start](crate::identity::start) from a data directory, and updates it.
 //!
 //! A store is set aside within `store/`, which may be a mount point or a link.
 
@@ -9,10 +9,10 @@ use std::{fs, io};
 use crate::identity::start::{Facts, Record};
 use crate::store::sync_directory;
 
-/// The name of the record in the data directory. It exists once the member has joined.
+/// The name of the repair record in the data directory. It exists once the member has joined.
 pub const REPAIR_RECORD: &str = "repair.json";
 
-/// Changes nothing. The record may be as damaged as the store, and then says nothing.
+/// Inspects a data directory without changing it. A corrupt repair record is read as empty.
 pub fn read_facts(data_dir: &Path) -> Facts {
     let read = |name| fs::read(data_dir.join(name)).unwrap_or_default();
     let entries = fs::read_dir(data_dir.join("store")).into_iter().flatten().flatten();
@@ -30,7 +30,7 @@ pub fn write_record(data_dir: &Path, record: &Record) -> io::Result<()> {
     disk::replace_json(&data_dir.join(REPAIR_RECORD), record)
 }
 
-/// Moves the files of a store into a directory within it.
+/// Moves a store's files into `target`, which is a subdirectory of the store.
 pub fn move_files(store: &Path, target: &Path) -> io::Result<()> {
     disk::create_directory(target)?;
     for entry in fs::read_dir(store)?.collect::<io::Result<Vec<_>>>()? {

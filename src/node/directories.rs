@@ -1,4 +1,4 @@
-//! Where a node writes, and whether it can.
+//! Chooses the directories that a node writes to, and checks that they are writable.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -24,7 +24,7 @@ pub fn snapshot_dir(deployment: &Deployment, actor: &RaftActor) -> PathBuf {
     }
 }
 
-/// Whether a directory is on a different file system than its siblings.
+/// Whether a directory is on a different file system than its parent.
 #[doc(hidden)]
 pub fn is_volume(directory: &Path) -> bool {
     let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
@@ -45,6 +45,6 @@ pub fn check_directories(deployment: &Deployment) -> Result<(), String> {
 
 fn check_writable(directory: &Path) -> io::Result<()> {
     let existing = directory.ancestors().find(|path| path.symlink_metadata().is_ok());
-    // The dot makes it fail for anything but a directory.
+    // The trailing dot makes the check fail for anything but a directory.
     Ok(access(existing.unwrap_or(Path::new("")).join("."), Access::WRITE_OK)?)
 }

@@ -1,4 +1,4 @@
-//! The disk of a node, which its stores share: one log, one sync.
+//! A node's disk. Its stores share it, and so share one append-only log and each sync.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,12 +10,12 @@ use super::error::StartError;
 use crate::actors::{StoreProblems, end_with_broken_disk};
 use crate::store::{Disk, OpenError, SimulatedDirectory};
 
-/// The disk of a node, opened when it is needed first.
+/// A node's disk, opened on first use.
 pub struct NodeDisk {
     directory: PathBuf,
     was_there: bool,
     disk: Option<Disk>,
-    /// What the acceptor on it reports to the proposer of this node.
+    /// The store problems that this node's acceptor reports to its proposer.
     pub(super) problems: Arc<StoreProblems>,
 }
 
@@ -27,7 +27,7 @@ impl NodeDisk {
         NodeDisk { directory, was_there, disk: None, problems: Arc::default() }
     }
 
-    /// Opens it, or gives it as it was opened before.
+    /// Returns the disk, opening it on the first call.
     pub fn get(&mut self) -> Result<Disk, OpenError> {
         match &self.disk {
             Some(disk) => Ok(disk.clone()),
@@ -40,12 +40,12 @@ impl NodeDisk {
         }
     }
 
-    /// Closes it, and uses a disk in memory instead.
+    /// Replaces the disk with an in-memory placeholder.
     pub fn use_stand_in(&mut self) {
         self.disk = Some(Disk::simulated(&SimulatedDirectory::default(), 64 << 10));
     }
 
-    /// Whether an error in opening the store says that it is damaged.
+    /// Whether an error from opening the store indicates corruption.
     pub fn is_damage(&self, error: &StartError) -> bool {
         match (&self.disk, error) {
             (Some(opened), _) => opened.log().is_damaged(),
@@ -56,12 +56,12 @@ impl NodeDisk {
         }
     }
 
-    /// The disk, if it was needed.
+    /// The disk, if it has been opened.
     pub fn opened(&self) -> Option<Disk> {
         self.disk.clone()
     }
 
-    /// Where it is.
+    /// The store's directory.
     pub fn directory(&self) -> &Path {
         &self.directory
     }

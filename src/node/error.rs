@@ -1,4 +1,4 @@
-//! Why a node does not start.
+//! Startup errors and their exit codes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,58 +14,58 @@ pub(super) const DISK_STATUS: i32 = 74;
 /// The highest error number that Linux can return.
 const MAX_ERRNO: i32 = 4095;
 
-/// Why a node does not start. Its text names what to change.
+/// Why a node failed to start. The message says what to change.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// A listener's address cannot be used.
     #[error("listen.{listener}: {address} cannot be used: {error}; {}", remedy(.address, .error))]
     Listen {
-        /// Which one.
+        /// The listener's name.
         listener: &'static str,
         /// Its address.
         address: SocketAddr,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
     /// The certificates or the users cannot be used.
     #[error("{0}")]
     Security(String),
-    /// The store of an acceptor cannot be opened.
+    /// An acceptor's store cannot be opened.
     #[error("acceptor {acceptor}: {error}")]
     Store {
         /// The acceptor.
         acceptor: AcceptorId,
-        /// What is wrong with it.
+        /// The cause.
         error: OpenError,
     },
-    /// The Redis server of an acceptor may forget what it acknowledges.
+    /// An acceptor's Redis server is unsafe: it may lose acknowledged writes.
     #[error("acceptor {acceptor}: {error}")]
     Redis {
         /// The acceptor.
         acceptor: AcceptorId,
-        /// What is wrong with it.
+        /// The cause.
         error: RedisError,
     },
-    /// The configuration that a proposer kept cannot be read.
+    /// The proposer's saved configuration cannot be read.
     #[error(transparent)]
     Configuration(ConfigurationFileError),
     /// A thread cannot be started.
     #[error("a thread for {of} cannot be started: {error}")]
     Thread {
-        /// Whose.
+        /// The component that needs the thread.
         of: String,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// The store of a replica cannot be opened.
+    /// A replica's store cannot be opened.
     #[error("replica {id}: {error}")]
     ReplicaStore {
         /// The replica.
         id: ReplicaId,
-        /// What is wrong with it.
+        /// The cause.
         error: OpenError,
     },
-    /// The data of a replica is damaged.
+    /// A replica's data is corrupt.
     #[error(
         "replica {id}: {error}; its data cannot be trusted any more: remove it from the cluster \
          (curl -X DELETE http://ANOTHER-MEMBER/{id}), then add a new member with an id that was \
@@ -74,21 +74,21 @@ pub enum StartError {
     ReplicaData {
         /// The replica.
         id: ReplicaId,
-        /// What is wrong with it.
+        /// The cause.
         error: StoreError,
     },
-    /// The snapshots of a replica cannot be used.
+    /// A replica's snapshot directory cannot be used.
     #[error("actors.raft.snapshot_dir: {0}")]
     Snapshots(SnapshotError),
-    /// A replica can be of no cluster.
+    /// A replica can neither join nor bootstrap a cluster.
     #[error("the replica cannot join or bootstrap a cluster: {0}")]
     Stranger(String),
-    /// A replica does not start.
+    /// A replica failed to start.
     #[error("replica {id}: {error}")]
     Replica {
         /// The replica.
         id: ReplicaId,
-        /// What keeps it from it.
+        /// The cause.
         error: raft::StartError,
     },
     /// Data of release 900dea8 has to be migrated first.
@@ -97,7 +97,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// What is wrong with a damaged store, without the remedy, which depends on the server.
+    /// Describes a corrupt store. Omits the remedy, which depends on the server binary.
     #[doc(hidden)]
     pub fn damage(&self) -> Option<String> {
         match self {
@@ -127,10 +127,10 @@ impl StartError {
     }
 }
 
-/// The ports that Linux gives to outgoing connections unless it is told otherwise.
+/// Linux's default range of ephemeral ports, which outgoing connections use.
 const OUTGOING_PORTS: RangeInclusive<u16> = 32768..=60999;
 
-/// What helps a listener that the system refuses.
+/// Returns advice for an address that could not be bound.
 fn remedy(address: &SocketAddr, error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse if OUTGOING_PORTS.contains(&address.port()) => {

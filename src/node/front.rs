@@ -1,4 +1,4 @@
-//! What a node that stands in for etcd needs beyond its deployment.
+//! The settings that a drop-in replacement for etcd needs beyond its deployment.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -20,11 +20,11 @@ pub struct EtcdFront {
     pub client_tls: Option<Tls>,
     /// For the peer listeners that use TLS.
     pub peer_tls: Option<Tls>,
-    /// How the cluster was founded, for initial members that start later. Null if unknown.
+    /// How the cluster was bootstrapped, for initial members that start later. Null if unknown.
     pub charter: serde_json::Value,
-    /// The cluster that it has bootstrapped, if that began without data.
+    /// The cluster that this member has bootstrapped, if that cluster began without data.
     pub empty_cluster: Option<ClusterId>,
-    /// How an operator replaces this member.
+    /// Instructions for replacing this member, for error messages.
     pub replacement: String,
     /// One peer URL for each member that `--initial-cluster` is known to list.
     #[doc(hidden)]
@@ -50,7 +50,7 @@ pub struct Listeners {
 pub struct Endpoint {
     /// What it serves.
     pub serves: Serves,
-    /// An unspecified address stands for all interfaces, with IPv4 and IPv6, and port 0 for any.
+    /// An unspecified IP means all IPv4 and IPv6 interfaces, and port 0 means any free port.
     pub address: SocketAddr,
     /// A Unix socket that takes the place of `address`.
     pub path: Option<PathBuf>,

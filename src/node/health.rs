@@ -17,14 +17,14 @@ use crate::rpc::Inquirer;
 use crate::serving::health::quorum_timeout;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A change is reported once it has been seen this often, so that an election is not.
+/// A change is logged after this many checks in a row, so that a brief election is not logged.
 const SIGHTINGS: u32 = 3;
 const START_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The parts of a node that serves clients.
+/// Watches the health of a node that serves clients.
 pub struct HealthWatch {
     pub state: ClientState,
-    /// The acceptor that it runs.
+    /// The node's acceptor, if it runs one.
     pub acceptor: Option<AcceptorId>,
 }
 
@@ -34,7 +34,7 @@ impl HealthWatch {
         tokio::join!(self.await_start(), self.log_changes(), self.look_for_survivor());
     }
 
-    /// Tells systemd once the start has succeeded, and keeps its status line current.
+    /// Notifies systemd once the start has succeeded, then keeps the status line current.
     async fn await_start(&self) {
         if !systemd_listens() {
             return;
@@ -115,7 +115,7 @@ impl HealthWatch {
             if sightings < SIGHTINGS {
                 continue;
             }
-            // Whatever closes a member to clients logs a more exact reason itself.
+            // The code that closes a member to clients logs a more exact reason.
             let is_new = |cause| !logged.has(cause) && cause != Cause::Closed;
             for finding in health.findings().filter(|it| is_new(it.cause)) {
                 log::warn!("{}: {}", self.state.node, finding.message);

@@ -1,6 +1,6 @@
 //! Warns of settings that list members which the cluster has never had.
 //!
-//! The settings count only at the first start, so a longer list adds no members.
+//! The settings apply only at the first start, so a longer list adds no members.
 //! A list that is merely outdated is normal, and causes no warning.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,14 +1,15 @@
-//! The listeners of a node.
+//! A node's listeners. `Clients` opens those for clients and operators, and a `Listener` is the
+//! handle of an open one. Read `accept` first, then follow a connection down the table.
 //!
 //! | file | job |
 //! |---|---|
-//! | `caps` | divides the descriptors among listeners |
+//! | `caps` | divides the file descriptors among listeners |
 //! | `sockets` | listens on TCP or on a Unix socket |
 //! | `accept` | accepts sockets and hands each to a thread |
 //! | `dispatch` | begins TLS and chooses the protocol |
 //! | `http1` | the HTTP/1 server and its checks |
-//! | `relay` | takes requests other than gRPC from HTTP/2 to that server |
-//! | `front`, `hosts` | the listeners of a node that stands in for etcd |
+//! | `relay` | forwards non-gRPC requests from HTTP/2 to that server |
+//! | `front`, `hosts` | the listeners of `gryadka-etcd` |
 
 mod accept;
 mod caps;
@@ -46,7 +47,7 @@ use crate::{grpc, redis};
 /// How many connections may wait to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// Listens to other nodes, where the deployment says so. The consensus loop serves them.
+/// Opens the peer listener, if the deployment has one. It runs on the consensus loop.
 pub fn listen_for_peers(
     deployment: &Deployment,
     security: &Security,
@@ -84,12 +85,12 @@ pub struct Clients<'a> {
     tls: Option<Tls>,
     grpc: grpc::Api,
     apis: PerThread<Apis>,
-    /// For clients of all protocols together.
+    /// The connection limit that clients of all protocols share.
     cap: Cap,
 }
 
 impl<'a> Clients<'a> {
-    /// Call it on the consensus loop.
+    /// Must be called on the consensus loop.
     pub fn new(
         deployment: &'a Deployment,
         security: &Security,
@@ -187,14 +188,14 @@ impl<'a> Clients<'a> {
         entrance
     }
 
-    /// Has draining the listener stop the v3 API.
+    /// Makes draining the listener also stop the v3 API.
     fn drained(&self, mut listener: Listener) -> Listener {
         listener.grpc = Some(self.grpc.clone());
         listener
     }
 }
 
-/// A listener at work; dropping it closes it and all of its connections.
+/// An open listener. Dropping it closes the socket and all of its connections.
 pub struct Listener {
     task: accept::AcceptLoop,
     grpc: Option<grpc::Api>,
@@ -212,7 +213,7 @@ impl Listener {
         }
     }
 
-    /// Waits until dropping it interrupts no client. Peers are served until then.
+    /// Waits until dropping the listener would interrupt no client. Peers are served until then.
     pub async fn close(&self) {
         if self.grpc.is_some() || self.redis.is_some() {
             self.task.close().await;
@@ -246,12 +247,12 @@ fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener
     socket.listen(BACKLOG)
 }
 
-/// Tries the addresses of all listeners, before anything is written.
+/// Checks that every listener's address can be bound. Call it before anything is written.
 pub fn try_addresses(deployment: &Deployment) -> Result<(), StartError> {
     try_addresses_with(deployment, NodeOptions::default())
 }
 
-/// The same, including the listeners in a node's options.
+/// Like `try_addresses`, but includes the listeners in the node's options.
 pub fn try_addresses_with(deployment: &Deployment, options: NodeOptions) -> Result<(), StartError> {
     let Listen { client, peer, admin } = deployment.listen;
     let all = [("client", client), ("peer", peer), ("admin", admin), ("redis", options.redis)];

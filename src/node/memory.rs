@@ -1,4 +1,4 @@
-//! The tasks that watch a node's memory: they count its data, warn, and ask the other members.
+//! The tasks that watch a node's memory: they measure its data, log warnings and poll the members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -19,13 +19,13 @@ use crate::raft::Replica;
 use crate::rpc::InquiryClient;
 use crate::store::Disk;
 
-/// How often it asks the other members, and looks at its own account at least.
+/// How often the other members are polled, and the longest pause between local measurements.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// How often an unchanged warning is repeated, and how long memory must be ample to end it.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(600);
 const CALM_TIME: Duration = Duration::from_secs(10);
 const PROMPT_RELEASE_INTERVAL: Duration = Duration::from_millis(100);
-/// How long after its start a member may still be replaying and cleaning its log.
+/// How long after its start a member may still be replaying and compacting its store.
 const SETTLING_TIME: Duration = Duration::from_secs(5);
 
 /// The parts of a node that hold data or know its peers.
@@ -86,7 +86,7 @@ impl MemoryWatch {
         self.voters.services.iter().find_map(Service::v3).map(|v3| v3.replica().clone())
     }
 
-    /// The latest report of each voter. It waits for none, so a hung member delays nothing.
+    /// Returns each voter's latest report without waiting, so a hung member delays nothing.
     fn gather(&self, peers: &mut BTreeMap<String, Peer>) -> Vec<Option<RoomReport>> {
         let mut known = std::mem::take(peers);
         let reports = self.voters.list().into_iter().map(|voter| match voter {
@@ -148,7 +148,7 @@ async fn release_promptly(replica: Replica) {
     }
 }
 
-/// What the log has said since the latest reminder, or since the shortage last became worse.
+/// The warnings logged since the latest reminder, or since the shortage last became worse.
 struct Warned {
     severity: u8,
     causes: BTreeSet<Option<String>>,
@@ -163,7 +163,7 @@ struct Peer {
 }
 
 impl Peer {
-    /// Returns its latest report, and keeps one request in flight.
+    /// Returns the peer's latest report, and keeps one request in flight.
     fn refresh(&mut self) -> Option<RoomReport> {
         if let Some(finished) = self.request.take_if(|request| request.is_finished()) {
             self.report = finished.now_or_never().and_then(Result::ok).flatten();

@@ -63,9 +63,9 @@ pub async fn survey_acceptors(
     Start { cluster, peers: join_all(peers).await, ..Start::default() }
 }
 
-/// Asks a peer listener without a call of the protocol. Only `gryadka-etcd` responds to this, even
-/// before it has a cluster. For other peers, it finds out why calls fail. `me` is this member,
-/// if it has no cluster itself.
+/// Probes a peer listener without a consensus call. Only `gryadka-etcd` responds to this, even
+/// before it has a cluster. For other peers, the probe shows why calls fail. `me` describes this
+/// member if it has no cluster yet.
 pub async fn probe_peer(inquirer: &Inquirer, url: &HttpUrl, me: Option<&Candidate>) -> PeerState {
     let why = match timeout(quorum_timeout(), inquirer.get(url, FOUNDING_PATH, "")).await {
         Ok(Ok((status, body))) => match serde_json::from_slice(&body) {

@@ -25,17 +25,17 @@ const POLL: Duration = Duration::from_millis(250);
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(300));
 /// `EX_UNAVAILABLE` of sysexits. The systemd unit restarts a node after other disk errors.
 const CONDEMNED_STATUS: i32 = 69;
-/// Set to 1, it selects that status. Units and scripts of earlier releases expect `DISK_STATUS`.
+/// Set to 1, this selects that exit code. Earlier releases' units and scripts expect `DISK_STATUS`.
 const STAY_DOWN: &str = "GRYADKA_STAY_DOWN";
 
-/// The start and the self-repair of a node's store.
+/// Runs the startup and the self-repair of a node's store.
 #[derive(Clone)]
 pub struct Repair {
-    /// Whose store it is, for the log.
+    /// The acceptor or replica that owns the store, for log messages.
     name: String,
     data_dir: PathBuf,
     flags: Flags,
-    /// It is newer than the file if that could not be written. It is locked while a plan runs.
+    /// The repair record, locked while a plan runs. It is newer than the file if a write failed.
     record: Arc<Mutex<Record>>,
 }
 
@@ -49,8 +49,8 @@ impl Repair {
         lock(&self.record).clone()
     }
 
-    /// Returns the store, unless the disk has become a stand-in. `open` also says whether the store
-    /// belongs to a cluster.
+    /// Opens the store. Returns none if the disk was replaced with an in-memory placeholder. `open`
+    /// also returns whether the store belongs to a cluster.
     pub fn start<Store>(
         &self,
         disk: &mut NodeDisk,
@@ -116,18 +116,18 @@ impl Repair {
         }
     }
 
-    /// Does what a running member has to do after this response. That may restart the process.
+    /// Executes a running member's plan for this response. The plan may restart the process.
     pub fn handle(&self, response: Response) {
         assert_eq!(self.execute(response), Ok(None), "only a start asks for more");
     }
 
-    /// The same for a response after which the member cannot go on.
+    /// Like `handle`, for a response that always restarts the process.
     pub fn restart_after(&self, response: Response) -> ! {
         self.handle(response);
         unreachable!("the process has restarted")
     }
 
-    /// Executes a plan up to the action that gives a response or runs the member, and returns that.
+    /// Executes a plan up to the action that verifies, opens or runs the store, and returns it.
     fn execute(&self, response: Response) -> Result<Option<Action>, Error> {
         let (mut current, store) = (lock(&self.record), self.data_dir.join("store"));
         let facts = Facts { record: current.clone(), ..read_facts(&self.data_dir) };
@@ -166,15 +166,15 @@ impl Repair {
         Ok(None)
     }
 
-    /// Whether there is a store. Fails unless that is intact.
+    /// Returns whether a store exists, or an error if it is not intact.
     fn verify(&self) -> Result<bool, OpenError> {
         Ok(StoppedStore::open(&self.data_dir.join("store"))?.verify()?.is_some())
     }
 
-    /// While the member runs on a stand-in, verifies its store again and again, and returns to it
-    /// if it is intact. The reads may have failed only for a while.
+    /// While the member runs on a placeholder, verifies its store periodically, and restarts on
+    /// that store if it is intact. The read errors may have been transient.
     fn retry_store(&self) {
-        // Checksums say nothing about a state that differs from the others'.
+        // Checksums cannot detect a state that has diverged from the other members'.
         if self.record().stage == Stage::Diverged {
             return;
         }
@@ -202,7 +202,7 @@ impl Repair {
         }
     }
 
-    /// Has damage that is found from now on start a repair.
+    /// Registers a handler that starts a repair when corruption is found.
     fn guard(&self, disk: Disk) {
         let repair = self.clone();
         damage::on_damage(move |is_certain| {
@@ -212,7 +212,7 @@ impl Repair {
         });
     }
 
-    /// Keeps the record current, and deletes a corrupt store once the replica is whole.
+    /// Keeps the repair record current, and deletes a corrupt store once the replica has recovered.
     pub async fn follow(self, id: ReplicaId, replica: Replica, cluster: OwnCluster) {
         let (mut was_admitted, mut recorded) = (false, BTreeMap::new());
         loop {
@@ -252,7 +252,7 @@ impl Repair {
     fn restart(&self) -> ! {
         log::warn!("{}: starting again, to repair the store", self.name);
         let mut arguments = env::args_os();
-        // The link would rename the process, but outlasts an upgrade that replaces the file.
+        // `/proc/self/exe` would rename the process, but survives an upgrade of the binary.
         let path = env::current_exe().ok().filter(|path| path.exists());
         let mut program = Command::new(path.unwrap_or_else(|| "/proc/self/exe".into()));
         crate::output::flush();

@@ -1,4 +1,4 @@
-//! Raft on a node: its replica, and the way to the others.
+//! Starts Raft on a node: its replica and the links to the other replicas.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,24 +36,24 @@ use crate::raft::{
 use crate::rpc::{OtherReplicas, ReplicaLinks, ServeReplica, raised};
 use crate::store::{ReplicaIdentity, claim};
 
-/// Shorter than an idle connection to a peer is kept.
+/// How often peer connections are kept alive. It is shorter than their idle timeout.
 const KEEP_INTERVAL: Duration = Duration::from_secs(5);
-/// How soon a follower learns the new address of another, while DNS still works.
+/// The interval for peers with DNS names, so a follower learns a new address while DNS still works.
 const KEEP_NAMED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A replica that runs.
+/// Handles to a running replica.
 pub struct RunningReplica {
     /// The replica itself.
     pub replica: Replica,
-    /// For clients and operators.
+    /// The state that serves clients and operators.
     pub clients: ClientState,
-    /// For the calls of other replicas.
+    /// The recipient of other replicas' calls.
     pub address: (ReplicaId, Recipient<ServeReplica>),
     /// Its self-repair, and the cluster that its store belonged to at the start.
     pub repair: Option<(Repair, Option<ClusterId>)>,
 }
 
-/// Opens what the replica has stored, and starts it.
+/// Opens the replica's store and starts the replica.
 pub async fn start_replica(
     deployment: &Deployment,
     actor: &RaftActor,
@@ -64,7 +64,7 @@ pub async fn start_replica(
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningReplica, StartError> {
     let (id, etcd) = (actor.id, &front.map(|front| front.options.clone()).unwrap_or_default());
-    // An acceptor would lose its registers with the store.
+    // Wiping a shared store would also destroy the acceptor's registers.
     let self_repair = options.self_repair && deployment.actors.acceptor.is_none();
     let flags = Flags { self_repair, is_alone: actor.members.len() <= 1, ..Flags::default() };
     let repair = Repair::new(format!("replica {id}"), &deployment.data_dir, flags);
@@ -91,7 +91,7 @@ pub async fn start_replica(
     };
     extra.doubt = Doubt::in_mode(mode);
     if extra.doubt.is_some() {
-        // The members that it was started with may be gone.
+        // The initial members may have left, so add those from the repair record.
         settings.members.extend(record.members.into_iter().filter(|(other, _)| *other != id));
     }
     let cluster =
@@ -189,7 +189,7 @@ async fn keep_connections(replica: Replica, has_tls: bool) {
     replica.keep_connections(raised(interval)).await;
 }
 
-/// Also says whether the store belongs to a cluster.
+/// Opens the replica's store, and returns whether it belongs to a cluster.
 fn open_store(
     deployment: &Deployment,
     id: ReplicaId,
@@ -230,7 +230,7 @@ fn settings(deployment: &Deployment, actor: &RaftActor, etcd: &EtcdOptions) -> S
     }
 }
 
-/// What an operator reads when the member was removed and ends.
+/// The message to log when the member exits because it was removed from the cluster.
 pub fn farewell(deployment: &Deployment, actor: &RaftActor) -> String {
     let (id, data, snapshots) = (actor.id, &deployment.data_dir, snapshot_dir(deployment, actor));
     format!(

@@ -1,6 +1,6 @@
-//! The directory in which a node saves the [safety copies](crate::caspaxos::safety_copy) of acceptors.
+//! The directory in which a node saves acceptors' [safety copies](crate::caspaxos::safety_copy).
 //!
-//! The copy of an embedded store is a data directory. That of a Redis server is a file of commands.
+//! An embedded store is copied as a data directory, and a Redis server as a file of commands.
 
 use std::error::Error;
 use std::fs;
@@ -18,11 +18,11 @@ use crate::caspaxos::AcceptorId;
 use crate::caspaxos::safety_copy::Cause;
 use crate::store::{EmbeddedStore, RedisStore, SaveCopy, sync_directory};
 
-/// Its name within the data directory.
+/// The directory's name within the data directory.
 const DIRECTORY: &str = "safety-copies";
-/// The beginning of a copy's name until the copy is complete.
+/// The prefix of a copy's name until the copy is complete.
 const INCOMPLETE: &str = ".incomplete-";
-/// How long a failed attempt is not repeated, since proposers ask several times a second.
+/// The pause before a failed copy is retried, since proposers ask several times a second.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
 const MANUAL: &str = "docs/run/node-disasters.md";
 
@@ -38,8 +38,8 @@ pub fn review(data_dir: &Path) {
     }
 }
 
-/// Keeps telling the node's health whether a data directory has a complete copy, of an acceptor's
-/// store or of a replica's.
+/// Reports to the node's health, every second, whether the data directory holds a complete copy of
+/// an acceptor's or a replica's store.
 pub async fn watch(data_dir: PathBuf) {
     loop {
         let data_dir = data_dir.clone();
@@ -67,7 +67,7 @@ impl SafetyCopies {
         SafetyCopies { acceptor, directory: data_dir.join(DIRECTORY), failure: None }
     }
 
-    /// `fill` writes the copy into a directory, and `way_back` says what to do with that.
+    /// `fill` writes the copy into a directory. `way_back` tells the operator how to roll back.
     fn save_with(
         &mut self,
         cause: Cause,

@@ -1,5 +1,4 @@
-//! What a node shows of itself, and whom it lets in. Both can be replaced while it runs:
-//! SIGHUP has it read its certificates and its users again.
+//! A node's certificates and users. Both can be replaced while it runs: it reloads them on SIGHUP.
 
 use std::env;
 use std::path::PathBuf;
@@ -19,29 +18,29 @@ use crate::config::{Deployment, NodeOptions, TlsFiles, Users};
 use crate::raft::Replica;
 use crate::tls::{Files, Purpose, Tls};
 
-/// When its certificate ends, in seconds since 1970. There is none without a certificate.
+/// The certificate's expiry, as a Unix timestamp. It is not registered without a certificate.
 static CERTIFICATE_END: LazyLock<IntGauge> = LazyLock::new(|| {
     let help = "Expiry time of the node certificate, as a Unix timestamp.";
     register_int_gauge!("gryadka_certificate_end_timestamp_seconds", help)
         .expect("it is registered once")
 });
 
-/// How many of its listeners everybody on other machines may use.
+/// The number of listeners that other machines can use without authentication.
 static OPEN_LISTENERS: LazyLock<IntGauge> = LazyLock::new(|| {
     let help = "Listeners that other machines can use without authentication.";
     register_int_gauge!("gryadka_open_listeners", help).expect("it is registered once")
 });
 
-/// So long before the end of a certificate the log warns.
+/// The node logs a warning if its certificate expires within this time.
 const WARNING_TIME: Duration = Duration::from_secs(30 * 86_400);
 
-/// How often a node that stands in for etcd repeats that warning.
+/// How often `gryadka-etcd` repeats that warning.
 const WARNING_INTERVAL: Duration = Duration::from_hours(1);
 
-/// How often a node that stands in for etcd looks for replaced certificates.
+/// How often `gryadka-etcd` checks for replaced certificate files.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The files of its certificates, if a deployment has some.
+/// The deployment's certificate files, if it uses TLS.
 pub fn tls_files(deployment: &Deployment) -> Option<Files> {
     let TlsFiles { cert, key, ca } = deployment.tls.clone()?;
     Some(Files { authorities: ca, own: Some((cert, key)) })
@@ -53,13 +52,13 @@ pub struct Security {
     node: String,
     /// The known nodes, this one included.
     nodes: Vec<String>,
-    /// Its certificates, if its listeners speak TLS.
+    /// The node's certificates, if its listeners use TLS.
     pub tls: Option<Tls>,
     users: Option<(PathBuf, SharedUsers)>,
 }
 
-/// Has this process connect with a deployment's certificates, which are returned, and the
-/// token in the environment.
+/// Makes this process's outgoing connections use the deployment's certificates and the token from
+/// the environment. Returns the certificates.
 pub fn secure_connections(deployment: &Deployment) -> Result<Option<Tls>, StartError> {
     let tls = tls_files(deployment).map(Tls::load).transpose();
     let tls = tls.map_err(unusable)?;
@@ -96,7 +95,7 @@ fn expiry_warning(end: SystemTime) -> Option<String> {
     }
 }
 
-/// Reloads a front's certificates whenever their files change.
+/// Reloads the certificates of `gryadka-etcd` whenever their files change.
 pub async fn reload_when_replaced(node: String, front: EtcdFront) {
     let all = [("client", front.client_tls), ("peer", front.peer_tls)];
     let all: Vec<_> = all.into_iter().filter_map(|(name, tls)| Some((name, tls?))).collect();
@@ -154,7 +153,7 @@ impl Security {
         Security { node: node.to_owned(), nodes: Vec::new(), tls: None, users: None }
     }
 
-    /// Reads what the deployment names. All connections of the process use it from now on.
+    /// Loads the certificates and users. The process's connections use them from then on.
     pub fn load(deployment: &Deployment, options: NodeOptions) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
         let (node, users) = (&deployment.node, read_users(deployment)?);
@@ -182,8 +181,8 @@ impl Security {
         Ok(security)
     }
 
-    /// A replica that started alone may have a mere server certificate. This rejects one if the
-    /// replica has gained members since, and keeps it from gaining any until that is replaced.
+    /// A replica that started alone may have a server-only certificate. Rejects that certificate if
+    /// the replica has gained members since, and blocks adding members until it is replaced.
     pub async fn guard_members(
         &self,
         deployment: &Deployment,
@@ -202,12 +201,12 @@ impl Security {
         Ok(())
     }
 
-    /// `None` if everybody may do everything.
+    /// Returns `None` if the node has no users file.
     pub fn users(&self) -> Option<SharedUsers> {
         self.users.as_ref().map(|(_, users)| users.clone())
     }
 
-    /// Reads all again each time that the process gets this signal.
+    /// Reloads the certificates and users whenever the process receives this signal.
     pub async fn reload_at(self, mut hangup: Signal) {
         while hangup.recv().await.is_some() {
             self.reload().await;
@@ -249,7 +248,7 @@ impl Security {
         tls.set_names(users.unwrap_or_default(), self.nodes.clone());
     }
 
-    /// Says until when the certificate is good.
+    /// Logs the certificate's expiry and updates its metric.
     fn tell(&self) {
         if let Some(end) = self.tls.as_ref().and_then(Tls::expires) {
             report_expiry(&self.node, end);

@@ -1,4 +1,4 @@
-//! Tells systemd the state of the process, as `sd_notify(3)` describes.
+//! Reports the process's state to systemd, as `sd_notify(3)` describes.
 
 use std::ffi::OsString;
 use std::os::linux::net::SocketAddrExt;
@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use health::{Start, Verdict};
 
-/// How long a start may take before it needs an explanation, and how often that may change.
+/// How long a start may take before its status is shown, and how often that status is updated.
 const STATUS_INTERVAL: Duration = Duration::from_secs(3);
 /// How much longer systemd is asked to wait for a member that catches up.
 const EXTENSION: Duration = Duration::from_secs(60);
 
-/// What systemd has been told.
+/// The status that was last reported to systemd.
 #[derive(Default)]
 pub struct SystemdReports {
     status: String,
@@ -21,7 +21,7 @@ pub struct SystemdReports {
 }
 
 impl SystemdReports {
-    /// Tells how a start stands. Returns whether it has succeeded.
+    /// Reports the progress of a start. Returns whether it has succeeded.
     pub fn announce_start(&mut self, start: Start) -> bool {
         let (why, is_advancing) = match start.verdict() {
             Verdict::Ready => {

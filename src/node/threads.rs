@@ -1,4 +1,4 @@
-//! The threads that serve client connections beside the consensus loop.
+//! The threads that serve client connections alongside the consensus loop.
 //!
 //! Each runs an event loop of its own. A connection stays on the thread that it was placed on, so
 //! its state needs no locks.
@@ -23,7 +23,7 @@ use crate::config::Threads;
 
 /// How often the load of the threads is measured.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
-/// As much as the main thread has, where the same handlers run with one thread.
+/// The main thread's stack size, because a single-threaded node runs the same handlers there.
 const STACK_BYTES: usize = 8 << 20;
 /// How long a thread for blocking work may be idle. Such threads take turns, and each holds about
 /// 2 MiB of freed memory. With Tokio's 10 s, a few jobs a second keep all threads of a burst alive.
@@ -43,10 +43,10 @@ static BUSY_SECONDS: LazyLock<CounterVec> = LazyLock::new(|| {
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// The event loops that serve a listener's connections. Dropping it ends its threads, which closes
-/// their connections.
+/// The event loops that serve a listener's connections. Dropping the pool stops its threads, which
+/// closes their connections.
 pub struct Pool {
-    /// Empty if the caller's loop serves.
+    /// Empty if the caller's event loop serves the connections.
     threads: Vec<mpsc::UnboundedSender<Job>>,
     balancer: Balancer,
 }
@@ -91,7 +91,7 @@ impl Pool {
         Ok(Pool { threads, balancer: Balancer::new(count, gauges) })
     }
 
-    /// The number of threads beside the caller's.
+    /// The number of threads in addition to the caller's.
     pub fn size(&self) -> usize {
         self.threads.len()
     }
@@ -127,7 +127,7 @@ pub(super) fn new_runtime() -> io::Result<Runtime> {
     Builder::new_current_thread().enable_all().thread_keep_alive(BLOCKING_KEEP_ALIVE).build()
 }
 
-/// Starts an event loop that runs `jobs`, and ends with them.
+/// Starts an event loop that runs `jobs`, and exits when that channel closes.
 fn start_thread(
     name: &str,
     mut jobs: mpsc::UnboundedReceiver<Job>,
@@ -154,7 +154,7 @@ fn start_thread(
     Ok((handle, started.recv().map_err(io::Error::other)??))
 }
 
-/// Reads the busy time that each runtime records anyway, so requests pay nothing for it.
+/// Exports the busy time that each runtime records anyway, so measuring costs requests nothing.
 async fn measure(runtimes: Vec<(RuntimeMetrics, prometheus::Counter)>) {
     let mut totals = vec![Duration::ZERO; runtimes.len()];
     loop {

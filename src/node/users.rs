@@ -49,7 +49,7 @@ impl SharedUsers {
         let mut state = self.state();
         let applied = Vec::from_iter(state.copies.iter().map(|copy| {
             let (sender, applied) = oneshot::channel();
-            // A thread that has ended serves nobody.
+            // A failed send is harmless: a thread that has exited serves no clients.
             drop(copy.send((users.clone(), sender)));
             applied
         }));

@@ -14,7 +14,7 @@ pub fn replace_variables(variables: BTreeMap<String, String>) {
     VARIABLES.get_or_init(|| variables);
 }
 
-/// A variable of the node, unless it is empty.
+/// Returns one of the node's environment variables, unless it is unset or empty.
 pub fn variable(name: &str) -> Option<String> {
     match VARIABLES.get() {
         Some(variables) => variables.get(name).cloned(),
@@ -22,7 +22,7 @@ pub fn variable(name: &str) -> Option<String> {
     }
 }
 
-/// Whether a variable of the node is true.
+/// Whether one of the node's environment variables is set to true.
 pub fn is_on(name: &str) -> bool {
     variable(name).and_then(|text| parse_flag(&text)) == Some(true)
 }

@@ -14,7 +14,7 @@ pub enum Voter {
     External,
 }
 
-/// The parts of a node that know them.
+/// The parts of a node that know the current voters.
 #[derive(Clone)]
 pub struct Voters {
     pub deployment: Deployment,
@@ -23,7 +23,7 @@ pub struct Voters {
 }
 
 impl Voters {
-    /// Those of the current configuration.
+    /// Returns the voters of the current configuration.
     pub fn list(&self) -> Vec<Voter> {
         if let Some(v3) = self.services.iter().find_map(Service::v3) {
             let is_voter = !v3.replica().state().members().is_learner(v3.member_id());

@@ -21,10 +21,10 @@ use super::dispatch::{Entrance, Server};
 use super::sockets::Socket;
 use crate::node::threads::{Placement, Pool};
 
-/// How long nothing is accepted after an error.
+/// The pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How long after the last admitted socket a new one waits for displaced connections to close, and
-/// how often it looks. After that, sockets beyond the limit are closed at once.
+/// How long after the last admitted socket a new socket waits for evicted connections to close,
+/// and its polling interval. After that, sockets over the limit are closed immediately.
 const DISPLACE_TIME: Duration = Duration::from_secs(1);
 const DISPLACE_POLL: Duration = Duration::from_millis(10);
 /// How many sockets may wait for a thread. The rest of a burst waits in the system's backlog,
@@ -32,10 +32,10 @@ const DISPLACE_POLL: Duration = Duration::from_millis(10);
 const QUEUED_SOCKETS: usize = 4;
 /// A client that has used its connection this recently may be about to send another request.
 const IDLE_TIME: Duration = Duration::from_secs(1);
-/// How often a closing listener looks at its connections.
+/// How often a closing listener checks whether its connections are idle.
 const CLOSE_POLL: Duration = Duration::from_millis(100);
 
-/// The task that accepts. Dropping it closes the listener and all of its connections.
+/// The task that accepts sockets. Dropping it closes the listener and all of its connections.
 pub struct AcceptLoop {
     task: JoinHandle<()>,
     closing: CancellationToken,
@@ -67,7 +67,7 @@ impl Drop for AcceptLoop {
 
 /// A socket on its way to a thread.
 struct Accepted {
-    /// Registered with the accepting loop if it stays there.
+    /// A Tokio socket if it stays on the accepting loop, and otherwise an unregistered one.
     socket: Either<TcpStream, std::net::TcpStream>,
     peer: SocketAddr,
     /// With TLS: resolves if the handshake must make room for another.
@@ -118,9 +118,9 @@ pub fn start(
         // Closing a listener resets the connections in its backlog.
         while !told.is_cancelled() || listener.has_backlog() {
             match accept().await {
-                // The loop's other work goes on between two connections.
+                // Lets the loop's other tasks run between two accepts.
                 Ok(()) => yield_now().await,
-                // If the process has no descriptors, other connections have to end first.
+                // If the process is out of file descriptors, other connections must close first.
                 Err(error) => {
                     log::debug!("{}: a connection was not accepted: {error}", entrance.name);
                     sleep(ACCEPT_PAUSE).await;
@@ -146,7 +146,7 @@ async fn serve(
             accepted = queue.recv() => {
                 let Some(accepted) = accepted else { return };
                 connections.spawn_local(serve_one(entrance.clone(), server.clone(), accepted));
-                // Established connections go on between two new ones.
+                // Lets established connections run between two new ones.
                 yield_now().await;
             }
             Some(_) = connections.join_next() => {}
@@ -167,7 +167,7 @@ async fn serve_one(entrance: Arc<Entrance>, server: Rc<Server>, accepted: Accept
 }
 
 /// The TLS handshakes in progress on all threads. Clients that only connect must not keep others
-/// out, so when there are too many, the oldest ends: that of the dominant address, if there is one.
+/// out, so at the limit the oldest handshake is evicted, from the dominant address if there is one.
 struct Handshakes {
     in_progress: VecDeque<(IpAddr, oneshot::Sender<()>)>,
     most: usize,

@@ -1,5 +1,5 @@
-//! How the descriptors of the process are divided among its listeners. The caps hold for the
-//! node, whichever threads serve the connections.
+//! Divides the process's file descriptors among its listeners. A cap is a connection limit, and it
+//! applies to the whole node, whichever threads serve the connections.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -11,16 +11,16 @@ use requests::subscription::MAX_WATCHERS;
 
 use crate::http::{Connections, Metrics};
 
-/// Caps of a node: for clients, peers and operators.
+/// The number of caps on a node: one each for clients, peers and operators.
 const CAPS: usize = 3;
 /// The descriptors that are kept for the store, the other nodes, Redis and the event loops.
 const RESERVED_DESCRIPTORS: usize = 256;
 /// How many connection threads that reserve covers.
 const RESERVED_THREADS: usize = 8;
 const DESCRIPTORS_PER_THREAD: usize = 4;
-/// A connection beyond the cap is admitted for each so many bytes of the memory budget.
+/// One connection beyond the cap is admitted per this many bytes of the memory budget.
 const BUDGET_BYTES_PER_CONNECTION: u64 = 32 << 10;
-/// What a system usually allows that does not say it.
+/// The usual open file limit, assumed if the actual limit cannot be read.
 const USUAL_DESCRIPTORS: u64 = 1024;
 
 /// The descriptors that are available for connections.
@@ -28,7 +28,7 @@ const USUAL_DESCRIPTORS: u64 = 1024;
 pub struct Descriptors(usize);
 
 impl Descriptors {
-    /// For a node with this many connection threads.
+    /// Computes the number for a node with this many connection threads.
     pub fn available(threads: usize) -> Descriptors {
         let allowed = rlimit::Resource::NOFILE.get_soft().unwrap_or(USUAL_DESCRIPTORS);
         let for_threads = threads.saturating_sub(RESERVED_THREADS) * DESCRIPTORS_PER_THREAD;
@@ -41,8 +41,9 @@ impl Descriptors {
         self.cap_with(0, None)
     }
 
-    /// Watchers get what remains after every cap, and one more cap for rejections. Other connections
-    /// may borrow what watchers do not use, as far as the memory goes. Fault injection holds a second descriptor per connection.
+    /// Watchers get the descriptors left after every cap, and after one more cap for rejections.
+    /// Other connections may borrow unused ones if memory allows. Fault injection holds a second
+    /// descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
         let remaining = self.0.saturating_sub((CAPS + 1) * self.connections());
         self.cap_with((remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS), metrics)

@@ -32,14 +32,14 @@ use crate::rpc::RepeatedWarning;
 use crate::serving::connection::connections::Connection;
 use crate::tls::{self, Caller, Callers, Tls};
 
-/// How long a client may take to send the head of a request.
+/// How long a client may take to send the request headers.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a client may take for a TLS handshake, and then to begin its first request. After an
 /// outage, thousands do both at once. gRPC's clients give up after this long.
 const TLS_TIMEOUT: Duration = Duration::from_secs(20);
-/// How much of its answers the system keeps for a connection before it is sent.
+/// How many unsent response bytes the kernel buffers per connection (`TCP_NOTSENT_LOWAT`).
 const UNSENT_BYTES: u32 = 128 << 10;
-/// How often the system probes an idle client, whose host may have vanished.
+/// The TCP keepalive interval, which detects an idle client whose host has vanished.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The first bytes of every HTTP/2 connection (RFC 9113 §3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -52,14 +52,14 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The listener whose connections come from nodes, not from clients.
 const PEER_LISTENER: &str = "peer";
 
-/// What all connections of a listener pass through, on any thread. Clones share the limits.
+/// A listener's TLS settings, limits and rules, for use on any thread. Clones share the limits.
 #[derive(Clone)]
 pub struct Entrance {
     pub name: &'static str,
-    /// The certificates of the node, and whom it asks for theirs.
+    /// The node's certificates, and which callers are asked for a client certificate.
     pub tls: Option<(Tls, Callers)>,
     pub cap: Cap,
-    /// May end its connections.
+    /// Fault injection, which may close the listener's connections.
     pub chaos: Chaos,
     pub rules: Rules,
     /// gRPC connections wait for this. Until the server has spoken, a client sends its calls to
@@ -68,14 +68,14 @@ pub struct Entrance {
     rejections: Arc<Mutex<RepeatedWarning>>,
 }
 
-/// Rules that only etcd's flags ask for.
+/// Rules that only etcd's flags enable.
 #[derive(Clone, Copy, Default)]
 pub struct Rules {
     /// A caller must connect from a host that its certificate names.
     pub checks_hosts: bool,
     /// HTTP/1 is not served.
     pub is_grpc_only: bool,
-    /// A listener with TLS also serves clients without.
+    /// A TLS listener also serves plaintext clients.
     pub is_also_plain: bool,
 }
 
@@ -95,10 +95,10 @@ pub type Handler = Box<dyn Fn(Client) -> LocalBoxFuture<'static, ()>>;
 /// An established connection.
 pub struct Client {
     pub stream: Stream,
-    /// Its place under the cap. The handler must check it, report when it is busy, and close when
-    /// it is dismissed.
+    /// The connection's slot under the cap. The handler must check it, report when it is busy, and
+    /// close the stream when it is evicted.
     pub connection: Connection,
-    /// Whose certificate it presented.
+    /// The identity in the client's certificate.
     pub caller: Option<Caller>,
 }
 
@@ -199,7 +199,7 @@ impl Entrance {
         self.rejections.lock().expect("a panic exits the process").say(&line);
     }
 
-    /// Serves an established connection for its client, until either of them ends.
+    /// Serves an established connection until it closes or the client's session is ended.
     async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
         let session = (self.name != PEER_LISTENER).then(|| Session::open(&context().clients, peer));
         let ended = async {
@@ -209,7 +209,7 @@ impl Entrance {
                 sleep(CLOSE_TIMEOUT).await;
             }
         };
-        // This polls it only once it has been woken, because each poll takes a lock.
+        // `FuturesUnordered` polls `ended` only after a wake-up. Each poll takes a lock.
         let mut ended = FuturesUnordered::from_iter([ended]);
         tokio::select! {
             biased;
@@ -237,7 +237,7 @@ impl Entrance {
         self.tls.as_ref().and_then(|(tls, _)| tls.caller(certificates(stream)))
     }
 
-    /// Only TLS makes clients choose HTTP/2 for requests other than gRPC.
+    /// Returns the handler for non-gRPC requests on HTTP/2. Clients send those only over TLS.
     fn relay(&self, http1: &Http1, stream: &Stream, peer: SocketAddr) -> Option<Others> {
         let Stream::Right(tls) = stream else { return None };
         let ((socket, session), peer) = (tls.get_ref(), peer.ip());
@@ -285,7 +285,7 @@ impl Entrance {
                         () = connection.dismissed() => return,
                         () = sleep(JOIN_TIMEOUT) => return,
                     }
-                    // etcd's client gives a watch up if it reconnects here and cannot log in.
+                    // etcd's client abandons a watch if it reconnects here and cannot log in.
                     if server.is_stopping() {
                         return;
                     }
@@ -352,7 +352,7 @@ fn keep_alive(stream: &TcpStream) {
     }
 }
 
-/// Begins TLS on a connection. Who speaks HTTP without it is told so.
+/// Performs the TLS handshake. A client that sends plain HTTP gets a 400 that explains why.
 async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<Stream> {
     const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\
         Content-Type: text/plain\r\nContent-Length: 43\r\n\r\n\
@@ -363,7 +363,7 @@ async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Resul
         if is_plain(first) {
             stream.write_all(REFUSAL).await?;
             stream.shutdown().await?;
-            // So that the system does not throw away the answer.
+            // Closing with unread input would make the kernel discard the response.
             tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await?;
             let why = "it speaks plain HTTP; use https";
             return Err(io::Error::other(TlsError::General(why.into())));
@@ -374,8 +374,8 @@ async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Resul
     timeout(TLS_TIMEOUT, shaken).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
 }
 
-/// Has the system send each answer at once, and end a connection whose other side
-/// takes nothing more.
+/// Sets the socket options that send each response immediately, and that close a connection whose
+/// peer has stopped reading.
 fn prepare(stream: &TcpStream) {
     let socket = SockRef::from(stream);
     let prepared = socket

@@ -1,4 +1,4 @@
-//! The listeners of a node that stands in for etcd.
+//! The listeners of `gryadka-etcd`, the drop-in replacement for etcd.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -31,16 +31,16 @@ use crate::rpc::{BATCH_PATH, BatchCalls, FOUNDING_PATH, decode_batch};
 use crate::store::Disk;
 use crate::tls::Callers;
 
-/// How often a member that is starting asks whether it has caught up.
+/// How often a starting member checks whether it has caught up.
 const JOIN_PAUSE: Duration = Duration::from_millis(50);
-/// How long it waits for each answer.
+/// The timeout of each such check.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A restarted member that hears no leader for this long serves gRPC all the same.
+/// A restarted member that hears from no leader for this long serves gRPC anyway.
 const ALONE_AFTER: Duration = Duration::from_millis(1500);
 
-/// Listens on every endpoint. The addresses of one kind share its limits. The connection threads
-/// serve clients, and the consensus loop everybody else.
+/// Listens on every endpoint. Endpoints of the same kind share their limits. The connection threads
+/// serve clients, and the consensus loop serves peers, metrics and the dashboard.
 pub fn listen_as_etcd(
     front: &EtcdFront,
     (peer_state, disk, replica): (PeerState, Disk, Replica),
@@ -69,7 +69,7 @@ pub fn listen_as_etcd(
     front.listeners.endpoints.iter().map(listen).collect()
 }
 
-/// The first call in a batch that is made in the name of a cluster.
+/// Returns the first call in a batch that carries a cluster ID.
 fn cluster_call(body: &Bytes) -> Option<ClusterCall> {
     let BatchCalls::Replica { from, to, calls } = decode_batch(body).ok()?.calls else {
         return None;
@@ -127,8 +127,8 @@ pub fn listen_while_founding(
     endpoints.map(listen).collect::<Result<Vec<_>, _>>()
 }
 
-/// Becomes true for good when the replica has caught up with a leader. Before that it is true while
-/// the replica is alone with its data, so that an operator can ask for its status or a snapshot.
+/// The flag becomes permanently true when the replica has caught up with a leader. Before that, it
+/// is true while a replica with data is isolated, so an operator can get its status or a snapshot.
 fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> {
     let (sender, has_joined) = watch::channel(false);
     spawn_background(async move {
@@ -142,7 +142,7 @@ fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> 
             never = watch_isolation(&replica, &sender) => match never {},
         }
         sender.send_replace(true);
-        // Launchers wait for etcd's words, and may then look for its client URLs in the member list.
+        // Launchers wait for etcd's log line, then may look for the client URLs in the member list.
         while !replica.is_published() || state.lacks_users() {
             sleep(JOIN_PAUSE).await;
         }
@@ -174,7 +174,7 @@ fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {
     entrance
 }
 
-/// As in etcd, any name may lead to a loopback address.
+/// As in etcd, a listener on a loopback address accepts any host name.
 fn guard(endpoint: &Endpoint) -> Guard {
     Guard::new((Ipv4Addr::UNSPECIFIED, endpoint.address.port()).into(), endpoint.is_tls)
 }
@@ -218,7 +218,7 @@ fn site(
     }
 }
 
-/// Tries all addresses together, before anything is written. Needs a runtime.
+/// Checks that all addresses can be bound together, before anything is written. Needs a runtime.
 pub fn try_endpoints(endpoints: &[Endpoint]) -> Result<(), StartError> {
     endpoints.iter().map(bind_endpoint).collect::<Result<Vec<_>, _>>().map(drop)
 }

@@ -38,7 +38,7 @@ use crate::serving::connection::persistence::Persistence;
 use crate::serving::connection::presence;
 use crate::serving::metrics::Recorder;
 
-/// How long a connection may take to end.
+/// How long a connection may take to shut down.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an idle connection is kept open.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
@@ -47,7 +47,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(75);
 /// reference counts.
 pub struct Apis {
     pub state: web::Data<ClientState>,
-    /// `None` if everybody who connects may do everything.
+    /// `None` if the node has no users file, so that no request is checked against one.
     pub users: Option<Rc<RefCell<Users>>>,
     pub grpc: Rc<grpc::Server>,
 }
@@ -73,7 +73,7 @@ pub struct Site {
     pub is_dashboard: bool,
     /// Unless empty, the only values of `Host` that it serves without TLS.
     pub hosts: Vec<String>,
-    /// Whether handlers learn whose certificate was presented.
+    /// Whether handlers receive the identity in the client's certificate.
     pub names_callers: bool,
 }
 
@@ -81,7 +81,7 @@ pub struct Site {
 struct WithTls;
 
 impl Site {
-    /// A site that measures nothing and has no v3.
+    /// A site without request metrics and without the v3 API.
     pub fn new(address: SocketAddr, is_tls: bool, routes: Routes) -> Site {
         Site {
             address,
@@ -133,7 +133,7 @@ impl Checks {
         (!self.site.is_dashboard || serves_v3(path)).then_some(&apis.grpc)
     }
 
-    /// The gateway checks access per v3 method.
+    /// Checks limits, host and access. For v3, the gateway checks access per method instead.
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
         let is_tls = request.conn_data::<WithTls>().is_some();
@@ -147,7 +147,7 @@ impl Checks {
         self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))
     }
 
-    /// The gateway accounts for its calls itself.
+    /// Starts the per-client accounting. Returns `None` for the gateway, which does its own.
     fn begin_accounting(&self, request: &ServiceRequest, is_v3: bool) -> Option<Accounting> {
         let (Routes::Clients(_, routes), Some(apis)) = (&self.site.routes, &self.apis) else {
             return None;
@@ -212,7 +212,8 @@ impl Checks {
     }
 }
 
-/// Whether a request may change keys or leases. Operators' requests run to their end instead.
+/// Whether a request may change keys or leases. Only such requests are cancelled if the client
+/// leaves; operators' requests run to completion.
 fn writes_keys(head: &RequestHead, is_v3: bool) -> bool {
     let path = head.uri.path();
     match head.method {

@@ -31,14 +31,14 @@ use super::sockets::as_tcp;
 use crate::http::{Portions, SEND_TIMEOUT, Stream};
 use crate::serving::connection::connections::Connection;
 
-/// Headers that describe one connection of HTTP/1 (RFC 9113 §8.2.2).
+/// HTTP/1's hop-by-hop headers, which HTTP/2 forbids (RFC 9113 §8.2.2).
 const HOP_HEADERS: [&str; 4] = ["connection", "keep-alive", "transfer-encoding", "upgrade"];
 /// How much of a rejected request is read before its response is sent regardless.
 const MAX_DISCARDED_BYTES: usize = 64 << 20;
-/// How long that may take.
+/// How long discarding a request may take.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Serves a connection of HTTP/1 until it closes.
+/// Serves an HTTP/1 connection until it closes.
 pub type Http1 = Rc<dyn Fn(Portions, SocketAddr) -> LocalBoxFuture<'static, ()>>;
 
 /// What the requests of one connection share.
@@ -46,7 +46,7 @@ pub struct Relay {
     pub http1: Http1,
     pub cap: Cap,
     pub peer: IpAddr,
-    /// Stands for an `:authority` that the connection has overwritten.
+    /// The host to use if the connection has overwritten the request's `:authority`.
     pub host: String,
     pub certificates: Vec<CertificateDer<'static>>,
 }
@@ -114,7 +114,7 @@ async fn discard(body: &mut RecvStream) -> Result<(), h2::Error> {
     Ok(())
 }
 
-/// Ends without an error if the server stops reading, because its response says why.
+/// Forwards the request. Returns `Ok` if the server stops reading, because its response says why.
 async fn send_request(
     mut writer: WriteHalf<'_>,
     head: &Parts,
@@ -155,7 +155,7 @@ async fn send_request(
     }
 }
 
-/// h2 has rejected line breaks, hop headers, and a length that differs from the body's.
+/// Encodes HTTP/1 headers. h2 has already rejected line breaks, hop headers and wrong lengths.
 fn encode(head: &Parts, host: &str, is_chunked: bool) -> Bytes {
     let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
     let mut text =

@@ -1,4 +1,4 @@
-//! Listening sockets of TCP and of the Unix domain.
+//! Listening sockets: TCP and Unix domain.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::fd::OwnedFd;
@@ -16,7 +16,7 @@ pub enum Socket {
 }
 
 impl Socket {
-    /// Replaces only a socket that nobody listens on any more.
+    /// Binds a Unix socket. An existing file is replaced only if it is a socket without a listener.
     pub fn bind_unix(path: &Path) -> io::Result<Socket> {
         let is_socket = fs::symlink_metadata(path).is_ok_and(|it| it.file_type().is_socket());
         let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
@@ -26,7 +26,7 @@ impl Socket {
         Ok(Socket::Unix(UnixListener::bind(path)?, path.to_owned()))
     }
 
-    /// A client of a Unix socket counts as one on loopback.
+    /// Accepts a connection. A client of a Unix socket is given a loopback address.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         match self {
             Socket::Tcp(listener) => listener.accept().await,
@@ -36,8 +36,8 @@ impl Socket {
         }
     }
 
-    /// Whether connections wait to be accepted. Asks the system, because the event loop's last
-    /// look may be long ago.
+    /// Whether connections are waiting to be accepted. Asks the kernel, because the event loop's
+    /// readiness information may be stale.
     pub fn has_backlog(&self) -> bool {
         let listener = match self {
             Socket::Tcp(listener) => PollFd::new(listener, PollFlags::IN),

@@ -1,4 +1,4 @@
-//! A value of which each thread builds its own.
+//! A value that is built lazily, once per thread.
 
 use std::any::Any;
 use std::cell::RefCell;
