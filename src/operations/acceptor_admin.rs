@@ -1,4 +1,5 @@
-//! What operators can do about the acceptors of a node's proposer.
+//! `AcceptorAdmin`, with which operators inspect and change the acceptors through a node's
+//! proposer. Read this file first. The submodules add listings, repairs, readiness and sweeps.
 
 mod former;
 mod merged;
@@ -31,15 +32,15 @@ use crate::caspaxos::{
 use crate::kv::{Command, Key, Record, Refusal};
 use crate::rpc;
 
-/// What operators do to a proposer and, through it, to its acceptors.
+/// A handle for administering a proposer and, through it, its acceptors.
 #[derive(Clone)]
 pub struct AcceptorAdmin {
     proposer: ProposerId,
-    /// All that share the keys of this node; the first one does what is asked.
+    /// The proposer's shards. The first one executes administrative requests.
     shards: Vec<Addr<Proposer>>,
     view: Arc<ProposerView>,
     service: Service,
-    /// Where the deployment says that nodes are.
+    /// The peer and acceptor addresses in the deployment file.
     deployed: Arc<[AcceptorAddress]>,
     /// The acceptors of the deployment file. Links prefer these addresses to stored ones.
     founders: Arc<BTreeMap<AcceptorId, AcceptorAddress>>,
@@ -47,36 +48,36 @@ pub struct AcceptorAdmin {
     rewrites: bool,
 }
 
-/// What an acceptor holds of a key.
+/// One acceptor's register for a key.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct KeyCopy {
-    /// The highest ballot that it has met.
+    /// The highest ballot that the acceptor has seen.
     pub promised: Ballot,
-    /// That of the value.
+    /// The ballot of the accepted value.
     pub accepted: Ballot,
-    /// What clients see of the value.
+    /// The part of the value that clients see.
     pub record: Record,
 }
 
-/// A part of the keys was rescanned.
+/// The result of rescanning one page of keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rescanned {
-    /// How many keys.
+    /// The number of keys that were rescanned.
     pub rescanned: usize,
-    /// The configuration under which.
+    /// The epoch of the configuration under which they were rescanned.
     pub config_version: Epoch,
-    /// Where to go on; `None` when all are done.
+    /// The key to continue after, or `None` if the rescan is complete.
     pub after: Option<Key>,
 }
 
-/// Why a part of the keys was not rescanned.
+/// Why a page of keys could not be rescanned.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RescanError {
-    /// Too few acceptors told their keys.
+    /// Too few acceptors listed their keys.
     #[error("could not list keys from a quorum of acceptors")]
     NoQuorum,
-    /// Another configuration came into force meanwhile.
+    /// The configuration changed during the rescan.
     #[error("the configuration changed from version {} to {}; start again", .0.0, .1.0)]
     Reconfigured(Epoch, Epoch),
     /// A key could not be read.
@@ -84,45 +85,44 @@ pub enum RescanError {
     Refused(Key, Refusal),
 }
 
-/// Why an acceptor was not emptied.
+/// Why an acceptor was not wiped.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum WipeError {
-    /// It has a say in the configuration.
+    /// The acceptor is still in the configuration.
     #[error(
         "acceptor {0} belongs to the configuration; take it out first: gryadkactl acceptors \
          shrink {0}"
     )]
     Member(AcceptorId),
-    /// It said why not.
+    /// The acceptor rejected the request for this reason.
     #[error("{0}")]
     Refused(String),
-    /// It may be empty now, or not.
+    /// The acceptor did not respond, so it may or may not have been wiped.
     #[error("acceptor {0} does not answer; start it")]
     Silent(AcceptorId),
 }
 
-/// What an acceptor told of its registers.
+/// One page of an acceptor's registers, or an error message.
 pub type AcceptorPage = Result<ListPage, String>;
 
 impl AcceptorAdmin {
-    /// How long one answer of an acceptor may take.
+    /// The timeout of one call to an acceptor.
     const TIMEOUT: Duration = Duration::from_secs(1);
-    /// How often an acceptor is asked whose fence was raised meanwhile.
+    /// The most attempts at a call while the acceptor's fence differs from the proposer's.
     const TRIES: usize = 5;
-    /// How long a step may take.
+    /// The timeout of a reconfiguration step.
     const STEP_TIMEOUT: Duration = Duration::from_secs(5);
-    /// How long a wipe may take.
     const WIPE_TIMEOUT: Duration = Duration::from_secs(60);
-    /// How long a key may take while it is rescanned.
+    /// The timeout for rescanning one key.
     const KEY_TIMEOUT: Duration = Duration::from_secs(5);
-    /// Keys that are rescanned at once.
+    /// The number of keys that are rescanned concurrently.
     const KEYS_AT_ONCE: usize = 32;
     /// The size of the pages that acceptors are asked for, in bytes.
     const PAGE_BYTES: u32 = 64 << 10;
 
-    /// A handle on proposers that share the keys of a node, one at least; the view
-    /// is that of the first, the service that of all. The deployment calls them all
-    /// `proposer`, and says that there are nodes at the addresses `deployed`.
+    /// Creates a handle on a node's proposer shards, of which there must be at least one. `view`
+    /// belongs to the first shard, and `service` covers all of them. `proposer` and `deployed` are
+    /// the proposer ID and the addresses in the deployment file.
     pub fn new(
         proposer: ProposerId,
         shards: Vec<Addr<Proposer>>,
@@ -130,7 +130,7 @@ impl AcceptorAdmin {
         service: Service,
         deployed: Vec<AcceptorAddress>,
     ) -> Self {
-        // What is rescanned is read under the configuration of this view.
+        // Rescans must read under the configuration that `view` shows.
         let service = service.through(shards[0].clone().recipient());
         AcceptorAdmin {
             proposer,
@@ -151,30 +151,30 @@ impl AcceptorAdmin {
         self.founders.get(id)
     }
 
-    /// Runs commands through the shard whose configuration this shows.
+    /// The service that runs commands through the first shard, whose configuration this shows.
     pub(super) fn service(&self) -> &Service {
         &self.service
     }
 
-    /// The id of the proposer.
+    /// The proposer's ID.
     pub fn proposer(&self) -> ProposerId {
         self.proposer
     }
 
-    /// The configuration in force on this node.
+    /// The configuration that is active on this node.
     pub fn configuration(&self) -> Configuration {
         self.view.configuration()
     }
 
-    /// The addresses that this node knows by itself: of its deployment, and of the
-    /// configurations that were in force here.
+    /// The addresses that this node knows without a caller's help: those in its deployment file,
+    /// and those in the configurations that have been active here.
     pub fn known_addresses(&self) -> Vec<AcceptorAddress> {
         let mut addresses = self.view.addresses();
         addresses.extend(self.deployed.iter().cloned());
         addresses
     }
 
-    /// Makes a step to another configuration.
+    /// Applies one reconfiguration step, and returns the new epoch.
     pub async fn reconfigure(
         &self,
         step: ConfigurationStep,
@@ -182,15 +182,15 @@ impl AcceptorAdmin {
         let (answer, result) = oneshot::channel();
         let timeout = Self::STEP_TIMEOUT;
         self.first().do_send(Reconfigure { step, timeout, answer });
-        // It is answered once it is on this node's disk, which may hang.
+        // The proposer responds only after writing to this node's disk, which may hang.
         match tokio::time::timeout(2 * timeout, result).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) | Err(_) => Err(ReconfigurationError::Unknown),
         }
     }
 
-    /// Removes deleted registers from all acceptors: of keys that were deleted with these
-    /// modified indices, and not again since.
+    /// Removes the registers of deleted keys from all acceptors. Each key comes with the modified
+    /// index of its deletion, and is kept if it has changed since.
     pub async fn collect(&self, keys: Vec<(Key, u64)>, timeout: Duration) -> Collected {
         let left = keys.len();
         let (answer, result) = oneshot::channel();
@@ -198,7 +198,7 @@ impl AcceptorAdmin {
         result.await.unwrap_or(Collected { removed: 0, left })
     }
 
-    /// How each acceptor of the configuration stands; `None` when it is silent.
+    /// Returns the status of each acceptor in the configuration, or `None` if it does not respond.
     pub async fn statuses(&self) -> Vec<(AcceptorId, Option<AcceptorStatus>)> {
         let configuration = self.configuration();
         let each = configuration
@@ -207,8 +207,8 @@ impl AcceptorAdmin {
         futures::future::join_all(each).await
     }
 
-    /// How an acceptor stands, also one that is in no list; `None` when it is
-    /// silent.
+    /// Returns an acceptor's status, or `None` if it does not respond. The acceptor need not be in
+    /// the configuration.
     pub async fn status(
         &self,
         id: AcceptorId,
@@ -220,7 +220,7 @@ impl AcceptorAdmin {
         }
     }
 
-    /// One page of what an acceptor holds.
+    /// Lists one page of an acceptor's registers.
     pub async fn page(
         &self,
         id: AcceptorId,
@@ -246,7 +246,7 @@ impl AcceptorAdmin {
         }
     }
 
-    /// What each acceptor of the configuration holds of a key; `None` when it is silent.
+    /// Returns each configured acceptor's register for a key, or `None` if it does not respond.
     pub async fn copies(&self, key: &Key) -> Vec<(AcceptorId, Option<KeyCopy>)> {
         let configuration = self.configuration();
         let each = configuration.acceptors().map(async |id| {
@@ -254,7 +254,7 @@ impl AcceptorAdmin {
                 let request = Request::Register(key.clone(), request);
                 self.ask(id.clone(), None, request, Self::TIMEOUT)
             };
-            // No acceptor promises the lowest ballot: it says what it has promised.
+            // No acceptor promises the lowest ballot, so the conflict reveals its current promise.
             let prepare = RegisterRequest::Prepare { ballot: Ballot::ZERO };
             let copy = match futures::join!(ask(RegisterRequest::Read), ask(prepare)) {
                 (
@@ -271,7 +271,7 @@ impl AcceptorAdmin {
         futures::future::join_all(each).await
     }
 
-    /// Removes all registers of an acceptor that is in no list any more.
+    /// Removes all registers of an acceptor that has left the configuration.
     pub async fn wipe(
         &self,
         id: AcceptorId,
@@ -279,7 +279,7 @@ impl AcceptorAdmin {
     ) -> Result<(), WipeError> {
         let wipe = Request::Membership(MembershipRequest::Wipe);
         let reply = self.ask(id.clone(), address, wipe, Self::WIPE_TIMEOUT).await;
-        // The proposer sends a member no such request.
+        // The proposer never sends this request to a member.
         let is_member = self.configuration().acceptors().any(|member| *member == id);
         match reply {
             Some(Reply::Wiped) => Ok(()),
@@ -289,7 +289,7 @@ impl AcceptorAdmin {
         }
     }
 
-    /// Rescans every key under the configuration of an epoch.
+    /// Rescans every key. Fails unless the configuration stays at `epoch` throughout.
     pub async fn rescan_all(&self, epoch: Epoch) -> Result<(), ReconfigurationError> {
         let mismatch = |found| UnsafeConfiguration::Mismatch { expected: epoch, found }.into();
         let mut after = None;
@@ -308,11 +308,11 @@ impl AcceptorAdmin {
         }
     }
 
-    /// Reads the next keys after one, `most` of them at most, so that accept
-    /// quorums of the configuration in force hold their values.
+    /// Reads up to `most` keys that follow `after`, so that accept quorums of the active
+    /// configuration hold their values.
     ///
-    /// The keys are the union of those that a prepare quorum tells: that meets
-    /// every accept quorum by which a value was ever chosen (CASPaxos §2.3).
+    /// The keys are the union of a prepare quorum's listings, because that quorum intersects every
+    /// accept quorum that has ever chosen a value (CASPaxos §2.3).
     pub async fn rescan(&self, after: Option<Key>, most: usize) -> Result<Rescanned, RescanError> {
         let configuration = self.configuration();
         let (mut keys, mut after) = self.next_keys(&configuration, after).await?;
@@ -328,8 +328,8 @@ impl AcceptorAdmin {
         Ok(Rescanned { rescanned, config_version, after })
     }
 
-    /// The records of the next keys after one, each as it was at some moment since this was
-    /// called, and where to go on.
+    /// Returns the records of the keys that follow `after`, and the key to continue after. Each
+    /// record was current at some moment during the call.
     pub async fn records(
         &self,
         after: Option<Key>,
@@ -340,7 +340,7 @@ impl AcceptorAdmin {
             // No client may see the cluster's own keys.
             keys.retain(|key| !key.is_reserved());
             let records = self.read_all(keys).await?;
-            // Else they may be those of acceptors that are no quorum any more.
+            // After a reconfiguration, the acceptors that responded may no longer be a quorum.
             if self.configuration().epoch == configuration.epoch {
                 return Ok((records, end));
             }
@@ -386,7 +386,7 @@ impl AcceptorAdmin {
             let Ok(page) = page else { continue };
             told.push(id);
             keys.extend(page.entries.into_iter().map(|entry| entry.key));
-            // Beyond the first end, one of them has not told.
+            // The union is complete only up to the earliest end of a page.
             end = match (end, page.more_after) {
                 (Some(one), Some(other)) => Some(one.min(other)),
                 (one, other) => one.or(other),
@@ -398,8 +398,8 @@ impl AcceptorAdmin {
         Ok((keys, end))
     }
 
-    /// What the proposer knows and does; where some share the keys, the first, and
-    /// in `shards` all of them. `None` when it has ended.
+    /// Describes the first shard's state as JSON. If there are several shards, `shards` lists all
+    /// of them. Returns `None` if the proposer has stopped.
     pub async fn describe(&self) -> Option<serde_json::Value> {
         let mut each = Vec::new();
         for shard in &self.shards {
@@ -442,8 +442,7 @@ impl AcceptorAdmin {
         loop {
             tries.next()?;
             match self.ask_once(to.clone(), address.clone(), request.clone(), timeout).await {
-                // The proposer follows the fence, or the acceptor is told of it, so
-                // that the next try may pass.
+                // The proposer adopts the acceptor's fence or sends its own, so a retry may work.
                 Some(Reply::Fenced(_) | Reply::Behind) if !tries.is_empty() => {}
                 reply => return reply,
             }

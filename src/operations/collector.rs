@@ -26,29 +26,29 @@ use crate::kv::Key;
 /// How many watermarks are raised per retention period. Each costs a pass over all tombstones.
 const WATERMARKS_PER_RETENTION: u32 = 4;
 const BATCH_KEYS: usize = 256;
-/// The batches in flight. Clients' calls wait behind them, so only a sweep that is late has more.
+/// The most batches in flight. Clients' calls queue behind them, so only a late sweep has more.
 const BATCHES: usize = 4;
 const BATCHES_WHEN_LATE: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// A sweep is abandoned after this many pages in a row have failed.
 const PAGE_TRIES: u32 = 8;
 
-/// How far a collector has come, since its node started.
+/// A collector's progress since its node started.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CollectorStatus {
     /// Keys whose registers are removed from all acceptors.
     pub collected: u64,
-    /// Keys that were tried and stayed for another collection.
+    /// Keys that could not be removed and were left for a later collection.
     pub left: u64,
-    /// Batches.
+    /// The number of batches that have finished.
     pub collections: u64,
-    /// The most deleted keys that a responding acceptor holds.
+    /// The highest number of deleted keys on any responding acceptor.
     pub backlog: u64,
     /// For how long the oldest of them may have waited, in seconds. Near 0 while another node
     /// collects.
     pub oldest_seconds: u64,
-    /// What keeps it from collecting, if something does.
+    /// The reason why collection is blocked, if it is.
     pub waits_for: Option<String>,
 }
 
@@ -57,7 +57,7 @@ pub struct CollectorStatus {
 pub struct CollectorView(Arc<Mutex<CollectorStatus>>);
 
 impl CollectorView {
-    /// The status.
+    /// Returns a copy of the current status.
     pub fn status(&self) -> CollectorStatus {
         self.0.lock().expect("nothing panics while it holds the lock").clone()
     }
@@ -81,9 +81,9 @@ struct Progress {
     dead: RefCell<Vec<(AcceptorId, u64)>>,
     /// Signals a new watermark.
     raised: Notify,
-    /// What the proposer would remove.
+    /// The proposer considers the tombstones up to this floor safe to remove.
     due: Cell<Option<TombstoneFloor>>,
-    /// Covers all tombstones that were listed.
+    /// A floor that covers all tombstones listed so far.
     highest: Cell<TombstoneFloor>,
     /// The cluster's own dead registers, which are never removed.
     reserved: Cell<u64>,
@@ -96,7 +96,7 @@ struct Progress {
 /// Decides which node raises the next watermark, and when.
 #[derive(Default)]
 struct Turn {
-    /// The highest age that was seen or asked for; `None` before the first look.
+    /// The highest age that was seen or requested; `None` before the first poll.
     age: Option<Age>,
     /// No watermark is raised before this.
     next_at: Option<Instant>,
@@ -105,7 +105,7 @@ struct Turn {
 }
 
 impl Collector {
-    /// A collector that has seen nothing yet.
+    /// Creates a collector, which does nothing until `run` is called.
     pub fn new(
         acceptors: AcceptorAdmin,
         settings: CollectionSettings,
@@ -114,7 +114,7 @@ impl Collector {
         Collector { acceptors, settings, view }
     }
 
-    /// Collects until the node ends.
+    /// Collects until the node stops.
     pub async fn run(self) {
         let progress = Progress::default();
         futures::join!(self.keep_raising(&progress), self.keep_sweeping(&progress));
@@ -136,7 +136,7 @@ impl Collector {
     async fn keep_raising(&self, progress: &Progress) {
         let mut turn = Turn::default();
         loop {
-            // Not in step with the other nodes' collectors.
+            // Jitter keeps the nodes' collectors out of step.
             let jitter = rand::rng().random_range(0.5..1.5);
             sleep(self.interval().mul_f64(jitter)).await;
             let waits_for = self.raise_if_due(&mut turn, progress).await.err();
@@ -145,7 +145,7 @@ impl Collector {
         }
     }
 
-    /// An error says what collection waits for.
+    /// Raises the watermark if it is due. An error says why collection is blocked.
     async fn raise_if_due(&self, turn: &mut Turn, progress: &Progress) -> Result<(), String> {
         let statuses = self.look(progress).await.inspect_err(|_| drop(progress.dead.take()))?;
         let fences = statuses.iter().map(|(_, status)| &status.fence);
@@ -216,7 +216,7 @@ impl Collector {
                 if began.elapsed() > self.period() {
                     break;
                 }
-                // The counts are fresh again after this.
+                // Wait for the other loop to refresh the tombstone counts.
                 sleep(self.interval() * 2).await;
             }
             progress.has_failed.set(!is_complete);
@@ -273,7 +273,7 @@ impl Collector {
         is_complete
     }
 
-    /// Waits out a link that is down, so that the sweep continues where it was.
+    /// Lists a page of tombstones. Retries while a link is down, so the sweep need not restart.
     async fn page(
         &self,
         holder: &AcceptorId,
@@ -288,7 +288,7 @@ impl Collector {
             self.wait_for_acceptors(progress).await;
             if let Ok(page) = self.acceptors.tombstones(holder.clone(), after.clone()).await {
                 let reserved = page.entries.iter().filter(|entry| entry.key.is_reserved());
-                // They sort first.
+                // Reserved keys sort first, so they are counted on the first page.
                 if after.is_none() {
                     progress.reserved.set(reserved.count() as u64);
                 }

@@ -1,4 +1,4 @@
-//! Whether the election timeout suits the distance between the voters.
+//! Checks whether the election timeout suits the round-trip times between the voters.
 
 use std::time::Duration;
 

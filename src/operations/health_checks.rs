@@ -1,4 +1,4 @@
-//! Finds damage before a read does: scrubs of the stored bytes, and comparisons of Raft states.
+//! Finds corruption before a read does, by scrubbing the stored bytes and comparing Raft states.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
@@ -17,7 +17,7 @@ use crate::raft::Comparison;
 use crate::rpc::RepeatedWarning;
 use crate::store::Disk;
 
-/// The default interval.
+/// The default interval between scrubs.
 pub(crate) const DAILY: Duration = Duration::from_secs(86_400);
 const BYTES_PER_SECOND: f64 = 50e6;
 /// How long the leader may take to start a comparison.
@@ -28,7 +28,7 @@ fn latest() -> Scrub {
     lock(&context().scrub).clone()
 }
 
-/// Whether a scrub has found damage, or may be about to.
+/// Whether a scrub has found corruption, or is running and so still may.
 pub(crate) fn is_suspect() -> bool {
     let scrub = latest();
     scrub.is_running || scrub.has_found_damage
@@ -62,7 +62,7 @@ pub(crate) async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
     started.map_err(|it| it.to_string())?.map(Some).map_err(|it| it.to_string())
 }
 
-/// `report` sees the start and the end, each before the next scrub can begin.
+/// Scrubs the store at a limited rate. Calls `report` at the start and the end, under the lock.
 fn scrub(disk: &Disk, state: &Mutex<Scrub>, report: impl Fn(&Scrub)) {
     report(&lock(state));
     let began = Instant::now();
@@ -112,12 +112,13 @@ pub(crate) async fn repeat(
     }
 }
 
-/// Starts a repair once a scrub has found damage and this member gets the turn. It serves until then.
+/// Starts a repair once a scrub has found corruption and `take_turn` allows it. The member keeps
+/// serving until then.
 pub(crate) async fn repair_after_scrubs(take_turn: impl AsyncFn() -> bool) {
     let (mut is_found, mut warning) = (false, RepeatedWarning::default());
     loop {
         sleep(POLL).await;
-        // By the second look, scrubs that were started together are known to the others.
+        // Wait one more poll, so that the others learn of scrubs that were started together.
         let was_found = std::mem::replace(&mut is_found, latest().has_found_damage);
         if was_found && is_found {
             if take_turn().await {

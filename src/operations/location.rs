@@ -1,4 +1,4 @@
-//! Where acceptors are: what the addresses mean that CASPaxos passes on as texts.
+//! Parses and formats acceptor addresses, which CASPaxos itself treats as opaque strings.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,9 +14,9 @@ pub enum Location {
     Peer(HttpUrl),
     /// In a Redis server, driven from every proposer's node.
     Redis {
-        /// Where it listens.
+        /// The server's address.
         address: RedisAddress,
-        /// Whether it may forget what it acknowledged.
+        /// Whether the server may lose acknowledged writes.
         is_transient: bool,
     },
 }
@@ -25,7 +25,7 @@ const REDIS: &str = "redis://";
 const TRANSIENT: &str = "?isTransient=true";
 
 impl Location {
-    /// The same server, whatever is said of it.
+    /// Whether both locations name the same server, regardless of `is_transient`.
     pub fn is_same_server(&self, other: &Location) -> bool {
         match (self, other) {
             (Location::Peer(one), Location::Peer(other)) => one == other,
@@ -55,7 +55,7 @@ impl From<&Location> for AcceptorAddress {
     }
 }
 
-/// Reads an address as it is written.
+/// Parses the format that `Display` writes.
 impl FromStr for Location {
     type Err = String;
 

@@ -1,11 +1,12 @@
 //! Work that takes several messages to the actors: operators' commands, and background tasks.
+//! Read `acceptor_admin` first: the other CASPaxos operations build on its `AcceptorAdmin`.
 //!
 //! | file | job |
 //! |---|---|
 //! | `acceptor_admin`, `location` | inspects, rescans, repairs and changes the acceptors |
 //! | `keyspace` | CASPaxos's keys, with the listings and deletions that span many of them |
-//! | `collector` | removes what acceptors hold of deleted keys |
-//! | `replica_view`, `standby`, `election_timeout` | what can be read from a replica |
+//! | `collector` | garbage-collects the tombstones of deleted keys on the acceptors |
+//! | `replica_view`, `standby`, `election_timeout` | a replica's local reads, status and lag |
 //! | `health_checks` | scrubs of the store, and comparisons of Raft states |
 //! | `upgrade` | raises the feature level and the index floor |
 

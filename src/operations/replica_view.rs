@@ -1,4 +1,4 @@
-//! What clients and operators read from a replica without a message.
+//! The data and status that clients and operators read from a replica without an actor message.
 
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ impl LocalView for Replica {
     fn describe(&self) -> Value {
         let (metrics, leader) =
             (self.0.metrics(), self.0.leader().filter(|_| self.0.hears_leader()));
-        // A leader that no quorum hears has stepped down, whatever openraft calls it.
+        // A leader without a quorum has stepped down, whatever state openraft reports.
         let role = match metrics.state.is_leader() && leader != Some(metrics.id) {
             true => "follower".into(),
             false => format!("{:?}", metrics.state).to_lowercase(),
@@ -102,7 +102,7 @@ impl LocalView for Replica {
                 let silent_ms = milliseconds(silence);
                 (id.to_string(), Contact { silent_ms, round_trip_ms: milliseconds(round_trip) })
             });
-        // Under a timeout that is far too short, probes are given up, and only the links know.
+        // If the timeout is far too short, probes time out and only the links know the round trip.
         let others = self.0.other_voters().into_iter();
         let farthest = others
             .map(|(url, probed)| probed.max(context().distances.to(&client::peer_url(&url))))

@@ -1,4 +1,4 @@
-//! How current a learner is, so that it can say what is lost if it has to become the cluster.
+//! Tracks a learner's lag, so that it can report what is lost if the cluster is recovered from it.
 //!
 //! The leader's view of the lag disappears with the leader's region. So a learner keeps making
 //! linearizable reads: once one has succeeded, the learner has every write that was acknowledged
@@ -17,9 +17,9 @@ use crate::store::{CompleteUntil, Disk};
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 /// A read may wait this long for its entries, so that a learner that lags still advances.
 const READ_TIMEOUT: Duration = Duration::from_secs(3600);
-/// A read is given up after this long without a leader. On a busy link, heartbeats may be late.
+/// A read is abandoned after this long without a leader. On a busy link, heartbeats may be late.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
-/// How often the time is saved while it keeps advancing, and while nothing is written either.
+/// How often the timestamp is saved while it advances: with writes, and on an idle cluster.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -70,7 +70,7 @@ pub async fn track_learner(replica: Replica, id: u64, disk: Disk) {
     futures::join!(read, save);
 }
 
-/// Whether a linearizable read succeeds. It is given up while there is no leader to ask.
+/// Whether a linearizable read succeeds. The read is abandoned if there is no leader to ask.
 async fn catches_up(replica: &Replica) -> bool {
     let leader_is_gone = async {
         let mut heard_at = Instant::now();

@@ -11,7 +11,7 @@ use crate::kv::{Command, Key, Refusal};
 use crate::raft::{self, ChangeError};
 use crate::rpc::{Batch, BatchCalls, PeerClient};
 
-/// A node's handle on the cluster-wide numbers.
+/// A node's handle on the cluster's feature level, index floor and restore mark.
 pub(crate) struct Upgrader<'a> {
     pub cluster: &'a str,
     pub node: &'a str,
@@ -20,11 +20,11 @@ pub(crate) struct Upgrader<'a> {
     pub acceptors: Option<&'a AcceptorAdmin>,
 }
 
-/// A member that runs this program. Redis acceptors run the scripts of their proposers.
+/// A member that runs gryadka. Redis acceptors are excluded: they run their proposers' scripts.
 struct Peer {
     name: String,
     url: String,
-    /// An empty batch for it.
+    /// An empty batch, whose response reveals the member's feature level.
     probe: BatchCalls,
 }
 
@@ -65,7 +65,7 @@ impl Upgrader<'_> {
         self.level().await?.require(needed).map_err(|low| ChangeError::Conflict(low.to_string()))
     }
 
-    /// Raises a number. The feature level rises only if every member supports it.
+    /// Raises a cluster-wide number. The feature level rises only if every member supports it.
     pub async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
         let limit =
             self.acceptors.map_or(raft::MAX_INDEX_FLOOR, |_| Configuration::MAX_INDEX_FLOOR);
@@ -83,7 +83,7 @@ impl Upgrader<'_> {
         let Some(acceptors) = self.acceptors else { return self.service.raise(raise).await };
         let Some(step) = acceptors.configuration().step_to_raise(raise) else { return Ok(()) };
         match acceptors.reconfigure(step).await {
-            // Contact tells the acceptors that missed the step, which then stamp their stores.
+            // Any call updates the acceptors that missed the step, which then stamp their stores.
             Ok(_) => drop(acceptors.copies(&Key::configuration()).await),
             Err(error @ ReconfigurationError::Unknown) => Err(Refusal::Unknown(error.to_string()))?,
             Err(error) => Err(Refusal::Failed(error.to_string()))?,

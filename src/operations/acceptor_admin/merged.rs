@@ -71,7 +71,7 @@ impl<'a> Merged<'a> {
         self.registers.iter().all(|register| register.is_chosen)
     }
 
-    /// The registers of clients in key order, tombstones included, and where to continue.
+    /// Returns clients' registers in key order, tombstones included, and the key to continue after.
     pub fn finish(self) -> (Vec<Newest>, Option<Key>) {
         (self.registers, self.end)
     }

@@ -93,7 +93,7 @@ impl AcceptorAdmin {
         Node::from_record(entry.key, entry.record).with_ttl(ttl)
     }
 
-    /// The next registers of clients, and where to continue. It outlasts a brief loss of quorum.
+    /// Returns a page of clients' registers and the key to continue after. Retries without quorum.
     async fn scan(
         &self,
         prefix: &str,

@@ -13,7 +13,7 @@ use crate::caspaxos::{AcceptorId, Configuration, Planted};
 use crate::client::peer_url;
 use crate::rpc::InquiryClient;
 
-/// The pause between attempts grows from the first to the second.
+/// The initial and the maximum pause between attempts.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
 impl AcceptorAdmin {
@@ -24,7 +24,7 @@ impl AcceptorAdmin {
         checked.err().map(|why| why.to_string())
     }
 
-    /// Asks the peers until none has an objection that counts.
+    /// Polls the peers until no peer that matters reports that it cannot reach this acceptor.
     pub(crate) fn await_reach<Peers: Fn(&Configuration) -> Vec<InquiryClient>>(
         &self,
         peers: Peers,
@@ -47,7 +47,7 @@ impl AcceptorAdmin {
         }
     }
 
-    /// The peers that cannot call this node's acceptor. `None` while that does not count.
+    /// The peers that cannot call this node's acceptor. `None` while the acceptor is not serving.
     async fn objectors(
         &self,
         own: &OwnAcceptor,
@@ -73,12 +73,12 @@ impl AcceptorAdmin {
         now.acceptors().find(is_there).cloned()
     }
 
-    /// Whether this node can call a peer's acceptor. `None` if it has no say in that.
+    /// Whether this node can call a peer's acceptor. `None` if this node cannot judge that.
     pub(crate) async fn reaches(&self, request: ReachRequest) -> Option<bool> {
         self.view.cluster().get().filter(|own| *own == request.cluster)?;
         let now = self.configuration();
         let response = |statuses: Statuses| request.response(&now, &statuses, Planted::default());
-        // A survey would wait for the acceptors that are down.
+        // Try that acceptor alone first, because asking all would wait for any that are down.
         if let Some(id) = now.acceptors().find(|id| **id == request.acceptor)
             && let Some(status) = self.status(id.clone(), None).await
             && response([(id.clone(), status)].into()) == Some(true)

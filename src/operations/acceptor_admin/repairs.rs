@@ -1,7 +1,7 @@
 //! Carries out the [repair](crate::caspaxos::repair) of acceptors.
 //!
-//! Each proposer with self-repair watches. The one that made the latest step goes on, and the others
-//! take over if the repair shows no progress for a while.
+//! Every proposer with self-repair polls the acceptors. The proposer that made the latest step
+//! continues, and the others take over if the repair makes no progress for a while.
 
 use std::time::{Duration, Instant};
 
@@ -20,14 +20,14 @@ use crate::identity::ClusterId;
 use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
-/// How long a damaged acceptor waits for the status of another.
+/// How long a corrupt acceptor waits for another acceptor's status.
 const SPARING_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long another proposer may take for a step, and for each key of a rescan.
+/// The takeover timeout: how long another proposer may take per step, and per key of a rescan.
 const PATIENCE: Duration = Duration::from_secs(2);
 const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
-/// The most for a rescan that fills the acceptor, and so shows its progress.
+/// The longest takeover timeout for a rescan that fills the acceptor, whose progress is visible.
 const MAX_FILLING_PATIENCE: Duration = Duration::from_secs(3);
-/// The most for any other rescan.
+/// The longest takeover timeout for any other rescan.
 const MAX_PATIENCE: Duration = Duration::from_secs(30);
 const RESUMING: &str = "the acceptors have come back from copies of their data; going on from the \
     newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
@@ -102,7 +102,7 @@ impl AcceptorAdmin {
         self.shards.iter().for_each(|shard| shard.do_send(Halt(reason.cloned())));
     }
 
-    /// Whatever this does not reach gets the fence again after the next survey.
+    /// Sends the fence to these acceptors. Any that miss it get it again after the next poll.
     async fn resume(&self, acceptors: &[AcceptorId], fence: Fence) {
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
         join_all(
@@ -113,8 +113,8 @@ impl AcceptorAdmin {
         .await;
     }
 
-    /// Whether a damaged acceptor may leave for its repair. If the others can do without it, this
-    /// takes it out of the configuration.
+    /// Whether a corrupt acceptor may leave for its repair. If the others can do without it, this
+    /// removes it from the configuration.
     pub(crate) async fn take_turn(&self, id: &AcceptorId) -> bool {
         let now = self.configuration();
         now.acceptors().all(|member| member != id)
@@ -191,7 +191,7 @@ impl AcceptorAdmin {
     }
 }
 
-/// Says so if the patient has to save a safety copy before it follows the configuration.
+/// Returns a message if the acceptor under repair must save a safety copy before it can continue.
 fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) -> Option<String> {
     let id = now.patient()?.id;
     let status = statuses.get(&id)?;

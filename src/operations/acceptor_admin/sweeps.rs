@@ -1,4 +1,4 @@
-//! What the collector asks of the proposer.
+//! The collector's requests to the proposer.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use crate::caspaxos::{AcceptorId, Collected, ListKind, ListRequest, TombstoneFlo
 use crate::kv::Key;
 
 impl AcceptorAdmin {
-    /// The next registers without a live record that an acceptor holds.
+    /// Lists the next page of an acceptor's registers that have no live record.
     pub(crate) async fn tombstones(&self, id: AcceptorId, after: Option<Key>) -> AcceptorPage {
         let (kind, limit_bytes) = (ListKind::Dead, ListRequest::MAX_BYTES);
         self.list(id, None, ListRequest { kind, prefix: String::new(), after, limit_bytes }).await
     }
 
-    /// `None` unless all acceptors have raised it.
+    /// Raises the watermark. Returns `None` unless all acceptors have raised it.
     pub(crate) async fn raise_watermark(
         &self,
         floor: TombstoneFloor,
