@@ -1,5 +1,5 @@
-//! The demonstration: a cluster of node processes on loopback, and a load on
-//! it. Real processes, real sockets, real disks; only the machine is shared.
+//! The demo: a cluster of three node processes on loopback, and a load generator. The processes,
+//! sockets and disks are real; only the machine is shared.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
@@ -12,41 +12,41 @@ use crate::config::{EXIT_BAD_CONFIG, LoadFormat};
 use crate::perseus::cluster::{Cluster, ClusterError, Node, Protocol, cluster_file};
 use crate::perseus::load::{LoadGenerator, LoadPlan, LoadReport};
 
-/// What the demonstration does.
+/// The demo's settings.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Client listeners are at this port + 1, + 2, + 3.
     pub base_port: u16,
-    /// When the load ends; `None`: when told to.
+    /// How long the load runs. With `None`, it runs until it is stopped.
     pub duration: Option<Duration>,
-    /// What is printed each second.
+    /// The format of the line that is printed each second.
     pub format: LoadFormat,
-    /// Prints the summary alone.
+    /// Prints only the summary.
     pub is_quiet: bool,
 }
 
-/// Why there was no demonstration.
+/// Why the demo failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
-    /// The nodes do not run.
+    /// The nodes could not be started.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// Its directory cannot be used.
+    /// The demo's directory cannot be used.
     #[error("{ROOT} cannot be written here: {0}; run the demo in a writable directory")]
     Directory(io::Error),
-    /// Another demonstration has the directory.
+    /// Another demo has locked the directory.
     #[error("{ROOT} is in use by another demo; stop it, or run this one in another directory")]
     InUse,
-    /// The load had no success at all.
+    /// No operation of the load succeeded.
     #[error("not one increment succeeded; see the logs in {ROOT}")]
     NoSuccess,
-    /// The load's lines could not be written.
+    /// The load's output could not be written.
     #[error("the output cannot be written: {0}")]
     Output(io::ErrorKind),
 }
 
 impl DemoError {
-    /// 2 when other arguments would help, that of a node that ended, else 1.
+    /// The exit code: 2 if the directory is in use, the node's code if a node exited, otherwise 1.
     pub fn exit_status(&self) -> i32 {
         match self {
             DemoError::InUse => EXIT_BAD_CONFIG,
@@ -60,7 +60,7 @@ impl DemoError {
 }
 
 const NODES: usize = 3;
-/// The peer and admin listeners are 100 and 200 ports above those of clients.
+/// Leaves room for the peer and admin listeners, which are 100 and 200 ports above the client ones.
 pub const HIGHEST_BASE_PORT: u16 = u16::MAX - 200 - NODES as u16;
 /// The Redis listeners are this many ports above those of clients.
 const REDIS_OFFSET: u16 = 50;
@@ -68,7 +68,7 @@ const REDIS_OFFSET: u16 = 50;
 const ROOT: &str = "data/demo";
 const WATCH: Duration = Duration::from_millis(200);
 
-/// Runs the demonstration until its time is over or `stop` is ready.
+/// Runs the demo until its duration has passed or `stop` resolves.
 pub fn run(options: Options, stop: impl Future<Output = ()>) -> Result<(), DemoError> {
     let root = Path::new(ROOT);
     let _lock = lock(root)?;
@@ -80,7 +80,7 @@ pub fn run(options: Options, stop: impl Future<Output = ()>) -> Result<(), DemoE
     for number in 1..=NODES {
         let name = format!("p{number}");
         file["nodes"][&name]["data_dir"] = format!("{ROOT}/{name}").into();
-        // The page can upset the connections.
+        // Lets the dashboard inject faults into the connections.
         file["nodes"][&name]["chaos"] = true.into();
         let port = options.base_port + REDIS_OFFSET + number as u16;
         file["nodes"][&name]["listen"]["redis"] = format!("127.0.0.1:{port}").into();
@@ -100,7 +100,7 @@ pub fn run(options: Options, stop: impl Future<Output = ()>) -> Result<(), DemoE
     })
 }
 
-/// Keeps a second demonstration out of the directory, as long as it is held.
+/// Locks the directory against a second demo, until the returned file is dropped.
 fn lock(root: &Path) -> Result<File, DemoError> {
     fs::create_dir_all(root).map_err(DemoError::Directory)?;
     let file = File::create(root.join("lock")).map_err(DemoError::Directory)?;
@@ -138,11 +138,11 @@ fn print_guide(options: &Options, nodes: &[Node], is_first: bool) {
         options.base_port + REDIS_OFFSET + 1,
         format_args!("http://127.0.0.1:{}", options.base_port + 201),
     );
-    // A closed stdout ends the load, which then ends the demonstration.
+    // If stdout is closed, the load stops too, which ends the demo.
     let _ = io::stdout().write_all(guide.as_bytes());
 }
 
-/// Runs the load to its end and says when a node ends meanwhile.
+/// Runs the load to its end, and reports any node that exits meanwhile.
 async fn put_load(
     options: Options,
     nodes: &mut [Node],
@@ -162,7 +162,7 @@ async fn put_load(
         tokio::select! {
             report = load.report() => break report,
             () = &mut stop, if !is_stopped => {
-                // The summary is printed before the report comes.
+                // The generator prints its summary before it returns the report.
                 load.stop();
                 is_stopped = true;
             }
@@ -172,7 +172,7 @@ async fn put_load(
         }
     };
     match report {
-        // The reader of the lines has seen enough.
+        // The reader has closed the pipe, which is not an error.
         Some(LoadReport { output_error: Some(io::ErrorKind::BrokenPipe), .. }) => Ok(()),
         Some(LoadReport { output_error: Some(error), .. }) => Err(DemoError::Output(error)),
         Some(report) if report.iterations() > 0 => Ok(()),
@@ -180,7 +180,7 @@ async fn put_load(
     }
 }
 
-/// Says it once.
+/// Prints a notice, only once, if the node has exited.
 fn tell_if_ended(node: &mut Node, is_told: &mut bool) {
     if let Some(status) = node.process.ended()
         && !std::mem::replace(is_told, true)

@@ -13,14 +13,14 @@ use std::time::{Duration, Instant};
 use prometheus::{IntCounter, IntCounterVec, register_int_counter_vec};
 
 const MAX_WAITING_BYTES: usize = 4 << 20;
-/// How long a caller of [`Output::push_and_wait`] waits, and for how long nobody waits after that.
+/// The timeout of [`Output::push_and_wait`], and how long callers stop waiting after it expires.
 const PATIENCE: Duration = Duration::from_millis(100);
 const IMPATIENT_FOR: Duration = Duration::from_secs(30);
-/// How long lines collect for one write, if nobody waits for them.
+/// How long lines are batched for one write, unless a caller is waiting for them.
 const BATCH_TIME: Duration = Duration::from_millis(10);
 /// How soon a marker that could not be written is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
-/// How long a process that is ending waits for each log.
+/// How long an exiting process waits for each log.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 static ALL: Mutex<Vec<Output>> = Mutex::new(Vec::new());
@@ -31,10 +31,10 @@ static LOST_LINES: LazyLock<IntCounterVec> = LazyLock::new(|| {
         .expect("it is registered once")
 });
 
-/// Makes the line that stands for so many lost ones.
+/// Formats the line that replaces a given number of lost lines.
 pub type Marker = Box<dyn Fn(u64) -> String + Send>;
 
-/// The way to a log. Clones share it.
+/// A handle to a log's writer thread. Clones share the log.
 #[derive(Clone)]
 pub struct Output(Arc<Shared>);
 
@@ -48,7 +48,7 @@ struct Shared {
 #[derive(Default)]
 struct State {
     waiting: Vec<u8>,
-    /// The lines that were dropped after those that wait.
+    /// The number of lines that were dropped after the queued ones.
     dropped: u64,
     /// How many batches the thread has taken, and how many it has finished.
     taken: u64,
@@ -59,7 +59,7 @@ struct State {
 }
 
 impl Output {
-    /// Starts the thread of the log that the metrics call `name`.
+    /// Starts a log's writer thread. `name` labels the thread and the log's metric.
     pub fn start(name: &str, writer: Box<dyn Write + Send>, marker: Marker) -> io::Result<Output> {
         let (state, has_work, has_written) = Default::default();
         let lost_lines = LOST_LINES.with_label_values(&[name]);
@@ -72,7 +72,7 @@ impl Output {
         Ok(output)
     }
 
-    /// Queues whole lines, or drops them if too many wait.
+    /// Queues whole lines, or drops them if the queue is full.
     pub fn push(&self, lines: &[u8]) {
         let mut state = lock(&self.0.state);
         if state.dropped == 0 && state.waiting.len() < MAX_WAITING_BYTES {
@@ -86,8 +86,8 @@ impl Output {
         }
     }
 
-    /// Also waits until they are written, unless the log has been slow lately. So a process that is
-    /// killed has logged what it did.
+    /// Queues lines and waits until they are written, unless the log has been slow lately. So a
+    /// process that is killed has logged what it did.
     pub fn push_and_wait(&self, lines: &[u8]) {
         self.push(lines);
         if lock(&self.0.state).impatient_until < Some(Instant::now()) && !self.wait(PATIENCE) {
@@ -95,7 +95,7 @@ impl Output {
         }
     }
 
-    /// Returns whether the thread has dealt with all lines so far in time.
+    /// Waits until the thread has handled all lines so far. Returns false on a timeout.
     fn wait(&self, timeout: Duration) -> bool {
         let mut state = lock(&self.0.state);
         let has_more = !state.waiting.is_empty() || state.dropped > 0;
@@ -151,7 +151,7 @@ impl Output {
     }
 }
 
-/// Writes what waits in all logs, as far as they take it in time.
+/// Waits until the queued lines of all logs are written, with a timeout for each log.
 pub fn flush() {
     requests::clients::audit::write_counts();
     let all = lock(&ALL).clone();
@@ -160,13 +160,13 @@ pub fn flush() {
     }
 }
 
-/// Ends the process, after the lines that wait have been written.
+/// Flushes the logs and exits.
 pub fn exit(status: i32) -> ! {
     flush();
     std::process::exit(status)
 }
 
-/// The log must still work after a panic, in order to report it.
+/// Ignores poisoning, because the log must still work after a panic, in order to report it.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -196,13 +196,13 @@ pub struct RotatedFile {
 }
 
 impl RotatedFile {
-    /// A new file can be read only by its owner.
+    /// Opens a file for appending. A new file is readable only by its owner.
     pub fn open(path: &Path) -> io::Result<RotatedFile> {
         let file = File::options().create(true).append(true).mode(0o600).open(path)?;
         Ok(RotatedFile { path: path.into(), file })
     }
 
-    /// The file that has the name now.
+    /// Returns the file that is at the path, reopening it if it has been rotated.
     pub(crate) fn current(&mut self) -> &File {
         let identity = |file: io::Result<fs::Metadata>| file.ok().map(|it| (it.dev(), it.ino()));
         if identity(fs::metadata(&self.path)) != identity(self.file.metadata())
@@ -232,7 +232,7 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(60);
 
-    /// Takes as many bytes as it has been allowed, and waits for the first allowance.
+    /// A writer that accepts only the allowed number of bytes, and blocks until first allowed some.
     struct Disk {
         allowances: Receiver<usize>,
         free: Option<usize>,

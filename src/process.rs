@@ -1,4 +1,6 @@
-//! What the programs have in common: arguments, the log, signals, exit codes.
+//! Code that all binaries share: argument parsing, logging, signals and exit codes.
+//!
+//! Start at `run_node`. The submodules set up the logs and the panic hook.
 
 mod audit_file;
 mod logging;
@@ -37,10 +39,9 @@ use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
 use crate::{client, node, output};
 
-/// How wide the text of `--help` is.
 const HELP_COLUMNS: usize = 80;
 
-/// The program's arguments. Ends the process when they ask for help, or are bad.
+/// Parses the command line. Exits if it asks for help or is invalid.
 pub fn arguments<Arguments: StructOpt>() -> Arguments {
     arguments_from(env::args_os().collect(), |_| None)
 }
@@ -52,7 +53,7 @@ pub fn arguments_from<Arguments: StructOpt>(
     words: Vec<OsString>,
     binary_argument: for<'a> fn(&'a ArgMatches<'a>) -> Option<&'a str>,
 ) -> Arguments {
-    // clap would panic on any other, so a lossy copy shows where each word belongs.
+    // clap panics on other non-UTF-8 arguments, so parse a lossy copy to see where each belongs.
     let mut invalid = words.iter().skip(1).filter(|word| word.to_str().is_none());
     if let Some(first) = invalid.next() {
         let lossy = words.iter().map(|word| word.to_string_lossy().into_owned().into());
@@ -67,13 +68,13 @@ pub fn arguments_from<Arguments: StructOpt>(
     }
     parse(words).unwrap_or_else(|error| match error.kind {
         ErrorKind::HelpDisplayed | ErrorKind::VersionDisplayed => show(&error.message),
-        // It prints its version by itself, and does not say why it could not.
+        // clap prints the version itself, and does not say why that failed.
         ErrorKind::Io => fail(1, "error: the output cannot be written"),
         _ => fail(EXIT_BAD_CONFIG, with_whole_usage::<Arguments>(error.message)),
     })
 }
 
-/// Reads arguments, the program's name first.
+/// Parses arguments, the first of which is the binary's name.
 fn parse<Arguments: StructOpt>(
     words: impl IntoIterator<Item = impl Into<OsString>>,
 ) -> Result<Arguments, structopt::clap::Error> {
@@ -92,8 +93,8 @@ fn matches<'a>(
     program.get_matches_from_safe(words)
 }
 
-/// What `--version` tells: nodes work together when they have one wire version, and
-/// read the stores of their own format.
+/// The text of `--version`. Nodes can work together if they share a wire version, and read stores
+/// of their own format.
 ///
 /// The commit is known only to builds that set `GRYADKA_COMMIT`, as `bin/package` does. Asking git
 /// in every build would recompile this crate after each commit.
@@ -110,7 +111,7 @@ pub fn input_path(argument: &std::ffi::OsStr) -> std::path::PathBuf {
     if argument == "-" { "/dev/stdin".into() } else { argument.into() }
 }
 
-/// Parses a path for which a stream cannot stand, such as a directory.
+/// Parses a path that cannot be a standard stream, such as a directory.
 #[doc(hidden)]
 pub fn named_path(argument: &str) -> Result<std::path::PathBuf, String> {
     match argument {
@@ -154,7 +155,7 @@ pub fn redis_order(file: RedisOrder) -> RedisOrder {
     }
 }
 
-/// Reads a time as people write it on the command line: 10s, 2m, 500ms.
+/// Parses a nonzero duration from the command line, such as 10s, 2m or 500ms.
 /// The error says what was wrong and how to write it.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     /// 100 years. Much longer times overflow when added to the clock.
@@ -167,12 +168,12 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Prints a text on standard output and ends the process.
+/// Prints a text on standard output and exits.
 #[doc(hidden)]
 pub fn show(text: &str) -> ! {
     let mut output = stdout();
     match writeln!(output, "{text}").and_then(|()| output.flush()) {
-        // A reader that has left had what it wanted.
+        // A broken pipe is not an error: the reader has all it wants.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             fail(1, format!("error: the output cannot be written: {error}"))
         }
@@ -180,8 +181,8 @@ pub fn show(text: &str) -> ! {
     }
 }
 
-/// clap's message with the usage that the help shows. Of its own, clap shows the
-/// options that were given as if they had to be.
+/// Replaces the usage in clap's error message with the usage from `--help`. clap's own version
+/// shows the options that were passed as if they were required.
 fn with_whole_usage<Arguments: StructOpt>(message: String) -> String {
     const USAGE: &str = "USAGE:\n";
     let Some((why, rest)) = message.split_once(USAGE) else { return message };
@@ -194,15 +195,15 @@ fn with_whole_usage<Arguments: StructOpt>(message: String) -> String {
     format!("{why}{USAGE}{}\n\n{more}", usage.unwrap_or(shown))
 }
 
-/// Ends the process with a message on standard error.
+/// Prints an error on standard error and exits with `status`.
 pub fn fail(status: i32, error: impl Display) -> ! {
     output::flush();
     crate::ctl::report_error(error);
     std::process::exit(status)
 }
 
-/// Has all connections of a tool use what the environment says of certificates and tokens.
-/// A node has that in its deployment.
+/// Makes a tool's connections use the certificates and token from the environment.
+/// A node takes its certificates from its deployment file instead.
 pub fn secure_connections() {
     match client::Security::from_environment() {
         Ok(security) => client::secure(security),
@@ -210,9 +211,8 @@ pub fn secure_connections() {
     }
 }
 
-/// Runs a node until the process is [told to stop](told_to_stop). When the node
-/// cannot start, the process ends with a message that begins with `source`,
-/// which is where the deployment is from.
+/// Runs a node until the process gets a [stop signal](told_to_stop). If the node cannot start,
+/// exits with a message that begins with `source`, the origin of the deployment.
 pub fn run_node(source: impl Display, deployment: Deployment, exits_with_stdin: bool) {
     run_node_with(source, deployment, NodeOptions::default(), exits_with_stdin);
 }
@@ -231,7 +231,7 @@ pub fn run_node_with(
     output::flush();
 }
 
-/// Runs a node that stands in for etcd until `stop`.
+/// Runs a node as a drop-in replacement for etcd, until `stop` resolves.
 #[doc(hidden)]
 pub fn run_as_etcd(
     deployment: Deployment,
@@ -249,8 +249,8 @@ pub fn run_as_etcd(
     result
 }
 
-/// As [`told_to_stop`], from now on. Until the result is first polled, the process has nothing to
-/// finish, and exits at once.
+/// Like [`told_to_stop`], but listens before the result is first polled. Until that poll, the
+/// process has nothing to finish, so a signal makes it exit immediately.
 #[doc(hidden)]
 pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
     static IS_AWAITED: AtomicBool = AtomicBool::new(false);
@@ -280,7 +280,7 @@ fn prepare_for_node() {
             return Err(format!("expected {TIMEOUT:?} to {MAX_TIMEOUT:?}"));
         }
         context().settings.request_timeout.get_or_init(|| timeout);
-        // Calls to other nodes take their share of it.
+        // The timeout of calls to other nodes grows in proportion.
         crate::rpc::wait_at_least(timeout / 8);
         Ok(())
     });
@@ -319,16 +319,16 @@ fn apply_variable(name: &str, apply: impl FnOnce(&str) -> Result<(), String>) {
     }
 }
 
-/// Has the system allow as many descriptors as it may: by default it is often 1,024,
-/// for what uses select(2).
+/// Raises the open file limit to the hard limit. The default is often 1,024, for the sake of
+/// programs that use select(2).
 fn allow_descriptors() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
         log::warn!("could not raise the open file limit: {error}");
     }
 }
 
-/// Waits for SIGTERM, Ctrl-C or, if asked, the end of standard input; says
-/// which it was.
+/// Waits for SIGTERM, Ctrl-C or, with `exits_with_stdin`, the end of standard input. Returns the
+/// reason as a log message.
 pub async fn told_to_stop(exits_with_stdin: bool) -> &'static str {
     let mut terminate = signal(SignalKind::terminate()).expect("a handler for SIGTERM");
     let mut interrupt = signal(SignalKind::interrupt()).expect("a handler for SIGINT");
@@ -347,9 +347,9 @@ pub async fn told_to_stop(exits_with_stdin: bool) -> &'static str {
 
 async fn end_of_stdin() {
     let (closed, is_closed) = tokio::sync::oneshot::channel();
-    // A thread of its own: a read of stdin cannot be cancelled.
+    // A read of stdin cannot be cancelled, so it gets its own thread.
     std::thread::spawn(move || {
-        // However reading ends, nothing more will come.
+        // A read error counts as the end of input.
         let _ = copy(&mut stdin(), &mut sink());
         let _ = closed.send(());
     });

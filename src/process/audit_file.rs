@@ -1,4 +1,4 @@
-//! The destination of the audit log. It leaves the store its space, and holds only whole lines.
+//! The destination of the audit log. It leaves disk space for the store, and has only whole lines.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -68,13 +68,13 @@ fn require_space(file: impl AsFd, bytes: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// What the log may add to a disk that it shares with a store. Some file systems report no size.
+/// The bytes that the log may add to a disk shared with a store. Unlimited if no size is reported.
 fn room_bytes(size_bytes: u64, free_bytes: u64, reserve_bytes: u64) -> u64 {
     let growth_bytes = (size_bytes / 10).clamp(MIN_GROWTH_BYTES, MAX_GROWTH_BYTES);
     if size_bytes == 0 { u64::MAX } else { free_bytes.saturating_sub(reserve_bytes + growth_bytes) }
 }
 
-/// Returns how many of the bytes that were just written remain. A pipe cannot be shortened.
+/// Truncates a partly written line, and returns how many written bytes remain. Fails on a pipe.
 fn remove_torn_line(file: &File, written: &[u8]) -> io::Result<usize> {
     let torn = written.iter().rev().take_while(|byte| **byte != b'\n').count();
     if torn > 0 {

@@ -18,20 +18,19 @@ use super::{fail, log_tracing_events};
 use crate::config::EXIT_BAD_CONFIG;
 use crate::output::Output;
 
-/// Quiets the libraries. openraft calls it an error when a change of members must be finished by
+/// Quiets the libraries. openraft logs an error when a membership change must be finished by
 /// another leader, which then does so. Its warning that a follower has lost entries stays.
 #[doc(hidden)]
 pub const LIBRARY_LOG_FILTER: &str = "actix_server=warn,openraft=error,\
     openraft::progress::entry::update=warn,openraft::raft::api::management=off,tracing=warn";
 
-/// How the lines of the log are written.
+/// The format of log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// An object a line, for programs that collect logs: `time`, `level`, `target` and
-    /// `message`.
+    /// One JSON object per line, for log collectors, with `time`, `level`, `target` and `message`.
     Json,
 }
 
@@ -47,8 +46,8 @@ impl FromStr for LogFormat {
     }
 }
 
-/// Logs to standard error: what `RUST_LOG` says, or else what matters to an
-/// operator.
+/// Starts logging to standard error. The filter is `RUST_LOG`, or by default the `info` level
+/// without the libraries' noise.
 pub fn start_log(format: LogFormat) {
     let filter = format!("info,{LIBRARY_LOG_FILTER}");
     let environment = env_logger::Env::default().default_filter_or(filter);
@@ -64,7 +63,7 @@ pub fn start_log(format: LogFormat) {
             writeln!(line, "{shown}")
         });
     }
-    // The library cannot see the terminal behind a pipe of its own.
+    // env_logger cannot detect the terminal when it writes to a custom target.
     if io::stderr().is_terminal()
         && ["RUST_LOG_STYLE", "NO_COLOR"].iter().all(|it| env::var_os(it).is_none())
     {
@@ -88,7 +87,7 @@ fn now() -> humantime::Rfc3339Timestamp {
     humantime::format_rfc3339_millis(SystemTime::now())
 }
 
-/// What a log says in the place of lines that could not be written.
+/// The message that replaces `count` lines that could not be written.
 #[doc(hidden)]
 pub fn lost(count: u64) -> String {
     format!("lines that were lost here, because the log did not take them: {count}")
@@ -100,8 +99,8 @@ pub trait LogWriter: Write + AsFd + Send {}
 
 impl<Writer: Write + AsFd + Send> LogWriter for Writer {}
 
-/// Writes to each of `writers` from a thread of its own, so that one that blocks stalls nothing.
-/// `marker` makes the line that stands for so many lost ones.
+/// Writes to each of `writers` from its own thread, so that a blocked writer stalls nothing.
+/// `marker` formats the line that replaces a given number of lost lines.
 #[doc(hidden)]
 pub fn log_target(
     writers: Vec<Box<dyn LogWriter>>,
@@ -121,8 +120,8 @@ pub fn log_target(
     }))))
 }
 
-/// Marks a record with its priority. env_logger hands over only the formatted record, which is a
-/// JSON object or starts with `[TIME LEVEL`.
+/// Prefixes a record with its journald priority. env_logger passes only the formatted record,
+/// which is a JSON object or starts with `[TIME LEVEL`.
 fn for_journal(record: &str) -> String {
     let object: Value = serde_json::from_str(record).unwrap_or_default();
     let level = object["level"].as_str().or_else(|| record.split(' ').nth(1));

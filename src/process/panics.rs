@@ -1,7 +1,7 @@
-//! A panic ends the process. Otherwise it would end one actor or thread, and leave half a node.
+//! A panic exits the process. Otherwise it would stop one actor or thread, and leave half a node.
 //!
 //! If it comes from the code that replicates or stores data, an invariant is broken, and the node
-//! must stay down: restarted, it could spread the damage. So it exits with the status that the
+//! must stay down: restarted, it could spread the corruption. So it exits with the code that the
 //! systemd unit does not restart. Any other panic aborts.
 
 use std::process::{abort, exit};
@@ -11,11 +11,11 @@ use std::time::Duration;
 use crate::node::BROKEN_STATUS;
 use crate::output;
 
-/// How long the logs and the report of a panic may take.
+/// How long flushing the logs and reporting a panic may take.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Parts of the paths of that code. A panic is judged by its place, so that no assertion, `expect`
-/// or index there is overlooked, openraft's included.
+/// Path fragments of the code that replicates or stores data. A panic is classified by its source
+/// file, so that no assertion, `expect` or index there is overlooked, openraft's included.
 const GUARDED_SOURCES: [&str; 9] = [
     "crates/caspaxos/src/",
     "crates/raft/src/",
@@ -28,7 +28,7 @@ const GUARDED_SOURCES: [&str; 9] = [
     "crates/packed/src/",
 ];
 
-/// Makes a panic on any thread end the process. Each program of this package calls this first.
+/// Makes a panic on any thread exit the process. Each binary of this package calls this first.
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

@@ -1,7 +1,7 @@
 //! Passes the events of libraries that use `tracing`, such as openraft and h2, to the log.
 //!
-//! `tracing` does that by itself while it has no subscriber, but then builds every span, even those
-//! that nothing logs. With this subscriber, spans and disabled events cost one comparison.
+//! Without a subscriber, `tracing` does that itself, but then builds every span, even those that
+//! nothing logs. With this subscriber, spans and disabled events cost one comparison.
 
 use std::fmt::{self, Write};
 
@@ -10,7 +10,7 @@ use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-/// Call it after the logger is set: whether an event is enabled is asked only once.
+/// Installs the subscriber. Set the logger first: `tracing` caches whether an event is enabled.
 pub fn log_tracing_events() {
     // A program that embeds a node may have its own subscriber.
     let _ = tracing::subscriber::set_global_default(ToLog);
