@@ -1,9 +1,8 @@
-//! Who may use a listener, on a node that knows its users.
+//! Authenticates and authorizes HTTP requests on a node with a users file.
 //!
-//! A user is known by a token, which is sent as `Authorization: Bearer TOKEN` or as the
-//! password behind its name (`Basic`, RFC 7617, as etcd's v2 clients and browsers do), or
-//! by a certificate with its name. What each route needs stands in
-//! [`routes`](super::routes).
+//! A user is identified by a token or by a certificate with the user's name. The token is sent as
+//! `Authorization: Bearer TOKEN`, or as the password of `Basic` authentication (RFC 7617), which
+//! etcd's v2 clients and browsers use. [`routes`](super::routes) lists the role each route needs.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -22,23 +21,23 @@ use crate::config::{Role, User, Users};
 use crate::serving::{body, credentials};
 use crate::tls::Caller;
 
-/// Clients read these to fail over, so a restriction to keys does not apply.
+/// Clients read these paths to fail over, so users who are limited to some keys may read them too.
 pub(super) const DISCOVERY: [&str; 4] =
     ["/v2/machines", "/v2/members", "/v2/members/", "/v2/members/leader"];
 
-/// Who may use a listener. The users may change.
+/// The access control of one listener.
 #[derive(Clone)]
 pub struct Access {
-    /// They.
+    /// The users, which a reload may replace.
     pub users: Rc<RefCell<Users>>,
-    /// What the listener has.
+    /// The listener's routes.
     pub routes: &'static [Route],
 }
 
 impl Access {
-    /// An error unless the caller may have what it asks for.
+    /// Returns an error unless the caller is authorized for the request.
     pub fn check(&self, request: &ServiceRequest) -> Result<(), ApiError> {
-        // As the routes see it, which may be written otherwise in the request.
+        // The path as the router sees it, which the request may have encoded differently.
         let path = request.match_info().as_str();
         if is_balancer_check(request.method(), path) {
             return Ok(());
@@ -75,7 +74,7 @@ impl Access {
     }
 }
 
-/// Whether [`Access::check`] admits a user's GET of a path that is not part of the dashboard itself.
+/// Whether [`Access::check`] admits a user's GET of a path that is not part of the dashboard.
 fn may_get(user: &User, route: Option<&Route>, path: &str, key: Option<&str>) -> bool {
     needed_role(route, &Method::GET).is_none_or(|needed| {
         user.role >= needed && check_keys(user, needed, path, || key.map(str::to_owned)).is_ok()
@@ -112,14 +111,14 @@ impl From<Access> for Authorization {
 
 type Named<'a> = (&'a String, &'a User);
 
-/// Whom the header names; an error if that is nobody.
+/// Returns the user in the `Authorization` header, if any. An unknown token is an error.
 fn user<'a>(request: &ServiceRequest, users: &'a Users) -> Result<Option<Named<'a>>, ApiError> {
     let Some(given) = request.headers().get(AUTHORIZATION) else { return Ok(None) };
     let user = credentials::find_user(users, given.to_str().unwrap_or_default());
     user.map(Some).ok_or(ApiError::Unauthorized("No user has this token."))
 }
 
-/// Whom the certificate names.
+/// Returns the user that the client certificate names.
 fn named<'a>(caller: Option<&Caller>, users: &'a Users) -> Option<Named<'a>> {
     caller?.user(&users.0)
 }
@@ -202,7 +201,7 @@ mod tests {
         }
     }
 
-    /// Prints what docs/run/security.md tells in short.
+    /// Prints the full table of the access rules that docs/run/security.md summarizes.
     #[test]
     fn each_route_wants_its_role() {
         const METHODS: [Method; 4] = [Method::GET, Method::PUT, Method::POST, Method::DELETE];

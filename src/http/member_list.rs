@@ -1,4 +1,4 @@
-//! What the peer listener tells a member that has no cluster yet, and tools that look for one.
+//! The peer listener's routes for members that have no cluster yet, and for discovery tools.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -63,7 +63,7 @@ async fn list(replica: web::Data<Replica>) -> Result<HttpResponse, ApiError> {
 }
 
 /// etcd's `GET /members`, where Patroni's SRV discovery finds the client URLs. As in etcd, it needs
-/// no quorum. Our members never ask for it, because it does not tell them from etcd's.
+/// no quorum. gryadka's members never request it, as it does not distinguish them from etcd's.
 fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> Result<HttpResponse, ApiError> {
     let members = replica.state().members();
     let listed = Vec::from_iter(members.membership.nodes().map(|(id, member)| {

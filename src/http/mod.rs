@@ -1,6 +1,8 @@
-//! The HTTP APIs: one file per API. A handler parses, sends one message to
-//! the protocol actor, and answers; what a failure means in HTTP is said in
-//! one place, [`ApiError`].
+//! The HTTP APIs: `api` for clients, `admin` and `monitoring` for operators, and `peer` for other
+//! nodes. Read `routes.rs` first, whose `Route` tables map paths to handlers and roles.
+//!
+//! A handler parses the request, sends one message to the protocol actor, and responds.
+//! [`ApiError`] is the one place that maps failures to HTTP.
 
 mod access;
 pub(crate) mod accounting;

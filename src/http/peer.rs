@@ -1,4 +1,5 @@
-//! The peer API: batches of calls from other nodes.
+//! The peer API: batches of calls from other nodes. Start at `batch`. The submodules deduplicate
+//! resent batches, track replicas' connections, and serve inquiries outside the protocols.
 
 pub(crate) mod connections;
 pub(crate) mod inquiries;
@@ -39,8 +40,8 @@ use crate::serving::body;
 use crate::store::Disk;
 use crate::tls::Caller;
 
-/// Up to this many bytes a batch is decoded at once. A larger one may hold so many items
-/// that all others would wait for them: that is decoded on another thread.
+/// A batch up to this size is decoded inline. A larger one may hold enough items to stall the event
+/// loop, so it is decoded on another thread.
 const SMALL_BYTES: usize = 64 << 10;
 
 const NOT_A_NODE: &str =
@@ -48,21 +49,21 @@ const NOT_A_NODE: &str =
 
 static DECODER: Decoder = Decoder::new();
 
-/// What the peer API knows of its node.
+/// The parts of a node that the peer API uses.
 #[derive(Clone)]
 pub struct PeerState {
     /// The cluster's name.
     pub cluster: String,
     /// The node's name.
     pub node: String,
-    /// The acceptor of the node, if it runs one.
+    /// The node's acceptor, if it runs one.
     pub acceptor: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
-    /// Its proposers, which are told what others ask for: they share the keys, as
-    /// [`shard_of`] says.
+    /// The proposer's shards, which are notified of other nodes' ballots. [`shard_of`] assigns the
+    /// keys to them.
     pub proposers: Vec<Recipient<Preempted>>,
-    /// The replica of the node, if it runs one.
+    /// The node's replica, if it runs one.
     pub replica: Option<(ReplicaId, Recipient<ServeReplica>)>,
-    /// Whether the node plays dead.
+    /// Fault injection, which may be simulating a crash of this node.
     pub chaos: Chaos,
 }
 
@@ -72,7 +73,7 @@ pub async fn batch(
     payload: web::Payload,
     state: web::Data<PeerState>,
 ) -> HttpResponse {
-    // Where nodes have certificates, each speaks for itself, and nobody else at all.
+    // With TLS, only a node may send a batch, and only in its own name.
     let caller = request.conn_data::<Caller>();
     if caller.is_some_and(|caller| !caller.is_any_node()) {
         return HttpResponse::Forbidden().body(NOT_A_NODE);
@@ -83,7 +84,7 @@ pub async fn batch(
         Err(error) => return error.error_response(),
     };
     TRAFFIC.received_bytes.inc_by(body.len() as u64);
-    // What can be read has one.
+    // Any batch that can be decoded starts with its wire version.
     let version = body.first().copied().unwrap_or_default();
     let from = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
     let (batch, held) = match decoded(body, held, from).await {
@@ -168,8 +169,7 @@ fn check_release(request: &HttpRequest, version: u8) -> Result<(), String> {
     }
 }
 
-/// Waits for ever where the node plays dead: who waits for it learns that by a
-/// time-out, as on a network.
+/// Never returns during a simulated crash, so that the sender times out as after a real one.
 async fn silent_if_dead(chaos: &Chaos) {
     if chaos.is_cut() {
         pending().await
@@ -181,7 +181,7 @@ async fn decoded(body: Bytes, held: Held, from: IpAddr) -> Result<(Batch, Held),
         return Ok((decode_batch(&body)?, held));
     }
     let turn = DECODER.turn(from).await;
-    // It goes on when the sender hangs up, and counts until it is done.
+    // Decoding continues if the sender disconnects, and holds its turn and memory until it is done.
     let decoding = tokio::task::spawn_blocking(move || {
         let _turn = turn;
         Ok((decode_batch(&body)?, held))
@@ -189,11 +189,11 @@ async fn decoded(body: Bytes, held: Held, from: IpAddr) -> Result<(Batch, Held),
     decoding.await.unwrap_or_else(|_| Err(WireError::Malformed("the node stops".into())))
 }
 
-/// Decodes one large batch at a time, and those of each address in turn: one that
-/// sends many of them delays its own.
+/// Decodes one large batch at a time. Source addresses take turns, so a sender of many large
+/// batches delays mainly its own.
 struct Decoder {
     one: Semaphore,
-    /// Addresses that have batches here. Only one of them asks for `one`.
+    /// The addresses with pending batches. Only one batch per address waits for `one`.
     addresses: Mutex<BTreeMap<IpAddr, Weak<Semaphore>>>,
 }
 
@@ -202,7 +202,7 @@ impl Decoder {
         Decoder { one: Semaphore::const_new(1), addresses: Mutex::new(BTreeMap::new()) }
     }
 
-    /// Waits for the turn of a batch from this address, which ends when it is dropped.
+    /// Waits for this address's turn, which ends when the permits are dropped.
     async fn turn(&self, from: IpAddr) -> (SemaphorePermit<'_>, OwnedSemaphorePermit) {
         let own = {
             let mut addresses = self.addresses.lock().expect("nothing panics while it is held");
@@ -218,8 +218,8 @@ impl Decoder {
     }
 }
 
-/// Has the actor that is meant serve the calls, or says why it is not here. There may
-/// be no replies, though the calls were served.
+/// Passes the calls to the addressed actor, or returns why it does not run here. After `Ok(None)`,
+/// there are no replies, but the calls may have been served.
 async fn serve(
     batch: Batch,
     held: Held,
@@ -269,7 +269,7 @@ async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Gr
     context().forwarded_renewals.take_for(holder, count).await.ok()
 }
 
-/// The actor that a sender wants, if it is the one that runs here.
+/// Returns the addressed actor, or an error if this node does not run it.
 fn wanted<'a, Id: PartialEq + Display, Actor>(
     kind: &str,
     wanted: &Id,
@@ -288,8 +288,8 @@ fn wanted<'a, Id: PartialEq + Display, Actor>(
     ))
 }
 
-/// Tells the proposers of this node which ballots another node asks its acceptor for: their
-/// lower ones on the same keys will be refused.
+/// Notifies this node's proposers of the ballots that another node asks the local acceptor to
+/// promise. Their own lower ballots on those keys will be rejected.
 fn announce_ballots(calls: &[Call], proposers: &[Recipient<Preempted>]) {
     if proposers.is_empty() {
         return;
@@ -321,7 +321,7 @@ mod tests {
             })
         });
         let batches: Vec<_> = batches.collect();
-        // All of them wait by then.
+        // By the end of this sleep, all of them are waiting.
         tokio::time::sleep(Duration::from_millis(1)).await;
         drop(busy);
         futures::future::join_all(batches).await;

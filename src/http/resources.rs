@@ -1,4 +1,4 @@
-//! What resources have in common: which methods they take, and what they say to others.
+//! Builders for actix resources, which set the allowed methods and the responses to other methods.
 
 use actix_web::body::BoxBody;
 use actix_web::dev::ServiceRequest;
@@ -60,8 +60,8 @@ pub fn json(route: actix_web::Route) -> actix_web::Route {
     }))
 }
 
-/// What a resource says to a request that none of its routes takes: of another
-/// method, or with a body that is not said to be what it wants.
+/// The fallback for a request that none of a resource's routes matches, because it has the wrong
+/// method or the wrong `Content-Type`.
 pub fn otherwise(allowed: &'static str, content_type: &'static str) -> actix_web::Route {
     web::to(move |request: HttpRequest| async move {
         let is_allowed = allowed.split(", ").any(|method| method == request.method().as_str());

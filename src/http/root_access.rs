@@ -1,5 +1,5 @@
-//! While etcd's Auth service is enabled, the other HTTP APIs are for root. Its permissions name
-//! v3 keys, and say nothing about v2 keys, backups or members.
+//! While etcd's Auth service is enabled, the other HTTP APIs require the root role. Its permissions
+//! name only v3 keys, and say nothing about v2 keys, backups or members.
 
 use std::rc::Rc;
 
@@ -28,7 +28,7 @@ const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a u
 const WRONG_LOGIN: &str = "The name, password or token is wrong, or the token has expired. TOKEN is \
                            NAME:PASSWORD, or the result of a v3 login.";
 
-/// What [`require_root`] needs. Only a replica's listeners for clients have one.
+/// The state for [`require_root`]. Only a replica's client-facing listeners have one.
 pub(crate) struct Gate {
     state: web::Data<ClientState>,
     v3: V3,
@@ -40,7 +40,7 @@ impl Gate {
     }
 }
 
-/// The middleware of all listeners. What is rare is boxed, to keep each request's future small.
+/// The middleware of all listeners. Rare paths are boxed, to keep each request's future small.
 pub(crate) async fn require_root(
     gate: Option<Rc<Gate>>,
     request: ServiceRequest,
@@ -87,8 +87,8 @@ fn is_read(request: &HttpRequest) -> bool {
     matches!(*request.method(), Method::GET | Method::HEAD)
 }
 
-/// Whether a write is admitted only on current permissions. It does not name its user in the Raft
-/// log. The end of a restore changes the users, so it cannot be checked afterwards.
+/// Whether a write must be checked against current permissions first, since its Raft entry names no
+/// user. The end of a restore changes the users, so that request cannot be checked afterwards.
 fn needs_quorum(request: &HttpRequest, has_users: bool) -> bool {
     // An injected fault must be removable without a quorum.
     let injects_faults = || route(request).is_some_and(|route| route.path.starts_with("/chaos"));
@@ -103,7 +103,7 @@ async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
     client.readmit_login().await.map_err(rejection)
 }
 
-/// `None` if the route is open to everybody.
+/// Returns a v3 handle with the request's login, or `None` if the route is open to everybody.
 fn acting_for(request: &HttpRequest, v3: &V3, state: &ClientState) -> Option<V3> {
     let path = request.match_info().as_str();
     let requirement = requirement(route(request), request.method(), path)?;

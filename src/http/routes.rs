@@ -1,7 +1,7 @@
 //! The routes of each listener, and who may use them.
 //!
-//! A resource cannot be added without saying who may use it. [`Access`](super::Access)
-//! heeds that on a node that knows its users.
+//! A resource cannot be added without stating the roles that it needs. [`Access`](super::Access)
+//! enforces them on a node with a users file.
 
 pub(crate) mod etcd;
 
@@ -26,26 +26,26 @@ use crate::serving::guard;
 /// A resource, and which role each request for it needs.
 #[derive(Clone)]
 pub struct Route {
-    /// Its path. `{name}` stands for any part, `*` for all that follows.
+    /// The path pattern. `{name}` matches one segment, and `*` matches all remaining segments.
     pub path: &'static str,
-    /// For GET and HEAD; none where everybody may.
+    /// The role for GET and HEAD, or `None` if they need no authentication.
     read: Option<Role>,
     put: Role,
-    /// For all other methods.
+    /// The role for methods other than GET, HEAD and PUT.
     other: Role,
     add: fn(&mut web::ServiceConfig, &'static str),
 }
 
 /// The path under which etcd's clients find keys.
 pub const V2_KEYS: &str = "/v2/keys/*";
-/// The path of a key in the raw API: all that has no other route.
+/// The path of a key in the raw API: any path that no other route matches.
 pub const RAW_KEYS: &str = "/*";
 
-// What both the client listener and the admin listener have.
+// The routes that the client and admin listeners share.
 const V2: Route = keys(V2_KEYS, Write, |config, _| add(config, v2_scope()));
 const V2_BACKUP: Route = route("/v2/admin/backup", Admin, Admin, |_, _| {});
 const V2_RESTORE: Route = route("/v2/admin/restore/*", Admin, Admin, |_, _| {});
-// It names the keys of all users.
+// The client list shows every user's keys, so it is for admins.
 const V2_CLIENTS: Route = route("/v2/admin/clients/*", Admin, Admin, |_, _| {});
 const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, |_, _| {});
 const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, |_, _| {});
@@ -55,7 +55,7 @@ const METRICS: Route =
 const HEALTH: Route = open("/health", |config, path| add(config, probed(path, probes::health)));
 const READY: Route = open("/readyz", |config, path| add(config, probed(path, probes::ready)));
 const LIVE: Route = open("/livez", |config, path| add(config, probed(path, probes::live)));
-// Not where raw keys are served, which have had these paths.
+// The listener for raw keys omits these two, because existing keys may have these paths.
 const READY_CHECK: Route =
     open("/readyz/{check}", |config, path| add(config, probed(path, probes::one)));
 const LIVE_CHECK: Route =
@@ -73,8 +73,8 @@ const VIEWER: Route =
 const PAGE: Route = route("/", Read, Admin, |config, _| page::routes(config));
 const PAGE_FILES: Route = route("/{file}", Read, Admin, |_, _| {});
 
-/// Of the client listener. Fixed routes win over raw keys, and so does everything below
-/// `/v2`, so that a request of another of etcd's APIs never becomes a key.
+/// The client listener's routes. Fixed routes take precedence over raw keys, and so does everything
+/// below `/v2`, so that a request for another etcd API is never treated as a key.
 pub const CLIENT_ROUTES: &[Route] = &[
     V2,
     V2_BACKUP,
@@ -101,7 +101,7 @@ pub const CLIENT_ROUTES: &[Route] = &[
     }),
 ];
 
-/// Of the admin listener.
+/// The admin listener's routes.
 pub const ADMIN_ROUTES: &[Route] = &[
     V2,
     V2_BACKUP,
@@ -130,7 +130,7 @@ pub const ADMIN_ROUTES: &[Route] = &[
     METRICS,
     NODES,
     CLIENTS,
-    // All values, and what requests were called.
+    // A backup exposes all values, so only admins may read it.
     route("/backup", Admin, Admin, |config, path| add(config, readable(path, backup::all))),
     route("/copies", Read, Admin, |config, path| add(config, readable(path, copies::all))),
     route("/debug", Read, Admin, |config, path| add(config, readable(path, debug::all))),
@@ -177,7 +177,7 @@ const fn route(
     Route { path, read: Some(read), put: change, other: change, add }
 }
 
-/// What holds keys; the role is for what is neither GET, HEAD nor PUT.
+/// A route for keys. `other` is the role for methods other than GET, HEAD and PUT.
 const fn keys(
     path: &'static str,
     other: Role,
@@ -186,7 +186,7 @@ const fn keys(
     Route { path, read: Some(Read), put: Write, other, add }
 }
 
-/// What everybody may read.
+/// A route that can be read without authentication.
 const fn open(path: &'static str, add: fn(&mut web::ServiceConfig, &'static str)) -> Route {
     Route { path, read: None, put: Admin, other: Admin, add }
 }
@@ -208,7 +208,7 @@ fn add(config: &mut web::ServiceConfig, resource: impl HttpServiceFactory + 'sta
 }
 
 impl Route {
-    /// The first of these that a path has.
+    /// Returns the first route that matches `path`.
     pub fn find<'a>(routes: &'a [Route], path: &str) -> Option<&'a Route> {
         routes.iter().find(|route| route.has(path))
     }
@@ -225,7 +225,7 @@ impl Route {
         }
     }
 
-    /// Whether it is the dashboard itself, which holds no data, so that any user may read it.
+    /// Whether this route is the dashboard itself, which holds no data, so any user may read it.
     pub(super) fn is_page(&self) -> bool {
         [VIEWER.path, PAGE.path, PAGE_FILES.path].contains(&self.path)
     }
@@ -234,7 +234,7 @@ impl Route {
         self.read.is_none()
     }
 
-    /// The role that a request needs; none if everybody may.
+    /// The role that a request needs, or `None` if it needs no authentication.
     pub fn role(&self, method: &Method) -> Option<Role> {
         match *method {
             Method::GET | Method::HEAD => self.read,
@@ -257,8 +257,8 @@ pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
     routes.iter().for_each(|route| (route.add)(config, route.path));
 }
 
-/// In scopes, so that no pattern is tried: neither on a key below it nor on what is
-/// not.
+/// Uses scopes, which match by prefix, so that routing tries no pattern for a v2 key or for a path
+/// outside `/v2`.
 fn v2_scope() -> actix_web::Scope {
     let scope = web::scope("/v2")
         .service(web::scope("/keys").default_service(web::to(v2::keys)))

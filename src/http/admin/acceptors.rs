@@ -1,4 +1,4 @@
-//! What operators ask of the acceptors through a node's admin listener.
+//! The admin listener's routes for inspecting, rescanning and wiping acceptors.
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
@@ -26,7 +26,7 @@ fn no_acceptors() -> ApiError {
     ApiError::NotFound("this node serves Raft; it has no acceptors".into())
 }
 
-/// `GET /acceptors`: how each acceptor of the configuration stands.
+/// `GET /acceptors`: the status of each acceptor in the configuration.
 pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let acceptors = acceptors(&state)?;
     let addresses = acceptors.configuration().addresses;
@@ -57,8 +57,8 @@ fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
     }
 }
 
-/// The acceptor that a body names, and where it is, which must be known here; or
-/// what to answer.
+/// Reads an acceptor's ID and address from a request body. The inner error is the rejection for a
+/// malformed body, or for an address that this node does not know.
 async fn posted(
     payload: web::Payload,
     acceptors: &AcceptorAdmin,
@@ -78,7 +78,7 @@ async fn posted(
     }))
 }
 
-/// `POST /acceptors/status`: how one acceptor stands, in a list or not.
+/// `POST /acceptors/status`: the status of one acceptor, which need not be in the configuration.
 pub async fn status(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -95,7 +95,7 @@ pub async fn status(
     }
 }
 
-/// `GET /collector`: how far this node's collection of deleted keys has come.
+/// `GET /collector`: the progress of this node's garbage collection of deleted keys.
 pub async fn collector(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     match &state.configuration {
         Configurations::Acceptors { collector, .. } => {
@@ -148,8 +148,7 @@ pub async fn keys(
     }
 }
 
-/// `POST /acceptors/wipe`: removes all registers of an acceptor that is in no
-/// list any more.
+/// `POST /acceptors/wipe`: removes all registers of an acceptor that has left the configuration.
 pub async fn wipe(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -169,7 +168,7 @@ pub async fn wipe(
     }
 }
 
-/// `POST /rescan?after=KEY&limit=N`: rescans the next keys, N of them at most.
+/// `POST /rescan?after=KEY&limit=N`: rescans up to N keys that follow KEY.
 pub async fn rescan(
     query: web::Query<After>,
     state: web::Data<ClientState>,

@@ -51,7 +51,7 @@ impl ClientState {
 
     /// Whether the cluster is new and has never been written.
     async fn is_unused(&self) -> Result<bool, ApiError> {
-        // gryadka-etcd founds its clusters at index 1, as etcd does.
+        // As in etcd, a new cluster of gryadka-etcd starts at index 1.
         let first_index = u64::from(self.etcd().is_etcd);
         let is_new = |v3: V3| {
             let status = v3.status();

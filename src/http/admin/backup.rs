@@ -9,7 +9,7 @@ use futures::{StreamExt, stream};
 use crate::serving::backup::{Local, stream, stream_etcd};
 use crate::serving::{ApiError, ClientState};
 
-/// Responds once a quorum has. When not all can be read, the answer breaks off.
+/// Streams the backup once a quorum has responded. A later read error truncates the response.
 pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let lines = stream(ClientState::clone(&state), None).await?;
     Ok(HttpResponse::Ok().content_type("application/x-ndjson").streaming(lines))

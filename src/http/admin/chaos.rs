@@ -1,5 +1,5 @@
-//! What makes a node misbehave, on its admin listener: the connection matrix,
-//! and the node's death.
+//! The admin listener's fault injection routes: the connection matrix, and real or simulated
+//! crashes.
 
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -13,9 +13,9 @@ use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
 use crate::serving::body;
 
-/// The largest matrix is far smaller.
+/// The body limit for a matrix. The largest valid matrix is far smaller.
 const MAX_MATRIX_BYTES: usize = 1 << 20;
-/// The largest body that says how to kill.
+/// The body limit for a `Kill` or an `Order`.
 const MAX_KILL_BYTES: usize = 1 << 10;
 
 impl From<ChaosError> for ApiError {
@@ -42,7 +42,7 @@ impl From<ControlError> for ApiError {
     }
 }
 
-/// The chaos of this node, if the caller may have it.
+/// Returns this node's fault injector, if the caller may use it.
 fn admitted<'a>(request: &HttpRequest, state: &'a ClientState) -> Result<&'a Chaos, ApiError> {
     state.chaos.check(request.peer_addr().map(|address| address.ip()))?;
     Ok(&state.chaos)
@@ -52,7 +52,7 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
     serde_json::from_slice(body).map_err(|error| ApiError::Malformed(error.to_string()))
 }
 
-/// `GET /chaos`: the matrix in force, and the messages since then.
+/// `GET /chaos`: the active matrix, and the message counts since it was installed.
 pub async fn read(
     request: HttpRequest,
     state: web::Data<ClientState>,
@@ -74,8 +74,7 @@ pub async fn read(
     })))
 }
 
-/// `PUT /chaos`: puts a matrix in force, of a version that is higher than that
-/// of the one before.
+/// `PUT /chaos`: installs a matrix, whose version must be higher than the previous one's.
 pub async fn install(
     request: HttpRequest,
     payload: web::Payload,
@@ -93,12 +92,12 @@ pub async fn install(
 #[derive(Deserialize, Default)]
 #[serde(deny_unknown_fields, default)]
 struct Kill {
-    /// The process ends at once, as a crash does.
+    /// Whether the process really aborts, instead of simulating a crash.
     process: bool,
 }
 
-/// `POST /chaos/kill`: cuts the node off from all others and from its clients;
-/// with `{"process": true}` the process aborts.
+/// `POST /chaos/kill`: simulates a crash by disconnecting the node from its peers and clients.
+/// With `{"process": true}`, the process aborts.
 pub async fn kill(
     request: HttpRequest,
     payload: web::Payload,
@@ -119,7 +118,7 @@ pub async fn kill(
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// `POST /chaos/revive`: the end of that.
+/// `POST /chaos/revive`: ends a simulated crash.
 pub async fn revive(
     request: HttpRequest,
     state: web::Data<ClientState>,
@@ -129,7 +128,7 @@ pub async fn revive(
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// What the page has done to the cluster.
+/// A cluster-wide fault injection command from the dashboard.
 #[derive(Deserialize)]
 #[serde(rename_all = "lowercase", deny_unknown_fields)]
 enum Order {
@@ -140,7 +139,7 @@ enum Order {
         drop: String,
         delay: String,
     },
-    /// Groups of nodes that hear nothing of each other: a,b / c.
+    /// Partitions the nodes into groups, written as `a,b / c`.
     Partition(String),
     Isolate(String),
     Kill(String),
@@ -148,7 +147,7 @@ enum Order {
     Heal,
 }
 
-/// The nodes, if the caller may upset them.
+/// Returns a controller for all nodes, if the caller may inject faults.
 fn control(request: &HttpRequest, state: &ClientState) -> Result<ChaosControl, ApiError> {
     admitted(request, state)?;
     match &state.chaos_nodes[..] {
@@ -165,8 +164,8 @@ fn control(request: &HttpRequest, state: &ClientState) -> Result<ChaosControl, A
     }
 }
 
-/// `GET /chaos/cluster`: the newest matrix that any node has; without nodes, and with the
-/// reason, where the caller may upset none.
+/// `GET /chaos/cluster`: the newest matrix on any node. If the caller may not inject faults, the
+/// response has an empty list of nodes and the reason.
 pub async fn of_cluster(
     request: HttpRequest,
     state: web::Data<ClientState>,
@@ -177,7 +176,7 @@ pub async fn of_cluster(
     }))
 }
 
-/// `POST /chaos/cluster`: has all nodes do what one would tell each by itself.
+/// `POST /chaos/cluster`: applies a fault injection command to the whole cluster.
 pub async fn order(
     request: HttpRequest,
     payload: web::Payload,

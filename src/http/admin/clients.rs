@@ -1,4 +1,4 @@
-//! `/v2/admin/clients` and `/clients`: who uses this node, or any node.
+//! `/v2/admin/clients` and `/clients`: the clients of this node, and those of the whole cluster.
 
 use std::net::IpAddr;
 
@@ -28,7 +28,7 @@ fn describe(state: &ClientState) -> Value {
     json!({ "node": state.node, "clients": all, "omitted": omitted })
 }
 
-/// Thousands of clients take milliseconds, which the event loop does not have.
+/// Describing thousands of clients takes milliseconds, which would stall the event loop.
 async fn describe_off_the_loop(state: web::Data<ClientState>) -> Result<Value, String> {
     web::block(move || describe(&state)).await.map_err(|error| error.to_string())
 }
@@ -41,8 +41,8 @@ pub async fn of_node(state: web::Data<ClientState>) -> Result<HttpResponse, ApiE
 
 /// `GET /clients`: the sum over all nodes, which are asked with the caller's credentials.
 ///
-/// A certificate cannot be passed on, so a token of its user stands for it. Nodes with a users file
-/// have no such tokens, and accept this node's certificate instead.
+/// A certificate cannot be forwarded, so a token for its user is sent instead. Nodes with a users
+/// file have no such tokens, and accept this node's certificate.
 pub async fn of_cluster(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     urls.entry(state.node.clone()).or_default();
@@ -98,7 +98,7 @@ pub async fn disconnect(
             && (user.is_none() || session.account().user == user)
     });
     let closed = selected.filter(|session| session.end()).count();
-    // A name that no connection has may be a secret.
+    // A name that matches no connection may be a secret, so it is not written to the audit log.
     let user = user.map(|it| if closed > 0 { format!("user {it}") } else { "a user".into() });
     let names = user.into_iter().chain(address.map(|it| format!("address {it}")));
     let target = Vec::from_iter(names).join(", ");

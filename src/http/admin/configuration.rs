@@ -1,4 +1,4 @@
-//! The configuration of CASPaxos in the original's form, and its changes.
+//! Reads and changes the CASPaxos configuration, in the JSON format of the upstream Gryadka JS.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub async fn read(state: web::Data<ClientState>) -> HttpResponse {
     }
 }
 
-/// The configuration in the original's form.
+/// Returns the configuration in Gryadka JS's format.
 pub(crate) fn describe(acceptors: &AcceptorAdmin) -> Value {
     let configuration = acceptors.configuration();
     let quorum = |quorum: &Quorum| {
@@ -48,7 +48,7 @@ pub(crate) fn describe(acceptors: &AcceptorAdmin) -> Value {
     })
 }
 
-/// A node in the original's form, with its name.
+/// Returns an acceptor as a node in Gryadka JS's format, with its ID added.
 pub fn node(id: &AcceptorId, address: Option<&AcceptorAddress>) -> Value {
     match address.and_then(|address| address.0.parse().ok()) {
         Some(Location::Redis { address, is_transient: false }) => {
@@ -68,9 +68,9 @@ struct Posted {
     config_version: u64,
     prepare: PostedQuorum,
     accept: PostedQuorum,
-    /// Whether every key was rescanned under the version that was read. The original's
-    /// control node, which reads the keys of its own Redis servers, says nothing: then
-    /// this node does it, where the step needs it.
+    /// Whether every key was rescanned under `config_version`. The control node of Gryadka JS,
+    /// which reads the keys of its own Redis servers, omits this. Then this node rescans if the
+    /// step requires it.
     rescanned: Option<bool>,
 }
 
@@ -81,9 +81,9 @@ struct PostedQuorum {
     quorum: usize,
 }
 
-/// An acceptor as operators write it: `{"host", "port"}` of a Redis or
-/// `{"peer"}` of a node, with a name where it has none yet. A Redis without a name is
-/// called `HOST:PORT`, since the original has no names.
+/// An acceptor in a request: `{"host", "port"}` for a Redis server or `{"peer"}` for a node, with
+/// an ID if it is new. A Redis server without an ID is named `HOST:PORT`, because Gryadka JS has no
+/// IDs.
 #[derive(Clone, Deserialize)]
 #[serde(
     rename_all = "camelCase",
@@ -100,7 +100,7 @@ pub struct PostedNode {
 }
 
 impl PostedNode {
-    /// Whom it means, and where that is if it says so.
+    /// Returns the acceptor's ID, and its address if the request has one.
     pub fn resolve(
         self,
         known: &BTreeMap<AcceptorId, AcceptorAddress>,
@@ -153,8 +153,8 @@ impl PostedNode {
     }
 }
 
-/// That a place of the caller's is one that the node knows by itself. It must not be
-/// made to connect to others: what it reaches, the caller may not.
+/// Rejects an address that this node does not already know. A caller must not be able to make the
+/// node connect to arbitrary addresses, which the caller may not be allowed to reach.
 pub(crate) fn check_known(
     acceptors: &AcceptorAdmin,
     id: &AcceptorId,
@@ -183,8 +183,8 @@ fn is_at(address: &AcceptorAddress, location: &Location) -> bool {
     address.0.parse().is_ok_and(|known: Location| known.is_same_server(location))
 }
 
-/// `POST /configuration` of the admin listener: a step from the version that was
-/// read. An acceptor that comes may be anywhere.
+/// `POST /configuration` on the admin listener: applies one step to the version that the caller
+/// has read. A new acceptor may have any address.
 pub async fn change(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -192,8 +192,8 @@ pub async fn change(
     make_step(payload, &state, |_, _, _| Ok(())).await
 }
 
-/// `POST /configuration` of the client listener. An acceptor that comes is where the
-/// node knows one.
+/// `POST /configuration` on the client listener. A new acceptor must have an address that this
+/// node already knows.
 pub async fn change_among_known(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -220,7 +220,7 @@ async fn make_step(
         Err(error) => return malformed(&error),
     };
     let known = acceptors.configuration();
-    // Before its nodes: they may be known to a version that is not read here.
+    // Check the version first: the posted acceptors may be known only to another version.
     let (expected, found) = (Epoch(posted.config_version), known.epoch);
     if expected != found {
         let error = UnsafeConfiguration::Mismatch { expected, found };
@@ -237,7 +237,7 @@ async fn make_step(
         return Ok(refused.answer());
     }
     let acceptors = acceptors.clone();
-    // A client that goes away stops nothing: it may ask again.
+    // The step continues if the client disconnects. The client can repeat its request.
     let made = spawn_background(async move {
         let step = match says_nothing && needs_rescan(&known, &step) {
             true => {
@@ -255,7 +255,7 @@ async fn make_step(
     })
 }
 
-/// Whether a step is safe once every key was rescanned, and not before.
+/// Whether a step is safe only after every key has been rescanned.
 fn needs_rescan(known: &Configuration, step: &ConfigurationStep) -> bool {
     matches!(known.after(step.clone()), Err(UnsafeConfiguration::Hidden { .. }))
 }
@@ -274,7 +274,7 @@ fn step(posted: Posted, known: &Configuration) -> Result<ConfigurationStep, Stri
         let mut acceptors = Vec::with_capacity(posted.nodes.len());
         for node in posted.nodes {
             let (id, address) = node.resolve(&known.addresses)?;
-            // Where a known acceptor is does not change by the way.
+            // A step never changes the address of a known acceptor.
             if let Some(address) = address.filter(|_| !known.addresses.contains_key(&id)) {
                 addresses.insert(id.clone(), address);
             }

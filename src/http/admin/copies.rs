@@ -1,5 +1,5 @@
-//! `GET /copies?key=KEY` of the admin listener: what each acceptor, or this replica, holds
-//! of a key, for people who look for one that is behind.
+//! `GET /copies?key=KEY` on the admin listener: each acceptor's copy of a key, or this replica's.
+//! It helps operators find a member that is behind.
 
 use actix_web::{HttpResponse, web};
 use serde::Deserialize;
@@ -14,7 +14,7 @@ pub struct Asked {
     key: String,
 }
 
-/// An object with the name of each who holds a copy; null where it is silent.
+/// Returns a JSON object with an entry per acceptor or replica, null if it does not respond.
 pub async fn all(
     asked: web::Query<Asked>,
     state: web::Data<ClientState>,

@@ -25,9 +25,9 @@ struct Options {
     keep: bool,
     /// The identity of the restore.
     run: Option<RestoreMark>,
-    /// Without `run`: the restore that holds clients off, if there is one.
+    /// Without `run`: the ID of the backup whose restore is blocking clients, if any.
     backup: Option<NonZeroU32>,
-    /// Makes the releases reject the request that would compact in a merge.
+    /// Unused here. It makes releases that would compact during a merge reject the request.
     #[serde(default, rename = "merge")]
     _merge: bool,
     preserve: Option<Preserve>,
@@ -51,7 +51,7 @@ struct Work {
     skipped: Vec<String>,
 }
 
-/// A batch is not atomic, but safe to repeat.
+/// Writes one batch. A batch is not atomic, but is safe to repeat.
 pub async fn batch(
     request: HttpRequest,
     payload: web::Payload,
@@ -153,7 +153,7 @@ impl Work {
     }
 }
 
-/// They take effect when the restore admits clients.
+/// Stages users and roles, which take effect when the restore admits clients.
 async fn stage_users(
     state: &ClientState,
     run: RestoreMark,

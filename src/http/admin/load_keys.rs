@@ -14,7 +14,7 @@ use crate::kv::{Compare, Consistency};
 use crate::serving::body;
 
 const CONCURRENT_KEYS: usize = 128;
-/// How often a key is tried that clients change between its read and its write.
+/// The most attempts at a key that clients keep changing between its read and its write.
 const MAX_ATTEMPTS: usize = 32;
 
 pub async fn write(
@@ -76,7 +76,7 @@ fn remove_superseded(writes: &mut Vec<Write>) -> u64 {
     (count - writes.len()) as u64
 }
 
-/// `None` if the key has a TTL.
+/// Makes a write conditional on the key's current state. Returns `None` if the key has a TTL.
 async fn with_condition(
     state: &ClientState,
     mut write: Write,
@@ -104,7 +104,7 @@ async fn attempt(
 ) -> Result<Vec<Option<Error>>, Failure> {
     amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
     let errors: Vec<_> = if state.protocol == Protocol::Caspaxos {
-        // Its keys can share an index, and it writes them separately in any case.
+        // CASPaxos keys can share an index, so errors are ambiguous. It writes singly anyway.
         let loads = stream::iter(writes).map(|it| state.service.load(run, vec![it.clone()]));
         loads.buffered(CONCURRENT_KEYS).map_ok(|mut errors| errors.pop()).try_collect().await?
     } else {

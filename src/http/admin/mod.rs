@@ -1,4 +1,5 @@
-//! Routes that operate the cluster, and the dashboard.
+//! Routes that operate the cluster, and the dashboard (`page`). Each file handles one group of
+//! routes. Read `routes.rs` in the parent folder first, which maps paths to handlers.
 
 pub mod acceptors;
 mod awaiting;

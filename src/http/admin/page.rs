@@ -1,5 +1,5 @@
-//! The page of a cluster, at `/` of the admin listener: it is in the program, and asks
-//! nobody but this node.
+//! The cluster dashboard, at `/` on the admin listener. Its files are embedded in the binary, and
+//! it sends requests only to this node.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::rpc::call_error::CallError;
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// jsdiff 10.0.1 as the npm package `diff` has it, after its licence. It defines `Diff`.
+/// jsdiff 10.0.1 from the npm package `diff`, preceded by its licence. It defines `Diff`.
 const JSDIFF: &str = concat!(
     "/*\n",
     include_str!("page/jsdiff/LICENSE"),
@@ -69,10 +69,10 @@ const V3_READS: [&str; 9] = [
     "dashboard/intervals",
 ];
 
-/// The method with which the page writes, since each of its writes has a condition.
+/// The v3 method for the dashboard's writes, since each of them has a condition.
 const V3_WRITE: &str = "kv/txn";
 
-/// Whether the dashboard's listener serves [`V3_WRITE`]. A program sets it before its node starts.
+/// Whether the dashboard's listener serves [`V3_WRITE`]. A binary sets it before its node starts.
 pub static ACCEPTS_V3_WRITES: OnceLock<bool> = OnceLock::new();
 
 /// Whether the dashboard's listener serves this method of the gateway.
@@ -94,19 +94,19 @@ pub fn allows_dns_name(head: &RequestHead, may_write: bool) -> bool {
     }
 }
 
-/// How long another node may take to tell its figures, which includes probing its acceptors.
+/// The timeout for another node's metrics, which includes probing its acceptors.
 const TIMEOUT: Duration = Duration::from_millis(1400);
-/// The most that it may tell, in bytes.
+/// The size limit of another node's response.
 const MAX_BYTES: usize = 1 << 20;
 
-/// The files of the page.
+/// Registers the routes for the dashboard's files.
 pub fn routes(config: &mut web::ServiceConfig) {
     for (path, content, content_type) in FILES {
         let file = move || async move {
             HttpResponse::Ok()
                 .content_type(content_type)
                 .insert_header((CACHE_CONTROL, "no-cache"))
-                // A value of a key that got into the page as markup could do nothing.
+                // This policy keeps a value from running scripts, even if it is rendered as markup.
                 .insert_header((
                     CONTENT_SECURITY_POLICY,
                     "default-src 'self'; img-src data:; frame-ancestors 'none'",
@@ -118,7 +118,7 @@ pub fn routes(config: &mut web::ServiceConfig) {
     }
 }
 
-/// `GET /nodes`: what `GET /metrics` of each node says, or why it says nothing.
+/// `GET /nodes`: each node's `GET /metrics` response, or the error from fetching it.
 pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     // A member that has lost its store knows no members.
@@ -142,7 +142,7 @@ pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
     HttpResponse::Ok().json(each)
 }
 
-/// A node may lack the credentials that its own client listener requires.
+/// Reads the metrics directly: a node may lack the credentials for its own client listener.
 async fn own_metrics(state: web::Data<ClientState>) -> Result<String, String> {
     let response = tokio::time::timeout(TIMEOUT, figures::all(state)).await;
     let response = response.map_err(|_| "no answer in time")?;
@@ -152,7 +152,7 @@ async fn own_metrics(state: web::Data<ClientState>) -> Result<String, String> {
     if is_success { Ok(text) } else { Err(text) }
 }
 
-/// A client that asks this many nodes at once.
+/// Returns a client that can call this many nodes concurrently.
 pub(super) fn node_client(nodes: usize) -> awc::Client {
     // The limit covers all nodes together, and a slow one must not make the rest time out.
     let connections = nodes.max(1);

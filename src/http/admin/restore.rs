@@ -1,5 +1,5 @@
-//! `/v2/admin/restore`: starts and ends restores, and holds clients off during those into an
-//! empty cluster.
+//! `/v2/admin/restore`: starts and ends restores, and blocks clients during a restore into an empty
+//! cluster.
 
 use std::num::NonZeroU32;
 
@@ -26,12 +26,12 @@ enum Step {
     Run(RestoreStep),
 }
 
-/// One step of the search for a key.
+/// The result of searching one page for a key.
 #[derive(Serialize)]
 struct Search {
-    /// Whether it has found none.
+    /// Whether no key was found.
     empty: bool,
-    /// Where it must continue.
+    /// Where the search must continue.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
 }
@@ -105,7 +105,7 @@ pub async fn step(
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// Makes a step if it is due, and returns the mark after it.
+/// Applies a step if it is due, and returns the resulting restore mark.
 async fn make(
     state: &ClientState,
     step: RestoreStep,
@@ -124,7 +124,7 @@ fn backup_of(mark: RestoreMark) -> Option<NonZeroU32> {
     mark.unfinished().filter(|_| mark != RestoreMark::AWAITED)
 }
 
-/// Spares the clients of a cluster that evidently has keys a brief hold.
+/// Fails early if the cluster evidently has keys, so that its clients are not blocked briefly.
 async fn require_no_key(state: &ClientState) -> Result<(), ApiError> {
     match search(state, String::new()).await?.empty {
         true => Ok(()),

@@ -1,4 +1,4 @@
-//! `--root-password-file`: a member that should have users turns authentication on by itself.
+//! `--root-password-file`: a member that should have users enables authentication automatically.
 //!
 //! Until then it admits only root, with that password, so that root can restore a backup.
 
@@ -38,14 +38,14 @@ impl ClientState {
         });
     }
 
-    /// Whether authentication is still off, for another reason than a restore that root may run.
+    /// Whether authentication is still off, unless the cause is a restore that root may run.
     pub(crate) fn lacks_users(&self) -> bool {
         let Some(v3) = self.service.v3().filter(V3::awaits_users) else { return false };
         self.check_no_restore_began(true).is_ok() || v3.root_password().is_err()
     }
 
-    /// The error says what the member waits for. Until it has caught up, it cannot know whether the
-    /// cluster has users.
+    /// Enables authentication if it is still off. The error says what the member is waiting for.
+    /// Until it has caught up, it cannot know whether the cluster has users.
     async fn obtain_users(&self, v3: &V3) -> Result<(), String> {
         self.restore_mark().await.map_err(|why| format!("this member has caught up: {why}"))?;
         if !v3.awaits_users() {
@@ -54,7 +54,7 @@ impl ClientState {
         self.enable_authentication(v3).await.map_err(|why| format!("there are users: {why}"))
     }
 
-    /// Other members may do the same at the same time, so each step can be repeated.
+    /// Creates root and enables authentication. Each step is idempotent, as other members may race.
     async fn enable_authentication(&self, v3: &V3) -> Result<(), String> {
         let file = v3.root_password().map_err(|why| format!("--root-password-file: {why}"))?;
         let text = |error: Error| error.to_string();

@@ -1,4 +1,4 @@
-//! `/v2/admin/scrub`: this node's check of its stored bytes.
+//! `/v2/admin/scrub`: checks this node's store for corruption.
 
 use actix_web::{HttpResponse, web};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! `/v2/admin/upgrade` and `/v2/admin/index-floor`: the cluster-wide numbers that only rise.
+//! `/v2/admin/upgrade` and `/v2/admin/index-floor`: raise the feature level and the index floor.
 
 use actix_web::{HttpResponse, web};
 use serde::Deserialize;

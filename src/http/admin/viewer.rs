@@ -1,8 +1,8 @@
-//! `GET /viewer`: who uses the dashboard, and where it can list keys for that user.
+//! `GET /viewer`: the dashboard's user, and the keys that the dashboard can list for that user.
 //!
-//! The page has no rules about permissions. It sends each read and write of a key, and shows the
-//! rejection. But a listing must name what it covers, so this route proposes paths and ranges to the
-//! functions that check requests, and returns those that pass.
+//! The dashboard has no permission logic. It sends each read and write of a key, and shows the
+//! rejection. But a listing must name what it covers, so this route passes candidate paths and
+//! ranges to the functions that check requests, and returns the permitted ones.
 
 use actix_web::http::header::CACHE_CONTROL;
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, web};
@@ -18,23 +18,23 @@ use crate::http::ClientState;
 use crate::http::api::members;
 
 pub(in crate::http) const PATH: &str = "/viewer";
-/// The page offers a tab or a button for each of these.
+/// The dashboard has a tab or a button for each of these paths.
 const OPTIONAL_PATHS: [&str; 3] = ["/nodes", "/clients", "/copies"];
 
-/// The entry of the users file that a request for the page was admitted as.
+/// The users file entry under which a dashboard request was admitted.
 pub(in crate::http) struct Viewer {
     pub name: String,
     pub user: User,
     pub may_get: MayGet,
 }
 
-/// Whether the caller is admitted to a GET of a path, which may be about a key or a directory.
+/// Whether the caller may GET a path. The second argument is the key or directory, if any.
 pub(in crate::http) type MayGet = Box<dyn Fn(&str, Option<&str>) -> bool>;
 
-/// What etcd's authentication allows the login of a request for [`PATH`].
+/// The rights that etcd's authentication gives the caller of [`PATH`].
 pub(in crate::http) struct LoginRights(pub MayGet);
 
-/// Who the caller is, and what this listener has.
+/// Describes the caller and the features of this listener.
 pub(in crate::http) async fn describe(
     request: HttpRequest,
     state: web::Data<ClientState>,
@@ -63,7 +63,7 @@ pub(in crate::http) async fn describe(
     }))
 }
 
-/// From this member's own state, because the gateway would need a quorum.
+/// Reads the caller's roles from this member's own state, because the gateway would need a quorum.
 fn permissions_by_role(login: &V3) -> Option<Map<String, Value>> {
     let auth = login.auth();
     let roles = auth.account(&login.principal().name).ok()?.user.roles.iter();
@@ -71,11 +71,11 @@ fn permissions_by_role(login: &V3) -> Option<Map<String, Value>> {
     Some(roles.map(|name| (name.clone(), json!(permissions(name)))).collect())
 }
 
-/// What limits a caller's requests. With neither a user nor a login, nothing does.
+/// The restrictions on a caller. A caller with neither a user nor a login has none.
 struct Caller<'a> {
-    /// Its entry of the users file.
+    /// The caller's entry in the users file.
     listed: Option<&'a Viewer>,
-    /// Its login, while etcd's authentication is enabled.
+    /// The caller's login, while etcd's authentication is enabled.
     login: Option<&'a V3>,
     rights: Option<&'a LoginRights>,
 }
@@ -91,7 +91,7 @@ impl Caller<'_> {
             && self.rights.is_none_or(|LoginRights(may_get)| may_get(path, key))
     }
 
-    /// The highest v2 directory that it may list, with a slash at both ends.
+    /// The highest v2 directory that the caller may list, with a slash at both ends.
     fn readable_directory(&self) -> Option<String> {
         let may_list = |directory: &str| self.may_get("/v2/keys/", Some(directory));
         if may_list("") {
@@ -100,7 +100,7 @@ impl Caller<'_> {
         self.keys().filter(|own| may_list(own)).map(|own| format!("/{own}/"))
     }
 
-    /// The v3 ranges that it may read, as the gateway writes ranges. They may overlap.
+    /// The v3 ranges that the caller may read, in the gateway's format. They may overlap.
     fn readable_ranges(&self) -> Vec<Value> {
         let mut ranges: Vec<(Vec<u8>, Vec<u8>)> = vec![(vec![0], vec![0])];
         ranges.extend(self.keys().into_iter().flat_map(ranges_within));

@@ -1,9 +1,8 @@
-//! The original proposer's API: changes by name on JSON values.
+//! The proposer API of the upstream Gryadka JS: named change functions on JSON values.
 //!
-//! `read`, `write` and `id` are built in, so the original's clients never
-//! need to register them. No other name can be registered: the original
-//! evaluates a function that the client sends, this server runs no code from
-//! clients.
+//! `read`, `write` and `id` are built in, so its clients never need to register them. No other
+//! name can be registered: Gryadka JS evaluates a function that the client sends, but this server
+//! runs no code from clients.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +23,7 @@ use crate::serving::connection::sending;
 use crate::serving::idempotency::request_id;
 use crate::serving::outcome::Outcome;
 
-/// The largest body of `POST /register-change`; a function's text is refused anyway.
+/// The body limit of `POST /register-change`. The function's source is never evaluated.
 const MAX_FUNCTION_BYTES: usize = 64 << 10;
 
 const CHANGES: [&str; 3] = ["read", "write", "id"];
@@ -67,7 +66,7 @@ pub(crate) fn refuse(
     outcome.attach(HttpResponse::build(status).json(body))
 }
 
-/// What [`refuse`] is to say.
+/// The arguments of [`refuse`], as an error value.
 pub(crate) struct Refused {
     pub status: StatusCode,
     pub code: &'static str,
@@ -115,7 +114,7 @@ pub async fn change(
     };
     match answered {
         Ok(response) => Ok(response),
-        // The original answers 400 to all three; its clients tell them by the code.
+        // Gryadka JS responds with 400 to all three. Its clients distinguish them by the code.
         Err(Refusal::Failed(why) | Refusal::Full(why)) => {
             Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why))
         }
@@ -177,8 +176,7 @@ fn check_extra_fields(json: &[u8], known: &[&str]) -> Result<(), ApiError> {
     extra.try_for_each(|(name, value)| write_options::check_parameter(name, value.get()))
 }
 
-/// The value as JSON; one that was stored by another API and is not JSON is
-/// shown as a string.
+/// Renders the value as JSON. A non-JSON value that another API has stored becomes a string.
 fn render(record: &Record, absent: &str) -> String {
     let Some(value) = &record.value else { return absent.to_string() };
     match serde_json::from_slice::<&RawValue>(value) {

@@ -1,4 +1,4 @@
-//! Where an answer stands in the order of changes, as etcd's headers say it.
+//! etcd's response headers `X-Etcd-Index`, `X-Raft-Index` and `X-Raft-Term`.
 
 use actix_web::http::header::{HeaderName, HeaderValue};
 use actix_web::{HttpResponse, HttpResponseBuilder};
@@ -11,17 +11,17 @@ const ETCD_INDEX: HeaderName = HeaderName::from_static("x-etcd-index");
 const RAFT_INDEX: HeaderName = HeaderName::from_static("x-raft-index");
 const RAFT_TERM: HeaderName = HeaderName::from_static("x-raft-term");
 
-/// Where an answer stands; the default is that of a request that asked nothing.
+/// A response's position in the order of changes. The default is for a request that read nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Indices {
     /// The newest modified index that the request could see.
     pub index: u64,
-    /// Where the log stands, in a protocol that has one.
+    /// The position in the Raft log. `None` on CASPaxos.
     pub position: Option<LogPosition>,
 }
 
 impl Indices {
-    /// Puts the headers on a response.
+    /// Adds the headers to a response.
     pub fn put_on(self, response: &mut HttpResponseBuilder) {
         response.insert_header((ETCD_INDEX, self.index));
         if let Some(LogPosition { index, term }) = self.position {

@@ -22,7 +22,7 @@ struct Addresses {
     peer_urls: Vec<String>,
 }
 
-/// Every request below `/v2/members` that is not a read of all members or of the leader.
+/// Handles every request below `/v2/members`, except reads of the member list and the leader.
 pub async fn change(
     request: HttpRequest,
     payload: web::Payload,

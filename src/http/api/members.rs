@@ -1,5 +1,5 @@
-//! The members of the cluster: raftexample's `POST|DELETE /{id}` changes them,
-//! etcd's `GET /v2/members` and `GET /v2/machines` show them.
+//! The cluster's members. raftexample's `POST|DELETE /{id}` changes them, and etcd's
+//! `GET /v2/members` and `GET /v2/machines` list them.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,7 @@ use crate::kv::Refusal;
 use crate::raft::{Changed, MemberChange, ReplicaId};
 use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
 
-/// A member as etcd 3.4 shows it; `isLearner` is from its v3 API, and left out
-/// for members that vote.
+/// A member in etcd 3.4's format. `isLearner` comes from etcd's v3 API, and is omitted for voters.
 #[derive(Serialize)]
 pub struct Member {
     /// Hexadecimal.
@@ -122,14 +121,13 @@ pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> Http
     let leader = check_read(&request).and_then(|()| {
         let members = state.service.members().ok_or_else(leaderless)?;
         let leader = members.into_iter().find(|member| member.is_leader);
-        // etcd's words.
+        // The same message as etcd's.
         Ok(leader.ok_or_else(|| Refusal::Failed("During election".into()))?)
     });
     answer(&state, leader.map(Member::from))
 }
 
-/// `GET /v2/machines`: where clients reach the nodes, for clients that go on with another
-/// one when theirs is lost.
+/// `GET /v2/machines`: the nodes' client URLs, for clients that fail over to another node.
 pub async fn machines(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     if ![Method::GET, Method::HEAD].contains(request.method()) {
         return answer(&state, Err::<(), _>(ApiError::MethodNotAllowed("GET, HEAD")));
@@ -139,7 +137,7 @@ pub async fn machines(request: HttpRequest, state: web::Data<ClientState>) -> Ht
         .body(client_urls(&state).into_values().collect::<Vec<_>>().join(", "))
 }
 
-/// Where clients reach the nodes, by name.
+/// The nodes' client URLs, by node name.
 pub fn client_urls(state: &ClientState) -> BTreeMap<String, String> {
     match state.service.members() {
         Some(members) => {
@@ -163,8 +161,8 @@ pub fn check_read(request: &HttpRequest) -> Result<(), ApiError> {
     }
 }
 
-/// In etcd's form. What etcd answers too has a message alone there; what is not served
-/// has an error code.
+/// Responds in etcd's format. As in etcd, a rejected request gets only a message. Other errors,
+/// such as for a request that is not supported, also get an error code.
 pub fn answer(state: &ClientState, body: Result<impl Serialize, ApiError>) -> HttpResponse {
     let body = match body {
         Ok(body) => body,

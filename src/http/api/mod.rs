@@ -1,4 +1,5 @@
-//! The client APIs.
+//! The client APIs: `raw` (raftexample), `v2` (etcd) and `gryadka` (Gryadka JS), with etcd's member
+//! and statistics routes. Read `raw` first, which is the simplest.
 
 pub mod gryadka;
 pub mod indices;

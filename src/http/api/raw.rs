@@ -15,7 +15,7 @@ use crate::serving::body;
 use crate::serving::connection::sending;
 use crate::serving::idempotency::request_id;
 
-/// What someone finds who only has the address.
+/// The response to `GET /`, for a visitor who knows only the address.
 const GUIDE: &str = "a gryadka node: PUT and GET /KEY, etcd's v2 API at /v2/keys/, \
                      Gryadka's at /change, its state at /health and /version";
 
@@ -145,7 +145,7 @@ fn explain(mut response: HttpResponseBuilder, why: &str) -> HttpResponse {
     response.json(json!({ "message": format!("precondition failed: {why}") }))
 }
 
-/// What the query says of the consistency; the first one counts.
+/// Parses the query's `consistency` parameter. If it is repeated, the first one applies.
 fn consistency(query: &str) -> Result<Consistency, ApiError> {
     let mut pairs = form_urlencoded::parse(query.as_bytes());
     match pairs.find(|(name, _)| name == "consistency") {

@@ -1,15 +1,14 @@
 //! etcd's v2 keys API: `GET|PUT|POST|DELETE /v2/keys/{key}`.
 //!
-//! Parameters, statuses, error codes and causes are etcd 3.4's. On a Raft node
-//! the indices are too; on CASPaxos `modifiedIndex` counts the changes of one
-//! key, and `X-Etcd-Index` is that of the answered key. CASPaxos has no order across keys,
+//! Parameters, statuses, error codes and causes match etcd 3.4's. On a Raft node, so do the
+//! indices. On CASPaxos, `modifiedIndex` counts the changes of one key, and `X-Etcd-Index`
+//! is the index of the key in the response. CASPaxos has no order across keys,
 //! so its directories are implicit, it rejects in-order keys, and its prefix watches resume
-//! by a cursor. Unknown parameters, and bodies that hold none, are rejected.
+//! by a cursor. Unknown parameters, and bodies that are not forms, are rejected.
 //!
-//! Beyond etcd's: a read that accepts `application/octet-stream` is answered with the
-//! value alone, byte for byte; `dir=true` asks for the directory where a key has the
-//! same name; `hidden=true` lists the hidden keys too; `after` lists in pages;
-//! `keepTtl=true` changes only the value.
+//! Extensions to etcd: a read that accepts `application/octet-stream` returns only the value,
+//! byte for byte; `dir=true` selects the directory if a key has the same name; `hidden=true`
+//! also lists hidden keys; `after` lists in pages; `keepTtl=true` changes only the value.
 
 mod keep_ttl;
 mod listing;
@@ -40,7 +39,7 @@ const NO_IN_ORDER_KEYS: &str = "in-order keys need an order across keys, which C
 const NO_DIRECTORIES: &str = "explicit directories need an order across keys, which CASPaxos does \
                               not have; a directory exists while it contains a key";
 
-/// Every method on `/v2/keys` and below.
+/// Handles every method on `/v2/keys` and below.
 pub async fn keys(
     request: HttpRequest,
     payload: web::Payload,
@@ -55,8 +54,8 @@ pub async fn keys(
     response
 }
 
-/// Whatever else is asked for below `/v2`, in etcd's form of an error: some of its
-/// clients take an answer without an error code for success.
+/// Responds to any other path below `/v2` with an error in etcd's format. Some of etcd's clients
+/// treat a response without an error code as success.
 pub async fn nothing(state: web::Data<ClientState>) -> HttpResponse {
     Answerer::new(&state.cluster_id).error(&EtcdError::Api(not_here()))
 }
@@ -106,7 +105,7 @@ async fn handle(
     response
 }
 
-/// Lets a write that could delete a key or shorten its life end with its client.
+/// Cancels a write that could delete a key or shorten its TTL, if its client disconnects.
 pub(super) fn withdraw_if_harmful(request: &HttpRequest, write: &Write) -> Result<(), Refusal> {
     let is_harmful = match write.operation {
         Operation::Create | Operation::CreateInOrder => false,
@@ -204,8 +203,8 @@ pub(crate) fn clean(path: &str) -> String {
     parts.join("/")
 }
 
-/// The parameters of the query and of the body of a PUT or POST, which is a form. What a
-/// write says elsewhere would be lost in etcd; here it is refused.
+/// Reads the parameters from the query, and from the form body of a PUT or POST. etcd would
+/// silently ignore any other body of a write, but this rejects it.
 async fn read_form(
     request: &HttpRequest,
     payload: web::Payload,

@@ -1,4 +1,4 @@
-//! How etcd's v2 API answers: events, listings and errors as JSON.
+//! The responses of etcd's v2 API: events, listings and errors as JSON.
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{ALLOW, HeaderName, HeaderValue};
@@ -19,7 +19,7 @@ const CLUSTER_HEADER: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 /// The header that carries the cursor of a listing or a prefix watch.
 const CURSOR_HEADER: HeaderName = HeaderName::from_static("x-gryadka-cursor");
 
-/// The media type of a value alone.
+/// The media type of a response that holds only the raw value.
 pub const BYTES: &str = "application/octet-stream";
 
 #[derive(Serialize)]
@@ -33,7 +33,7 @@ struct ErrorBody<'a> {
     outcome: Option<&'static str>,
 }
 
-/// Why a v2 request has no event.
+/// Why a v2 request failed.
 #[derive(Debug)]
 pub enum EtcdError {
     /// A parameter is wrong; the code says which kind.
@@ -47,9 +47,9 @@ pub enum EtcdError {
     RootIsReadOnly,
     /// The state of the keys does not permit the request.
     Rejected(Error),
-    /// etcd has this method and the protocol does not.
+    /// etcd supports this method, but the cluster's protocol does not.
     Unsupported {
-        /// The methods that it has.
+        /// The supported methods, for the `Allow` header.
         allowed: &'static str,
         /// Why, and what to use instead.
         cause: &'static str,
@@ -86,16 +86,16 @@ pub fn put_cursor(cursor: Option<&Cursor>, response: &mut HttpResponse) {
     }
 }
 
-/// Puts the cluster's id on an answer. Clients remember the first that they see, so there is
-/// none as long as it is not known.
+/// Adds the cluster ID header. Clients remember the first ID that they see, so the header is
+/// omitted until the ID is known.
 pub fn put_cluster(cluster: &OwnCluster, response: &mut HttpResponseBuilder) {
     if let Some(cluster) = cluster.get() {
         response.insert_header((CLUSTER_HEADER, cluster.to_string()));
     }
 }
 
-/// The answer to a request that is refused before a route has seen it. Below `/v2` it has an
-/// error code: some of etcd's clients take an answer without one for success.
+/// The response to a request that is rejected before routing. Below `/v2` it has an error code,
+/// because some of etcd's clients treat a response without one as success.
 pub fn refuse(path: &str, error: ApiError) -> HttpResponse {
     match path.starts_with("/v2/") {
         true => Answerer::new(&OwnCluster::default()).error(&error.into()),
@@ -103,13 +103,13 @@ pub fn refuse(path: &str, error: ApiError) -> HttpResponse {
     }
 }
 
-/// Answers in etcd's form, with its headers.
+/// Builds responses in etcd's format, with etcd's headers.
 pub struct Answerer {
     cluster: OwnCluster,
 }
 
 impl Answerer {
-    /// Answers for a cluster.
+    /// Creates a builder whose responses carry this cluster's ID.
     pub fn new(cluster: &OwnCluster) -> Self {
         Answerer { cluster: cluster.clone() }
     }
@@ -130,7 +130,7 @@ impl Answerer {
         response
     }
 
-    /// The response to a write that took place.
+    /// The response to a successful write.
     pub fn event(&self, written: &Indexed<Event>, no_value: bool) -> HttpResponse {
         let event = &written.value;
         let is_created =
@@ -161,7 +161,7 @@ impl Answerer {
             .body("Method Not Allowed\n")
     }
 
-    /// The answer to a request that has no event.
+    /// The response to a failed request.
     pub fn error(&self, error: &EtcdError) -> HttpResponse {
         let none = Indices::default();
         let (response, code, cause, indices, outcome) = match error {

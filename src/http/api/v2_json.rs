@@ -89,26 +89,26 @@ pub fn timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_nanos(time.max(SystemTime::UNIX_EPOCH)).to_string()
 }
 
-/// One line of JSON.
+/// Renders one line of JSON.
 pub fn line(body: &impl Serialize) -> String {
     let mut text = serde_json::to_string(body).expect("plain data is JSON");
     text.push('\n');
     text
 }
 
-/// An event that happened at `time`; the default is now.
+/// Renders an event that happened at `time`; the default is now.
 pub fn event(event: &Event, cursor: Option<&Cursor>, time: Option<SystemTime>) -> String {
     let node = Some(NodeJson::new(&event.node, time));
     let prev_node = event.prev_node.as_ref().map(|node| NodeJson::new(node, time));
     line(&EventJson { action: event.action, node, prev_node, cursor })
 }
 
-/// An event without its nodes.
+/// Renders an event without its nodes.
 pub fn action(event: &Event) -> String {
     line(&EventJson::new(event.action, None))
 }
 
-/// A key that was read.
+/// Renders the result of reading a key.
 pub fn key(node: &Node) -> String {
     line(&EventJson::new("get", Some(NodeJson::new(node, None))))
 }
@@ -124,7 +124,7 @@ struct PageJson<'a> {
     next: Option<&'a str>,
 }
 
-/// Part of a directory, without nesting.
+/// Renders one page of a directory, without nesting.
 pub fn page(name: &str, page: &Page, with_values: bool) -> String {
     let mut node = match &page.directory {
         Some(directory) => NodeJson::new(directory, None),
@@ -145,18 +145,18 @@ pub fn page(name: &str, page: &Page, with_values: bool) -> String {
 /// Which part of a directory is shown.
 #[derive(Clone, Copy)]
 pub struct Shown {
-    /// How many levels.
+    /// The maximum number of levels.
     pub depth: usize,
     /// Whether names that start with an underscore are included.
     pub hidden: bool,
-    /// How many keys, in key order.
+    /// The maximum number of keys, counted in key order.
     pub limit: usize,
 }
 
 /// A node and its path within the directory that is being rendered.
 type Entry<'a> = (&'a str, &'a Node);
 
-/// A directory that was read.
+/// Renders the result of reading a directory.
 pub fn listing(name: &str, listing: &Listing, shown: Shown) -> String {
     let prefix_bytes = if name.is_empty() { 0 } else { name.len() + 1 };
     let entries = listing.nodes.iter().map(|node| (&node.key.as_str()[prefix_bytes..], node));
@@ -177,7 +177,7 @@ pub fn listing(name: &str, listing: &Listing, shown: Shown) -> String {
 
 #[derive(Default)]
 struct Directory<'a> {
-    /// `None` if only its keys imply it.
+    /// `None` for an implicit directory, which exists only through its keys.
     stored: Option<&'a Node>,
     entries: Vec<Entry<'a>>,
 }

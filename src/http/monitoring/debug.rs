@@ -1,5 +1,4 @@
-//! What people see who look for a fault: `GET /debug` and `GET /raft` of the admin
-//! listener.
+//! Diagnostics for operators: `GET /debug` and `GET /raft` on the admin listener.
 
 use std::time::Duration;
 
@@ -20,20 +19,20 @@ use crate::kv::{Consistency, Listed};
 use crate::operations::health_checks;
 use crate::store::Usage;
 
-/// What is not shown among all: it reads all keys.
+/// The variable with the stored pairs. `GET /debug` omits them, because that reads all keys.
 const LOG: &str = "log";
 
 /// Measured only on request, because they may wait for other nodes.
 const HEALTH: &str = "health";
 const REDUNDANCY: &str = "redundancy";
 
-/// How many pairs `log` shows, and how many bytes of values, at most.
+/// The most key-value pairs, and the most bytes of values, that `log` shows.
 const MAX_PAIRS: usize = 1000;
 const MAX_PAIRS_BYTES: usize = 2 << 20;
 
 const NO_REPLICA: &str = "no replica runs on this node";
 
-/// `GET /debug`: everything, but for the stored pairs.
+/// `GET /debug`: all variables, without the stored pairs.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
     HttpResponse::Ok().json(json!(with_redundancy(&state).await))
 }
@@ -42,7 +41,7 @@ pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
     status(state, redundancy::measure(state).await).await
 }
 
-/// `GET /debug/{variable}`: one thing.
+/// `GET /debug/{variable}`: one variable.
 pub async fn one(
     variable: web::Path<String>,
     state: web::Data<ClientState>,
@@ -68,8 +67,8 @@ pub async fn one(
     }
 }
 
-/// What is stored, as the original's `log` is, and with a log how far it has come. On
-/// Raft it is what this replica has applied.
+/// Returns the stored pairs, as the upstream project's `log` variable does. On Raft, they are the
+/// pairs that this replica has applied, and come with the Raft log's indexes.
 async fn log(state: &ClientState, progress: Option<Value>) -> Map<String, Value> {
     let mut shown: Map<String, Value> = read(&progress.unwrap_or_default());
     match state.service.list(String::new(), Consistency::Stale, pairs).await {
@@ -85,7 +84,7 @@ async fn log(state: &ClientState, progress: Option<Value>) -> Map<String, Value>
     shown
 }
 
-/// The first pairs in the order of their keys, and how many there are besides.
+/// Returns the first pairs in key order, and the number that were omitted.
 fn pairs(listed: Listed) -> (Map<String, Value>, usize) {
     let (all, mut bytes) = (listed.records.len(), 0);
     let shown = listed.records.into_iter().take(MAX_PAIRS).map_while(|(key, record)| {
@@ -209,14 +208,14 @@ fn describe_v3(v3: &V3, state: &ClientState) -> V3Status {
     }
 }
 
-/// How long the process has used a processor. The crate for figures tells whole seconds.
+/// The CPU time that the process has used. The `prometheus` crate reports only whole seconds.
 fn processor_time() -> Duration {
     let used = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::try_from(used).unwrap_or_default()
 }
 
-/// What the leader knows of each member also appears under the names of the paper. Another
-/// replica knows nothing of it, and says who leads.
+/// Adds the replica's status. A leader also reports `matchIndex` and `nextIndex`, named as in the
+/// Raft paper. Other replicas do not know those, and name the leader instead.
 fn add_replica(all: &mut NodeStatus, state: &ClientState) {
     let members = state.service.members().unwrap_or_default();
     let named = members.iter().filter(|it| !it.name.is_empty());
@@ -234,7 +233,7 @@ fn add_replica(all: &mut NodeStatus, state: &ClientState) {
     all.other.insert("matchIndex".into(), indices(|it| it.match_index));
     all.other.insert("nextIndex".into(), indices(|it| Some(it.next_index)));
     all.leader_name = Some(leader);
-    // A foreign `LocalView` may return any JSON, which is shown as it is.
+    // A third-party `LocalView` may return any JSON, which is passed through unchanged.
     match json!(replica) == told {
         true => all.replica = replica,
         false => all.other.append(&mut read(&told)),
@@ -247,7 +246,7 @@ pub async fn replica(state: web::Data<ClientState>) -> Result<HttpResponse, ApiE
     Ok(HttpResponse::Ok().json(shown))
 }
 
-/// `GET /raft/hash`: a hash over its keys.
+/// `GET /raft/hash`: a hash of the replica's keys.
 pub async fn replica_hash(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let hash = state.service.hash().await.ok_or(ApiError::NotFound(NO_REPLICA.into()))?;
     Ok(HttpResponse::Ok().json(hash?))

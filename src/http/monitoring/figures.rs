@@ -1,13 +1,11 @@
-//! `GET /metrics`: what a node measures and what it knows of itself, in the text format of
-//! Prometheus.
+//! `GET /metrics`: a node's metrics in the Prometheus text format.
 //!
-//! Figures are called as etcd calls them where they mean the same, so that what watches
-//! an etcd can watch a node of Raft; all others begin with `gryadka_`. None has a key in
-//! a label.
+//! A metric that means the same as one of etcd's has etcd's name, so that monitoring built for etcd
+//! works on a Raft node. All others begin with `gryadka_`. No label contains a key.
 //!
-//! A new figure is a line of [`FIGURES`], if `GET /debug` has its value: see [`NodeStatus`].
-//! Times and counts of requests are in [`Metrics`](crate::http::Metrics),
-//! those of calls to other nodes in `src/rpc/link.rs`.
+//! To add a metric whose value `GET /debug` has (see [`NodeStatus`]), add a line to [`FIGURES`].
+//! Request latencies and counts are in [`Metrics`](crate::http::Metrics), and the metrics of calls
+//! to other nodes are in `src/rpc/link.rs`.
 
 use ::health::Cause;
 use actix_web::{HttpResponse, web};
@@ -67,7 +65,7 @@ fn add_etcds_names(families: &mut Vec<MetricFamily>) {
     }
 }
 
-/// What `GET /debug` tells, and what follows from it.
+/// Returns the JSON of `GET /debug`, extended with derived values.
 fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     let mut all = json!(status);
     if status.proposer != ProposerStatus::default() && status.proposer.shards.is_empty() {
@@ -87,7 +85,7 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     if let Some(start_ms) = status.v3.and_then(|v3| v3.history_start_ms) {
         all["v3"]["historyAgeMs"] = (context().environment.unix_ms() - start_ms).max(0).into();
     }
-    // The fields of a foreign `LocalView` are in the JSON only.
+    // The fields of a third-party `LocalView` are only in the JSON.
     if let ReplicaStatus { id: Some(id), leader, .. } = read(&all) {
         all["hasLeader"] = leader.is_some().into();
         all["isLeader"] = (leader == Some(id)).into();
@@ -98,28 +96,27 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     all
 }
 
-/// A figure that the description of the node has.
+/// A metric that is read from the node's JSON description.
 struct Figure {
     name: &'static str,
     help: &'static str,
     kind: Kind,
-    /// Where, as in a JSON pointer; `*` stands for each of several.
+    /// The value's path, as in a JSON pointer. `*` matches every child.
     at: &'static str,
-    /// What tells those apart, one for each `*`.
+    /// The label names, one for each `*`.
     labels: &'static [&'static str],
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// It only grows.
     Counter,
     Gauge,
-    /// In milliseconds, and shown in seconds.
+    /// A gauge whose value is in milliseconds, and is exported in seconds.
     Time,
 }
 
 impl Figure {
-    /// The figure with its values; `None` where the node has none.
+    /// Returns the metric with its samples, or `None` if the node has no value for it.
     fn read(&self, description: &Value) -> Option<MetricFamily> {
         let mut values = Vec::new();
         let path: Vec<&str> = self.at.split('/').collect();
@@ -147,8 +144,8 @@ impl Figure {
     }
 }
 
-/// Collects the numbers at a path, and what its stars stand for in each. A last star may stand for
-/// a text, which counts as 1.
+/// Collects the numbers at a path, each with the names that the `*`s matched. A final `*` may match
+/// a string, which has the value 1.
 fn find(
     description: &Value,
     path: &[&str],
@@ -182,7 +179,7 @@ fn find(
     }
 }
 
-/// A figure, on one line of the table.
+/// A constructor that keeps each metric on one line of the table.
 const fn figure(
     kind: Kind,
     name: &'static str,

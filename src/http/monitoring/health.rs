@@ -1,4 +1,4 @@
-//! Whether a node lives, serves, and which release it is.
+//! A node's liveness, readiness and version.
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use node_status::Redundancy;
@@ -13,7 +13,7 @@ use crate::serving::health::quorum_timeout;
 use crate::store::Disk;
 
 /// `GET /health`: whether clients can read and write through this node. `GET /readyz`: whether they
-/// can read, and this node's own store counts. With `?verbose` it says what was looked at, a line each.
+/// can read, and this node's store counts towards quorums. `?verbose` lists one check per line.
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let health = state.probe_health(quorum_timeout()).await;
     let store = if health.serves_reads { state.check_store().await } else { Ok(()) };
@@ -43,7 +43,7 @@ pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> Http
     }
 }
 
-/// Each check in a line, in the form of etcd 3.5.
+/// Lists one check per line, in etcd 3.5's format.
 async fn checks(
     reads: Result<(), String>,
     checked: Result<(), String>,
@@ -83,8 +83,8 @@ async fn checks(
     response.content_type("text/plain; charset=utf-8").body(lines.join("\n"))
 }
 
-/// Says so when the node's disk or memory is full, so that it refuses changes, and when
-/// something is done to its messages on purpose.
+/// Adds fields that report a full disk or full memory, which make the node reject writes, and
+/// active fault injection.
 fn with_troubles(mut shown: Value, ClientState { disk, chaos, .. }: &ClientState) -> Value {
     if disk.as_ref().is_some_and(Disk::is_full) {
         shown["disk"] = "full".into();
@@ -100,7 +100,7 @@ fn with_troubles(mut shown: Value, ClientState { disk, chaos, .. }: &ClientState
     shown
 }
 
-/// `GET /livez`: whether the process answers at all.
+/// `GET /livez`: succeeds whenever the process can respond.
 pub async fn live() -> HttpResponse {
     HttpResponse::Ok().content_type("text/plain; charset=utf-8").body("ok\n")
 }
@@ -131,7 +131,7 @@ pub fn version(state: web::Data<ClientState>, listener: &str) -> HttpResponse {
 
 /// The server and cluster versions, by which etcd's clients choose an API.
 pub(super) fn etcd_versions(state: &ClientState) -> (String, String) {
-    // The last release with the v2 API alone.
+    // The last etcd release with only the v2 API.
     let v2_only = || ("2.3.8".into(), "2.3.0".into());
     let Some(v3) = state.service.v3() else { return v2_only() };
     let version = v3.reported_version();

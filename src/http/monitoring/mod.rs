@@ -1,4 +1,5 @@
-//! Health checks, metrics and debug output.
+//! Health checks (`health`, `probes`), metrics (`figures`) and debug output. Read `debug` first: it
+//! builds the `NodeStatus` from which most metrics are read.
 
 pub mod debug;
 pub mod figures;

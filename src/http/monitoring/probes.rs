@@ -45,7 +45,7 @@ impl Check {
             {
                 Err("alarm activated: CORRUPT".into())
             }
-            // It passes even before the member has caught up, since a restart would not help.
+            // This passes even before the member has caught up, since a restart would not help.
             (Check::SerializableRead, Some(v3)) => {
                 let key = Key::try_from("health").expect("a constant");
                 let applied = v3.replica().state();

@@ -1,7 +1,7 @@
 //! Which members are serving, and how many more may fail, as seen from this node.
 //!
 //! Raft voters already probe each other. An idle CASPaxos cluster sends nothing, so its
-//! acceptors are probed when somebody asks.
+//! acceptors are probed on demand.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ fn of_replicas(replica: &ReplicaStatus) -> Option<Redundancy> {
     rate("replica", sets.iter().flatten().map(member).collect(), quorums)
 }
 
-/// Each quorum is a list of members and how many of them it needs. All must be met.
+/// Computes the fault tolerance. Each quorum is its members and its size, and all must be met.
 fn rate(
     kind: &str,
     members: BTreeMap<String, Member>,

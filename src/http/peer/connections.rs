@@ -1,4 +1,4 @@
-//! Tells the replica of this node which other replicas have a connection to it open.
+//! Reports to this node's replica which other replicas have an open connection to it.
 
 use std::cell::RefCell;
 
@@ -6,7 +6,7 @@ use actix_web::HttpRequest;
 
 use crate::raft::{Connection, Replica, ReplicaId};
 
-/// Every connection has one, which is dropped with it.
+/// The replica that calls on a connection, if any. It is dropped with the connection.
 #[derive(Default)]
 pub struct CallingReplica(RefCell<Option<Connection>>);
 

@@ -1,4 +1,4 @@
-//! Responds to what another node asks outside its protocol.
+//! Responds to other nodes' inquiries outside consensus: free space, TTLs and reachability.
 
 use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
 use requests::context::context;
@@ -29,7 +29,7 @@ pub fn add_room(config: &mut web::ServiceConfig) {
 
 /// Adds CASPaxos's routes to a peer listener.
 pub fn add(config: &mut web::ServiceConfig, acceptors: AcceptorAdmin) {
-    // The route for batches uses it too.
+    // The route for batches also uses this `AcceptorAdmin`.
     config.app_data(acceptors);
     for (path, route) in
         [(COUNTDOWNS_PATH, web::post().to(page)), (REACH_PATH, web::post().to(reach))]
@@ -78,7 +78,7 @@ fn acceptors(request: &HttpRequest) -> &AcceptorAdmin {
     request.app_data().expect("the route has them")
 }
 
-/// `serve` returns `None` if this node cannot tell.
+/// Checks and serves an inquiry. `serve` returns `None` if this node does not know the result.
 async fn respond<Asked: DeserializeOwned, Response: Serialize>(
     request: &HttpRequest,
     payload: web::Payload,

@@ -1,4 +1,4 @@
-//! Responding to all copies of a batch while serving only the first.
+//! Deduplicates resent batches: only the first copy is served, and every copy gets its response.
 
 use actix_web::http::StatusCode;
 use actix_web::web::Bytes;

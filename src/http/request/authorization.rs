@@ -1,4 +1,4 @@
-//! Lets a long response repeat the access check of its request.
+//! Lets a streaming response repeat its request's access check.
 
 use std::rc::Rc;
 

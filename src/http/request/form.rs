@@ -6,14 +6,13 @@ use crate::http::ApiError;
 use crate::kv::v2::MAX_TTL_SECONDS;
 use crate::serving::body::percent_decode;
 
-/// The most parameters of a request. The API knows some fifteen; a body has room for
-/// a million, each of which takes a hundred bytes.
+/// The most parameters in a request. The API has about twenty, but a body has room for a million,
+/// each of which takes a hundred bytes of memory.
 const MAX_PARAMETERS: usize = 100;
 
-/// Every parameter that a request may have. Each is one of etcd's server, or sent by
-/// clients of it: its own Go client and `etcdctl`, go-etcd, python-etcd, node-etcd.
-/// All others are refused, where etcd ignores them: a condition with a misspelt name
-/// would become a write without one.
+/// Every permitted parameter. Unless noted, etcd's server reads it or one of its clients sends it:
+/// the Go client, `etcdctl`, go-etcd, python-etcd or node-etcd. etcd ignores unknown parameters,
+/// but this server rejects them, because a misspelt condition would make a write unconditional.
 const KNOWN: [&str; 23] = [
     "value",
     "prevExist",
@@ -31,7 +30,7 @@ const KNOWN: [&str; 23] = [
     "stream",
     // go-etcd adds it to reads; etcd from 2.0 on ignores it.
     "consistent",
-    // Of this server alone.
+    // This server's extensions.
     "consistency",
     "cursor",
     "hidden",
@@ -43,8 +42,7 @@ const KNOWN: [&str; 23] = [
     "_",
 ];
 
-/// The parameters of a request. Those of the body come first, and the first
-/// one of a name counts, as in etcd.
+/// A request's parameters. As in etcd, the body's come first, and the first of each name applies.
 #[derive(Debug, Default)]
 pub struct Form(Vec<(String, Bytes)>);
 
@@ -58,7 +56,7 @@ impl Form {
         pairs.map(parse_pair).collect::<Result<_, _>>().map(Form)
     }
 
-    /// Refuses a parameter that nobody knows, by its name.
+    /// Returns an error that names the first unknown parameter, if there is one.
     pub fn check_known(&self) -> Result<(), String> {
         let unknown = self.0.iter().find(|(name, _)| !KNOWN.contains(&name.as_str()));
         let Some((name, _)) = unknown else { return Ok(()) };

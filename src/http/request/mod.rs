@@ -1,4 +1,5 @@
-//! Parsing and validation shared by the APIs.
+//! Parsing and validation shared by the APIs. Start at `form` for v2 parameters (`Form`), and at
+//! `condition` for conditional writes (`Condition`).
 
 pub mod authorization;
 pub mod condition;

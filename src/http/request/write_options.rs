@@ -45,16 +45,16 @@ const FRAGMENTS: &[&str] =
 
 /// Prefixes of conditions, but also of ordinary words such as `preview` and `iframe`.
 const CONDITION_PREFIXES: &[&str] = &["if", "prev"];
-/// What follows them in a condition.
+/// The word stems that follow those prefixes in a condition's name.
 const CONDITION_STEMS: &[&str] = &[
     "abs", "chang", "cont", "creat", "cur", "data", "empty", "eq", "etag", "ex", "gen", "hash",
     "id", "ind", "ious", "key", "kv", "lock", "mat", "miss", "mod", "new", "no", "present", "rev",
     "same", "seq", "set", "ttl", "un", "val", "ver",
 ];
 
-/// What conditions compare. They also occur in ordinary names such as `pageIndex` and `reindex`.
+/// The things that conditions compare. They also occur in names such as `pageIndex` and `reindex`.
 const SUBJECTS: &[&str] = &["index", "match", "value"];
-/// What makes them a condition or a value to store.
+/// Words that, together with a subject, indicate a condition or a value to store.
 const QUALIFIERS: &[&str] = &[
     "after", "base", "before", "cas", "check", "creat", "cur", "equal", "etag", "exact", "from",
     "if", "ignore", "index", "known", "last", "match", "mod", "must", "new", "none", "old", "only",
@@ -149,7 +149,7 @@ pub fn check_parameter(name: &str, value: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Tells conditions from ordinary names that share some letters with them.
+/// Distinguishes conditions from ordinary names that share some letters with them.
 fn is_condition(name: &str, letters: &str) -> bool {
     let rest = CONDITION_PREFIXES.iter().find_map(|prefix| letters.strip_prefix(prefix));
     let subject = SUBJECTS.iter().find(|subject| letters.contains(**subject));
@@ -163,7 +163,7 @@ fn is_condition(name: &str, letters: &str) -> bool {
             || QUALIFIERS.iter().any(|qualifier| others.contains(qualifier))
     });
     let is_misspelling_of = |condition: &&str| {
-        // The initial tells `reindex` and `rematch` apart.
+        // Requiring the first letter excludes `reindex` and `rematch`.
         letters.contains(&condition[..1])
             && condition.len().abs_diff(letters.len()) <= MAX_TYPOS
             && strsim::damerau_levenshtein(condition, letters) <= MAX_TYPOS

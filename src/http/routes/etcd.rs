@@ -1,4 +1,4 @@
-//! The routes of a node that stands in for etcd. It has no raw API.
+//! The routes of `gryadka-etcd`, the drop-in replacement for etcd. It has no raw API.
 
 use actix_web::web;
 
@@ -13,7 +13,7 @@ use crate::http::api::members;
 use crate::http::monitoring::figures;
 use crate::http::resources::readable;
 
-/// etcd's users do not apply to it.
+/// Metrics need no login, even with etcd's authentication enabled.
 const METRICS: Route = open("/metrics", |config, path| add(config, readable(path, figures::all)));
 
 /// The part of `/v2` that `gryadkactl` needs. It holds no keys except in backups.
@@ -26,7 +26,7 @@ const NOTHING: Route = open("/*", |config, _| {
     config.default_service(web::to(not_found));
 });
 
-/// The routes of a client listener, beside the v3 gateway.
+/// The routes of a client listener, in addition to the v3 gateway.
 pub const V3_ROUTES: &[Route] =
     &[V2_TOOLS, METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, VERSION, NOTHING];
 
@@ -53,7 +53,7 @@ pub const V2_AND_V3_ROUTES: &[Route] = &[
 pub const METRICS_ROUTES: &[Route] =
     &[METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, NOTHING];
 
-/// The routes of a dashboard listener, beside the gateway's reads.
+/// The routes of a dashboard listener, in addition to the gateway's reads.
 pub const DASHBOARD_ROUTES: &[Route] =
     &[NODES, CLIENTS, VERSION, VIEWER, PAGE, PAGE_FILES, NOTHING];
 

@@ -10,7 +10,7 @@ use crate::kv::Compare;
 use crate::kv::v2::{Error, ErrorCode, Indexed, Operation, Write};
 use crate::serving::body;
 
-/// Responds as with `noValueOnSuccess`.
+/// Swaps the value. The response omits the nodes, as with `noValueOnSuccess`.
 pub async fn swap(
     state: &ClientState,
     answerer: &Answerer,

@@ -112,8 +112,8 @@ impl Parameters {
         ])
     }
 
-    /// What the read promises: the stronger of what `quorum` and `consistency`
-    /// ask for, or `default` when neither says.
+    /// The read's consistency: the stronger of `quorum` and `consistency`, or `default` if the
+    /// request has neither.
     pub fn consistency(&self, default: Consistency) -> Consistency {
         match (self.quorum, self.consistency) {
             (Some(true), _) | (_, Some(Consistency::Linearizable)) => Consistency::Linearizable,
@@ -215,8 +215,8 @@ fn invalid(code: u16, cause: &str) -> EtcdError {
     EtcdError::Invalid { code, cause: cause.to_string() }
 }
 
-/// A number that is given, if only as an empty text, must be one: a condition
-/// that was lost on its way must not become a write without it.
+/// Parses a numeric parameter. An empty one is an error, because a condition whose value was lost
+/// must not become an unconditional write.
 fn number(form: &Form, name: &str, code: u16) -> Result<Option<u64>, EtcdError> {
     if form.get(name).is_none() {
         return Ok(None);

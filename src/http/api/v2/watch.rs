@@ -43,9 +43,9 @@ pub async fn start(
 
 struct Events {
     subscription: Subscription,
-    /// Repeated for each event, because a watch can outlive its user.
+    /// The access check, repeated for each event because the user may be removed during a watch.
     authorization: Option<(Authorization, HttpRequest)>,
-    /// The same for etcd's users.
+    /// The caller's etcd login, which is checked for each event too.
     client: Option<V3>,
     _streaming: Option<Streaming>,
 }
