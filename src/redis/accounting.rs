@@ -13,11 +13,11 @@ use util::lock;
 use crate::kv::Key;
 use crate::serving::outcome::Outcome;
 
-/// What a command is about. If a write is dropped before it is recorded, its outcome is unknown.
+/// A command's name and key. If a write is dropped before it is recorded, its outcome is unknown.
 pub struct Subject {
     pub name: &'static str,
     register: Option<Key>,
-    /// `None` if it only reads, or has its line in the audit log already.
+    /// `None` if the command only reads, or is already in the audit log.
     action: Cell<Option<Action>>,
     observer: Option<Observer>,
 }
@@ -39,13 +39,13 @@ impl Subject {
         self.action.get().is_some()
     }
 
-    /// Names its key in the log lines that follow.
+    /// Sets the key that the following log lines name.
     pub fn note_key(&self) {
         let register = self.register.as_ref().map_or("", Key::as_str);
         clients::note_key(register.strip_prefix(KEY_PREFIX).unwrap_or(register).as_bytes());
     }
 
-    /// Its database and its key, as the client has written it.
+    /// The database number and the key, as the client wrote them.
     fn key(&self) -> Option<(u8, Vec<u8>)> {
         resp::locate_key(self.register.as_ref()?.as_str())
     }

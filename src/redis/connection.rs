@@ -1,4 +1,4 @@
-//! Reads a connection's commands, and decides when the connection ends.
+//! Reads a connection's commands, and decides when the connection ends. Start at `Client::run`.
 
 mod backlog;
 mod commands;
@@ -40,8 +40,8 @@ use crate::tls::Caller;
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a reply may wait for later ones of its pipeline, so that they share a write.
 const MAX_REPLY_DELAY: Duration = Duration::from_millis(10);
-/// How many pipelined commands run before other tasks do. Those such as `PING` never wait, and
-/// with one thread a long pipeline of them would hold up consensus too.
+/// How many pipelined commands run before the task yields. Commands such as `PING` never wait, so
+/// on a single thread a long pipeline of them would stall consensus too.
 const COMMANDS_PER_TURN: usize = 64;
 
 /// Serves a client until either side closes the connection.
@@ -90,7 +90,7 @@ pub(crate) async fn serve(
 struct Client {
     server: Rc<Server>,
     socket: Socket,
-    /// Its place under the cap on connections.
+    /// The connection's slot under the connection limit.
     slot: Connection,
     parser: Parser,
     session: Session,
@@ -99,12 +99,12 @@ struct Client {
     ticks: Ticks,
     login: Option<Login>,
     outages: OutageWatch,
-    /// Present while it has subscriptions.
+    /// Present while the client has subscriptions.
     announcements: Option<Receiver<Announcement>>,
     since: Since,
     /// When the client must have sent what the node is waiting for.
     deadline: Option<Instant>,
-    /// When the first command finished whose reply is being held back.
+    /// When the oldest reply that is being held back became ready.
     unsent_since: Option<Instant>,
     pipeline: Pipeline<Tag>,
     in_flight: InFlight,
@@ -113,7 +113,7 @@ struct Client {
     backlog: Backlog,
 }
 
-/// Once the client has gone, that holds for the rest of its pipeline too.
+/// Whether the client has disconnected. Once true, it stays true for the rest of the pipeline.
 fn has_gone(pipeline: &Pipeline<Tag>, socket: &Socket, since: Since) -> bool {
     if socket.has_closed() && since.is_old() {
         pipeline.on_client_gone();
@@ -121,7 +121,7 @@ fn has_gone(pipeline: &Pipeline<Tag>, socket: &Socket, since: Since) -> bool {
     pipeline.has_client_gone()
 }
 
-/// Resolves at a time, and never without one.
+/// Sleeps until the given time, or forever if there is none.
 async fn sleep_if(until: Option<Instant>) {
     match until {
         Some(until) => sleep_until(until).await,
@@ -240,7 +240,7 @@ impl Client {
             () = self.outages.must_leave(), if is_sent && is_idle && !is_incomplete => 0,
             () = sleep_if(asks_again.map(|after| Instant::now() + after)) => return Ok(Next::Continue),
             announcement = announced => {
-                // A client that has missed some learns more by connecting again.
+                // A client that has missed announcements catches up by reconnecting.
                 let Ok(announcement) = announcement else { return Ok(Next::Close) };
                 self.announce(&announcement);
                 return Ok(Next::Continue);
@@ -256,7 +256,7 @@ impl Client {
         if self.is_revoked() {
             return Ok(self.close_with(Reply::error(REVOKED)).await);
         }
-        // The session looks a script up at once, and clients do not wait for the one that loads it.
+        // The session looks scripts up immediately, and clients do not wait for a load to finish.
         let needs_scripts = |name: &Bytes| {
             ["evalsha", "script"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
         };
@@ -272,14 +272,14 @@ impl Client {
         if may_rename {
             self.accounting.set_name(self.session.name());
         }
-        // Neither failed logins nor the commands of an open transaction gain time.
+        // Neither failed logins nor the commands of an open transaction extend the deadline.
         if self.is_authenticated() && self.session.held_bytes() == 0 {
             self.deadline = None;
         }
         Ok(next)
     }
 
-    /// Follows each reply that is appended.
+    /// Runs after each appended reply, and sends replies that have been held back for too long.
     async fn note_reply(&mut self) -> io::Result<()> {
         // Otherwise a read or `MULTI` would give the write behind it a new grace period.
         self.has_gone();

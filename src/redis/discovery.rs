@@ -22,7 +22,7 @@ const MAX_NAME_BYTES: usize = 128;
 /// A query that follows an unsuccessful one within this time counts as its retry.
 const RETRY_WINDOW: Duration = Duration::from_secs(30);
 
-/// What a node says about itself.
+/// The names and addresses that a node announces for itself.
 pub(crate) struct Identity {
     pub cluster: String,
     pub node: String,
@@ -33,7 +33,7 @@ pub(crate) struct Identity {
     pub tls: Option<Tls>,
 }
 
-/// A node's part in discovery.
+/// A node's Sentinel state.
 pub(super) struct Discovery {
     pub identity: Identity,
     pub peers: Arc<Peers>,
@@ -87,9 +87,9 @@ impl Discovery {
         }
     }
 
-    /// Most clients ask the next Sentinel if one names nobody, but Predis gives up. So once that has
-    /// happened in an outage, later queries get one of the other nodes. Like the master that a real
-    /// Sentinel names, it may be down.
+    /// Most clients ask the next Sentinel if one names no master, but Predis gives up. So after one
+    /// empty reply during an outage, later queries get another node. Like the master that a real
+    /// Sentinel names, that node may be down.
     fn substitute(&self) -> Option<Address> {
         self.service.quorum.outage()?;
         let mut refused_at = self.refused_at.lock().expect("a panic ends the process");
@@ -195,8 +195,8 @@ impl Identity {
         self.choose_host(local.unwrap_or(self.address).ip(), server_name, is_certified)
     }
 
-    /// The first that the certificate has of: the advertised host, the address that the client
-    /// connected to, and the name that it used. The last may be shared by several nodes.
+    /// Returns the first of these that the certificate covers: the advertised host, the address
+    /// that the client connected to, and its SNI name. Several nodes may share that name.
     fn choose_host(
         &self,
         local: IpAddr,

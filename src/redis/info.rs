@@ -16,14 +16,14 @@ use super::server::Api;
 pub(super) struct Info<'a> {
     pub api: &'a Api,
     pub is_serving: bool,
-    /// Whether the client takes this node for a Sentinel.
+    /// Whether the client treats this node as a Sentinel.
     pub is_sentinel: bool,
 }
 
-/// A name, and what renders its fields.
+/// A section's name, and the function that renders its fields.
 type Section<T> = (&'static str, fn(&T) -> String);
 
-/// Counts of one command.
+/// The statistics of one command.
 #[derive(Default)]
 struct Calls {
     count: u64,
@@ -108,7 +108,7 @@ impl Info<'_> {
         self.calls().into_iter().map(line).collect()
     }
 
-    /// The commands on keys and the scripts, by name.
+    /// The statistics of key commands and scripts, by command name.
     fn calls(&self) -> BTreeMap<String, Calls> {
         let families = self.api.metrics.latencies();
         let mut calls = BTreeMap::<String, Calls>::new();

@@ -10,10 +10,10 @@ use requests::context::context;
 use resp::{ClientFilter, Inspection, Reply};
 use util::lock;
 
-/// What Redis calls a client that has not logged in.
+/// Redis's user name for a client that has not logged in.
 const DEFAULT_USER: &str = "default";
 
-/// `only_user` limits a caller who is no admin to its own connections and commands.
+/// Runs the command. `only_user` limits a non-admin caller to its own connections and commands.
 pub(super) fn run(inspection: Inspection, only_user: Option<&str>) -> Reply {
     let is_visible = |user: Option<&str>| only_user.is_none() || user == only_user;
     let select = |filters: &[ClientFilter]| {

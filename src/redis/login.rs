@@ -1,4 +1,4 @@
-//! Who a client is, and which keys it may use.
+//! Authenticates Redis clients, and decides which keys they may use.
 //!
 //! Rights are looked up for every command, so a reload of the users applies to open connections.
 
@@ -39,7 +39,7 @@ impl Login {
         &self.name
     }
 
-    /// `None` once the user is removed or the token replaced.
+    /// Looks the user up. Returns `None` once the user is removed or the token is replaced.
     pub fn user<'a>(&self, users: &'a Users) -> Option<&'a User> {
         users.0.get(&self.name).filter(|user| self.token.is_none() || user.token == self.token)
     }
@@ -56,8 +56,8 @@ pub(super) fn authorize(request: &mut Request, user: &User) -> Result<(), Reply>
     request.authorize(may_read, may_read && user.role >= Role::Write)
 }
 
-/// As in the other APIs, but `:` separates the parts of a name too. Whoever may use the register
-/// through v2 may also use it here. A prefix applies in every database.
+/// Checks a user's key prefix as the other APIs do, but `:` is a separator too. A user who may use
+/// the register through v2 may also use it here. A prefix applies in every database.
 pub(super) fn may_use(user: &User, register: &Key) -> bool {
     let Some(own) = &user.keys else { return true };
     let is_own = |(_, key): (u8, Vec<u8>)| {

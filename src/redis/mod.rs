@@ -1,19 +1,19 @@
 //! The connections of the Redis listener. [`resp`] knows the protocol and the commands, and the
 //! per-key queues in [`actors`](crate::actors) commit them; this layer moves the bytes, checks
-//! users, and tells clients which node to use.
+//! users, and tells clients which node to use. Read `connection` first.
 //!
 //! | file | what it has |
 //! |---|---|
-//! | `server` | what the connections of a node, and of one thread, share |
+//! | `server` | `Api` and `Server`: the state that connections share, per node and per thread |
 //! | `connection` | reads a connection's commands in order, and decides when it ends |
 //! | `connection::commands` | runs the commands that concern the connection or the node |
-//! | `connection::requests` | runs the commands on keys, unless they were abandoned |
-//! | `connection::pipeline` | the commands without a reply yet: their groups, order and bounds |
-//! | `connection::backlog` | notices that commands wait long for their turn |
-//! | `errors` | the replies for what fails |
+//! | `connection::pipelining` | commits the commands on keys, and writes their replies in order |
+//! | `connection::in_flight` | the commands that have no reply yet |
+//! | `connection::backlog` | detects that commands are queued for a long time |
+//! | `errors` | the error replies |
 //! | `socket` | buffers requests and replies within the memory budget |
-//! | `login` | who the client is, and which keys it may use |
-//! | `discovery`, `peers` | Sentinel's replies and announcements, and the other nodes that they name |
+//! | `login` | authentication, and the keys that a client may use |
+//! | `discovery`, `peers` | Sentinel's replies and announcements, and the nodes that they name |
 //! | `info`, `scan` | the replies to `INFO`, `SCAN` and `DBSIZE` |
 //! | `metrics` | command latency and outcomes |
 //!

@@ -39,7 +39,7 @@ pub(super) struct Address {
 pub(super) enum Announcement {
     /// This node has lost its quorum.
     SelfDown,
-    /// That node is down, and this one serves.
+    /// The node at this address is down, and this node is serving.
     PeerDown(Address),
 }
 
@@ -79,7 +79,7 @@ impl Peers {
         peers
     }
 
-    /// Waits briefly for nodes that have never responded.
+    /// Lists the other nodes, after waiting briefly for any that have never responded.
     pub async fn list(&self) -> Vec<(String, Address)> {
         let mut known = self.known.subscribe();
         if known.borrow().len() < self.count {
@@ -89,7 +89,7 @@ impl Peers {
         self.known()
     }
 
-    /// Includes the nodes that have gone down, so that clients do not forget them.
+    /// Lists the known nodes, including those that are down, so that clients do not forget them.
     pub fn known(&self) -> Vec<(String, Address)> {
         let known = self.known.borrow();
         known.iter().filter_map(|(name, address)| Some((name.clone(), address.clone()?))).collect()

@@ -1,7 +1,7 @@
 //! `SCAN` and `DBSIZE`, from the pages of a directory listing.
 //!
-//! A page continues after a name, but clients need a number. So the node remembers the names of its
-//! latest cursors. When there are too many, the oldest goes, or that of a client with most of them.
+//! A page continues after a key name, but clients need a numeric cursor. So the node remembers the
+//! names for its latest cursors. At the limit it evicts the oldest, from a dominant client if any.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -26,7 +26,7 @@ pub(super) struct Scans {
     cursors: Mutex<Cursors>,
 }
 
-/// The name after which each cursor continues, and whose it is, in the order of their creation.
+/// The key name after which each cursor continues, and its owner, in order of creation.
 #[derive(Default)]
 struct Cursors(BTreeMap<u64, (String, Traits)>);
 

@@ -1,4 +1,4 @@
-//! What the connections of a node, and of one thread, share.
+//! The state that Redis connections share, per node and per thread.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -26,7 +26,7 @@ pub(crate) struct Api {
     pub(super) discovery: Discovery,
     pub(super) scans: Scans,
     pub(super) metrics: Metrics,
-    /// How many connections there have been.
+    /// The number of connections since the node started.
     pub(super) sessions: AtomicU64,
     pub(super) order: RedisOrder,
     pub(super) node: Arc<Node>,
@@ -65,7 +65,7 @@ impl Api {
         self.service.quorum.stop();
     }
 
-    /// The least number of acceptors that hold a write that is done.
+    /// The minimum number of acceptors that hold an acknowledged write.
     pub(super) fn write_quorum(&self) -> usize {
         let Some(acceptors) = &self.acceptors else { return 0 };
         let configuration = acceptors.configuration();
@@ -81,7 +81,7 @@ impl Api {
 /// The API on one connection thread.
 pub(crate) struct Server {
     pub(super) api: Arc<Api>,
-    /// `None` if everybody may do everything.
+    /// `None` if the node has no users file.
     pub(super) users: Option<Rc<RefCell<Users>>>,
     pub(super) metrics: CommandMetrics,
 }

@@ -29,7 +29,7 @@ use crate::serving::{SEND_TIMEOUT, Stream};
 const INPUT_BYTES: usize = 2 << 10;
 /// The most bytes in one read of a request that has a reservation.
 const LARGE_READ_BYTES: usize = 128 << 10;
-/// With more unsent replies, no further command runs until the client reads them.
+/// Above this many unsent reply bytes, no further command runs until the client reads.
 const MAX_UNSENT_BYTES: usize = 16 << 20;
 /// How long a large request may wait for memory, as on HTTP.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
@@ -102,8 +102,8 @@ impl Socket {
         }
     }
 
-    /// Sends replies while it waits for input. Returns the bytes read: 0 at the end of the stream.
-    /// It can be canceled.
+    /// Sends replies while waiting for input. Returns the number of bytes read, which is 0 at the
+    /// end of the stream. Cancel-safe.
     pub async fn read(&mut self) -> io::Result<usize> {
         poll_fn(|context| {
             let _ = self.poll_send(context)?;
@@ -112,8 +112,8 @@ impl Socket {
         .await
     }
 
-    /// Reads what has arrived already, if there is memory for it beside `parsed_bytes`. Returns
-    /// whether there was anything. An error or the end of the stream shows at the next read.
+    /// Reads input that has already arrived, if it fits in memory along with `parsed_bytes`.
+    /// Returns whether there was any. An error or the end of the stream shows at the next read.
     pub fn read_now(&mut self, parsed_bytes: usize) -> bool {
         let bytes = parsed_bytes + self.input.len();
         if bytes > SMALL_BYTES {
@@ -146,12 +146,12 @@ impl Socket {
         Poll::Ready(Ok(bytes))
     }
 
-    /// How much of the client's input has been parsed.
+    /// The number of input bytes that have been parsed.
     pub fn parsed_bytes(&self) -> u64 {
         self.read_bytes - self.input.len() as u64
     }
 
-    /// How much has arrived beyond that.
+    /// The number of bytes that have arrived but have not been parsed.
     pub fn waiting_bytes(&self) -> u64 {
         self.input.len() as u64 + rustix::io::ioctl_fionread(self.tcp()).unwrap_or(0)
     }
@@ -177,7 +177,7 @@ impl Socket {
         self.is_reset || has_closed(self.tcp())
     }
 
-    /// Whether input is waiting: here, in TLS or in the system.
+    /// Whether input is waiting in this buffer, in the TLS layer or in the kernel.
     pub fn has_input(&self) -> bool {
         !self.input.is_empty()
             || matches!(&self.stream, Stream::Right(tls) if !tls.get_ref().1.wants_read())
@@ -236,7 +236,7 @@ impl Socket {
         timeout(SEND_TIMEOUT, poll_fn(|context| self.poll_send(context))).await?
     }
 
-    /// After a reset, replies are discarded.
+    /// Sends the buffered replies, or discards them after a reset.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if !self.is_reset {
             match ready!(self.poll_write(context)) {
@@ -248,7 +248,7 @@ impl Socket {
         Poll::Ready(Ok(()))
     }
 
-    /// The system ends a connection that accepts nothing for [`SEND_TIMEOUT`].
+    /// Needs no timeout: the kernel closes a connection that accepts nothing for [`SEND_TIMEOUT`].
     fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.output.is_empty() {
             if self.peak_output_bytes > 0 {

@@ -1,7 +1,7 @@
-//! Notices that a connection's commands wait long for their turn.
+//! Detects that a connection's commands are queued for a long time.
 //!
-//! A node cannot see when a command arrived. So it notes how much input is waiting at some moment,
-//! and how long it takes to get through that much.
+//! A node cannot see when a command arrived. So it records how much input is waiting at some
+//! moment, and measures how long processing that much takes.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ const MAX_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub struct Backlog {
-    /// Since when the input up to this offset has been waiting.
+    /// A time, and the offset up to which input had arrived by then.
     mark: Option<(Instant, u64)>,
 }
 
 impl Backlog {
     /// Whether a command after the offset `parsed` has waited too long. `waiting` counts the bytes
-    /// that have arrived behind that offset.
+    /// that have arrived after that offset.
     pub fn is_long(&mut self, parsed: u64, now: Instant, waiting: impl FnOnce() -> u64) -> bool {
         match self.mark {
             Some((since, end)) if parsed < end => now - since > MAX_WAIT,

@@ -21,13 +21,13 @@ const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user i
 /// Clients recognize this wording, and continue without a password.
 const NO_USERS: &str = "ERR AUTH <password> called without any password configured for the \
                         default user. Are you sure your configuration is correct?";
-/// Liveness probes take this code for a server that runs, and readiness probes for a failure.
+/// Liveness probes treat this error code as success, and readiness probes as a failure.
 /// The Go library rueidis panics unless the error names the command in this way.
 const NOT_SERVING: &str =
     "MASTERDOWN this node cannot serve commands; use another one (in reply to 'ping')";
 
 impl Client {
-    /// Does what a command asks for, or queues it.
+    /// Runs a command, or queues it.
     pub(super) async fn perform(&mut self, task: Task) -> io::Result<Next> {
         match task {
             Task::Action(Action::Run(request)) => self.enqueue(request).await?,
@@ -37,7 +37,7 @@ impl Client {
                 self.enqueue_reply(if is_serving { reply } else { Reply::error(NOT_SERVING) })
                     .await?;
             }
-            // What is rare is boxed, to keep the future of each connection small.
+            // Rare commands are boxed, to keep each connection's future small.
             task => {
                 Box::pin(self.finish()).await?;
                 let next = Box::pin(self.perform_alone(task)).await;
@@ -104,10 +104,11 @@ impl Client {
         }
     }
 
-    /// Libraries often hide a script's error, as when they renew a lock in the background.
+    /// Logs a script's use of an unsupported feature. Libraries often hide a script's error, as
+    /// when they renew a lock in the background.
     fn log_unmet_need(&self) {
         let Some(error) = self.session.take_unmet_need() else { return };
-        // The latest key may be that of another command.
+        // The most recently recorded key may belong to another command.
         clients::note_key(&[]);
         let client = clients::Described;
         let line =
@@ -186,7 +187,7 @@ impl Client {
         reply
     }
 
-    /// Gives `None` if everybody may do everything. The error is the reply.
+    /// Applies `action` to the user. Returns `None` without a users file. The error is the reply.
     fn with_user<T>(&self, action: impl FnOnce(&User) -> T) -> Result<Option<T>, Reply> {
         let Some(users) = &self.server.users else { return Ok(None) };
         let users = users.borrow();

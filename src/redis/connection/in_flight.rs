@@ -1,4 +1,4 @@
-//! What a connection keeps about its commands until they have replies.
+//! A connection's state for the commands that have no reply yet.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::redis::accounting::Subject;
 
-/// What a reply needs besides its contents.
+/// The data needed to record and encode a command's reply.
 pub(super) struct Tag {
     /// `None` if the command has been recorded already, or is not recorded.
     pub subject: Option<Subject>,
@@ -17,7 +17,7 @@ pub(super) struct Tag {
     pub protocol: Protocol,
 }
 
-/// The concurrent requests whose results the pipeline has not got yet, with their numbers.
+/// The concurrent requests whose results have not reached the pipeline yet, with their numbers.
 #[derive(Default)]
 pub(super) struct InFlight(VecDeque<(u64, oneshot::Receiver<Delivery>)>);
 
@@ -26,7 +26,7 @@ impl InFlight {
         self.0.push_back((number, receiver));
     }
 
-    /// Resolves with the first result, and never if there is no request. It can be canceled.
+    /// Waits for the oldest request's result, or forever if there is no request. Cancel-safe.
     pub async fn next(&mut self) -> (u64, Delivery) {
         let Some((number, receiver)) = self.0.front_mut() else { return pending().await };
         let next = (*number, receiver.await.unwrap_or_else(|_| Delivery::stopped()));

@@ -10,11 +10,11 @@ use requests::pauses;
 pub(super) enum Interruption {
     /// An admin or a limit has ended the session.
     Ended,
-    /// A pause of the process has settled.
+    /// The kernel has delivered the input that was sent while the process was paused.
     Settled,
 }
 
-/// They stay registered between commands, and are polled only once they have been woken, because
+/// These streams stay registered between commands, and are polled only after a wake-up, because
 /// each registration and each poll takes a lock.
 pub(super) type Interruptions = SelectAll<LocalBoxStream<'static, Interruption>>;
 

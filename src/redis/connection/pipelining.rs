@@ -21,7 +21,7 @@ const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than
     (docs/use/redis-clients.md#order)";
 
 impl Client {
-    /// Takes a command, a script or a transaction.
+    /// Adds a command, a script or a transaction to the pipeline.
     pub(super) async fn enqueue(&mut self, mut request: Request) -> io::Result<()> {
         if let Err(denial) = self.authorize(&mut request) {
             let reply = self.conclude(&Subject::of(&mut request), Instant::now(), Ok(denial));
@@ -36,7 +36,7 @@ impl Client {
         Ok(())
     }
 
-    /// Takes a reply that only has to wait for the earlier ones.
+    /// Queues a ready reply behind the replies to earlier commands.
     pub(super) async fn enqueue_reply(&mut self, reply: Reply) -> io::Result<()> {
         let protocol = self.session.protocol();
         if !self.pipeline.has_open_group() && !self.pipeline.has_started() {
@@ -49,7 +49,7 @@ impl Client {
         }
     }
 
-    /// Runs all commands that have been taken, and appends their replies.
+    /// Runs all queued commands, and appends their replies.
     pub(super) async fn finish(&mut self) -> io::Result<()> {
         self.start_group().await?;
         while self.pipeline.has_started() {
@@ -150,7 +150,7 @@ impl Client {
     ) -> io::Result<()> {
         loop {
             if let Some((number, Delivery { ended, memory })) = next {
-                // The socket reserves for the reply next, and this may be all that is left.
+                // The socket reserves memory for the reply next, and may need this reservation.
                 drop(memory);
                 self.pipeline.on_ended(number, ended);
             }
