@@ -1,5 +1,4 @@
-//! The gryadka node, and the demonstration cluster when it is given no
-//! deployment file.
+//! `gryadka`: runs a node from its deployment file or, without one, the demo cluster.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Measures the server beside a real etcd.
+//! `gryadka-bench`: benchmarks the server against a real etcd.
 
 use std::future::Future;
 use std::io::{Write, stderr, stdout};
@@ -51,7 +51,7 @@ EXIT CODES:
 #[structopt(
     name = "gryadka-bench",
     after_help = EXAMPLES,
-    // Options of the table in front of another measurement would be lost.
+    // The main table's options would be silently ignored if they came before a subcommand.
     setting = AppSettings::ArgsNegateSubcommands,
 )]
 struct Arguments {
@@ -99,7 +99,7 @@ struct Files {
     json: Option<PathBuf>,
 }
 
-// What is measured instead of the table.
+// The subcommands, which run instead of the main table.
 #[derive(StructOpt)]
 enum Instead {
     Rows(Rows),
@@ -246,7 +246,7 @@ impl FromStr for Varied {
 }
 
 impl Varied {
-    /// What to measure. Without a selection, that is all that applies to the subjects.
+    /// Splits the selection by kind. An empty one means everything that applies to the subjects.
     fn split(selected: Vec<Varied>, subjects: &[Subject]) -> (Vec<Dimension>, Vec<Accumulation>) {
         let has_raft = subjects.contains(&Subject::Raft);
         if selected.is_empty() {
@@ -267,7 +267,7 @@ impl Varied {
     }
 }
 
-/// Those whose keys can be filled over the v2 API.
+/// Parses a subject, and rejects those whose keys cannot be filled over the v2 API.
 fn parse_filled(text: &str) -> Result<Subject, String> {
     match text.parse()? {
         Subject::EtcdV3 | Subject::Limits => {
@@ -278,8 +278,8 @@ fn parse_filled(text: &str) -> Result<Subject, String> {
 }
 
 impl Files {
-    /// Makes the directory, and tells of it by its absolute path. Exits if the results could not
-    /// be saved later.
+    /// Creates the working directory, and returns absolute paths. Exits if the results could not be
+    /// saved later.
     fn place(&self, Compared { before }: Compared) -> Result<Place, BenchError> {
         if let Some(path) = &self.json {
             FileKind::Results.check(path).unwrap_or_else(|error| fail(2, error));
@@ -312,7 +312,7 @@ fn write(path: &Path, text: &str) -> Result<(), BenchError> {
     std::fs::write(path, text).map_err(BenchError::of_file(path))
 }
 
-/// Last of all, so that files are there when nobody reads it any more.
+/// Prints the results. Call it last, so that the files are saved even if the reader has gone.
 fn print(text: &str, uses_stderr: bool) -> Result<(), BenchError> {
     let output: &mut dyn Write = if uses_stderr { &mut stderr() } else { &mut stdout() };
     let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());

@@ -1,4 +1,4 @@
-//! The words of a command line that say what to do, as opposed to a member's settings.
+//! Parses the arguments that select an action, as opposed to a member's settings.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Removes its words from the arguments.
+    /// Parses the action, and removes its words from the arguments.
     pub fn take(words: &mut Vec<OsString>) -> Result<Action, String> {
         if words.first().is_some_and(|word| word == "undo-conversion") {
             words.remove(0);

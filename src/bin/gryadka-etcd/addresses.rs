@@ -59,7 +59,7 @@ impl fmt::Display for Url {
     }
 }
 
-/// One URL of the setting `name`, at which members call each other.
+/// Parses one peer URL of the setting `name`.
 pub fn peer_url(name: &str, text: &str) -> Result<HttpUrl, String> {
     text.parse().map_err(|error| match text.starts_with("unix") {
         true => invalid(name, "members call Unix sockets only by names like unix://HOST:PORT"),
@@ -67,7 +67,7 @@ pub fn peer_url(name: &str, text: &str) -> Result<HttpUrl, String> {
     })
 }
 
-/// Sorted as text and without duplicates, as etcd has them.
+/// Parses a setting's URLs. As in etcd, they are sorted as text and deduplicated.
 pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, String> {
     let mut texts = given.list(name);
     texts.sort();
@@ -116,7 +116,7 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
     Ok(listeners)
 }
 
-/// A dashboard shows keys, so it must admit nobody whom the client listeners keep out.
+/// A dashboard shows keys, so it must not be more exposed than the client listeners.
 fn check_dashboards(endpoints: &[Endpoint]) -> Result<(), String> {
     for dashboard in endpoints.iter().filter(|it| it.serves == Serves::Dashboard) {
         let ip = dashboard.address.ip();

@@ -1,4 +1,4 @@
-//! What the `initial-*` settings say about a member that has no data yet.
+//! Interprets the `initial-*` settings, which apply to a member that has no data yet.
 
 use std::collections::BTreeMap;
 
@@ -12,19 +12,19 @@ use crate::given::{Given, invalid};
 use crate::settings::{NO_DISCOVERY, Treatment};
 
 const CLUSTER: &str = "initial-cluster";
-/// As in a deployment file.
+/// The same limit as in a deployment file.
 const MAX_MEMBERS: usize = 100;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Bootstrap {
-    /// It starts a cluster with these members.
+    /// The member bootstraps a new cluster with these members.
     New(InitialCluster),
-    /// It asks the `others` for the ID of the member at one of its `own` URLs.
+    /// The member joins, and asks the `others` for the ID of the member at one of its `own` URLs.
     Existing { own: Vec<HttpUrl>, others: Vec<HttpUrl> },
 }
 
 impl Bootstrap {
-    /// The peer URLs that it names.
+    /// The peer URLs to contact.
     pub fn urls(&self) -> Vec<HttpUrl> {
         match self {
             Bootstrap::New(initial) => initial.urls.values().flatten().cloned().collect(),
@@ -32,7 +32,7 @@ impl Bootstrap {
         }
     }
 
-    /// One peer URL for each member that it is known to list. All `others` may be one member's.
+    /// One peer URL per member that is certainly listed. All `others` may belong to one member.
     pub fn one_url_each(&self) -> Vec<HttpUrl> {
         let members = match self {
             Bootstrap::New(initial) => Vec::from_iter(initial.urls.values()),
@@ -42,7 +42,7 @@ impl Bootstrap {
     }
 }
 
-/// `advertised` is this member's peer URLs.
+/// Decides whether the member bootstraps or joins. `advertised` is this member's peer URLs.
 pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstrap, String> {
     let joins = given.choice("initial-cluster-state", &[("new", false), ("existing", true)])?;
     let token = given.text("initial-cluster-token");
@@ -87,7 +87,7 @@ pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstr
     }))
 }
 
-/// The peer URLs of each name, sorted as text.
+/// Parses `--initial-cluster` into each member name's peer URLs, sorted as text.
 fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
     let (pairs, mut members) = (given.list(CLUSTER), BTreeMap::<_, Vec<_>>::new());
     if pairs.len() > MAX_MEMBERS {
@@ -106,7 +106,7 @@ fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
     Ok(members)
 }
 
-/// etcd resolves names to compare URLs. Here a name may stand for any host with the same port.
+/// etcd resolves names to compare URLs. Here a name matches any IP address with the same port.
 fn is_among(url: &HttpUrl, others: &[HttpUrl]) -> bool {
     let has_name = |url: &HttpUrl| url.host().parse::<std::net::IpAddr>().is_err();
     others.iter().any(|it| it == url || it.port() == url.port() && has_name(it) != has_name(url))

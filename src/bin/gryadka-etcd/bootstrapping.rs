@@ -24,25 +24,25 @@ use tokio::time::{Instant, sleep, timeout};
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 const SILENCE_PAUSE: Duration = Duration::from_millis(200);
-/// How long a majority waits at least for the other voters.
+/// The minimum time that a majority waits for the other voters.
 const MIN_PATIENCE: Duration = Duration::from_secs(1);
 const QUEUED_CALLS: usize = 64;
 
-/// A member that looks for its cluster.
+/// A member that is looking for its cluster.
 pub struct Bootstrapping<'a> {
     pub front: &'a EtcdFront,
     pub election_timeout: Duration,
-    /// It is empty unless the flags describe a new cluster.
+    /// Empty unless the flags describe a new cluster.
     pub initial: InitialCluster,
-    /// Whom to ask if its own data does not list it, because it had only begun to join etcd.
+    /// The peers to ask if the member's data does not list it, as it had only begun to join etcd.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
     /// Whether an operator has asked for a restore. `flags` does not distinguish this from
     /// `--force-new-cluster`, which admits clients.
     pub awaits_restore: bool,
-    /// Where earlier starts have seen members of a cluster.
+    /// The URLs at which earlier starts have seen members of a cluster.
     pub member_urls: Vec<HttpUrl>,
-    /// Makes a candidate durable, with such URLs.
+    /// Persists the candidate, together with those member URLs.
     pub save: &'a Save<'a>,
 }
 
@@ -51,7 +51,7 @@ type Save<'a> = dyn Fn(&Candidate, &[HttpUrl]) -> Result<(), String> + 'a;
 /// How a member has found its cluster.
 pub enum Outcome {
     Bootstrap(Box<Charter>),
-    /// It has lost its data, and is to be repaired.
+    /// The member has lost its data, and rejoins to be repaired.
     Rejoin(Identity),
 }
 
@@ -86,7 +86,7 @@ impl Bootstrapping<'_> {
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
         let (began, (waits, latest_wait)) = (Instant::now(), watch::channel(None));
         actix::spawn(announce_wait(latest_wait));
-        // When the candidate or the number of other candidates changed last.
+        // When the candidate last changed, or the number of other candidates last grew.
         let (mut since, mut count) = (began, 0);
         shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
         loop {
@@ -160,8 +160,8 @@ impl Bootstrapping<'_> {
         me.origin.data.is_none() && !self.flags.replaces_cluster
     }
 
-    /// Who an emptied member is in the running cluster. The ID from its flags is wrong after a
-    /// change of its URL, or a restore with another token.
+    /// Finds a wiped member's identity in the running cluster. The ID from its flags is wrong after
+    /// a change of its URL, or a restore with another token.
     async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
         // A peer that has not responded may belong to another cluster.
         let mut peers = lookout.borrow().member_urls();
@@ -184,7 +184,7 @@ impl Bootstrapping<'_> {
                 return None;
             }
         };
-        // A founder that is late has lost nothing, and enters with its nonce.
+        // An initial member that starts late has lost nothing, and enters with its nonce.
         lookout.borrow().knows_other_store(id, me.nonce).then_some(Identity {
             id,
             members,
@@ -192,8 +192,8 @@ impl Bootstrapping<'_> {
         })
     }
 
-    /// A member that lagged in etcd learns of newer members from the others. One with several URLs
-    /// asks itself which of them work.
+    /// The peer URLs to poll. A member that lagged in etcd learns of newer members from the others.
+    /// A member with several URLs also polls itself, to find out which of them work.
     fn urls(&self, me: &Candidate, heard: &Heard) -> Vec<HttpUrl> {
         let cluster = |it: &Candidate| it.origin.data.as_ref().map(|data| data.cluster);
         let others = candidates(heard).map(|(_, it)| it);
@@ -205,7 +205,7 @@ impl Bootstrapping<'_> {
     }
 }
 
-/// A member that waits for its cluster.
+/// The status of a member that is waiting for its cluster.
 #[derive(Clone)]
 struct Wait {
     me: Candidate,
@@ -243,7 +243,7 @@ async fn keep_asking(
         while resolve().await.is_err_and(|error| error.is_pending()) {
             observe(Observation::Unresponsive);
         }
-        // A timeout does not tell a process that hangs from a host that is down.
+        // A timeout does not distinguish a hung process from a host that is down.
         let probe = async {
             sleep(SILENCE_PAUSE).await;
             let accepts = resolver::connect(url.host(), url.port(), patience).await.is_ok();
@@ -290,7 +290,7 @@ fn refusal(Candidate { id, origin, .. }: &Candidate, why: &str) -> String {
     format!("member {id:x} cannot take part: {why}; {first}, or {}", replacement(*id))
 }
 
-/// How an operator replaces a member.
+/// Instructions for replacing a member, for error messages.
 pub fn replacement(id: u64) -> String {
     format!(
         "replace it: `etcdctl member remove {id:x}` if it is listed, delete member/, `etcdctl \

@@ -20,13 +20,13 @@ impl Side {
         if self == Side::Peer { "peer" } else { "client" }
     }
 
-    /// The name of a setting that only the peer side has a prefix for.
+    /// The name of a setting on this side. Only the peer side's settings have a prefix.
     fn setting(self, name: &str) -> String {
         if self == Side::Peer { format!("peer-{name}") } else { name.to_owned() }
     }
 }
 
-/// The TLS of one side, before any file is read.
+/// One side's TLS configuration, before any file is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates {
     /// The certificate and its key.
@@ -41,11 +41,12 @@ pub struct Certificates {
 pub enum Authorities {
     File(PathBuf),
     System,
-    /// No certificate of the other end is verified.
+    /// The other end's certificate is not verified.
     Unused,
 }
 
-/// `None` if none of the side's `urls` uses https, unless it has a certificate to call peers with.
+/// Returns `None` if none of the side's `urls` uses https, unless it has a certificate for calling
+/// peers.
 pub fn plan(
     given: &Given,
     (side, urls): (Side, &[Url]),
@@ -100,7 +101,7 @@ pub fn plan(
             return Err(invalid("self-signed-cert-validity", "expected 1 to 1000 years"));
         }
         None => {
-            // etcd's own files stay as they are, for the way back.
+            // etcd's own files stay untouched, so that a rollback to etcd works.
             let directory = data_dir.join("fixtures").join(format!("gryadka-{name}"));
             let life = Duration::from_hours(years * 365 * 24);
             ((directory.join("cert.pem"), directory.join("key.pem")), Some((hosts, life)))

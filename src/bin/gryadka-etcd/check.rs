@@ -1,4 +1,5 @@
-//! `--check`: all that would stop a switch from etcd, or behave differently. It changes nothing.
+//! `--check`: reports what would block a switch from etcd, or behave differently, without changing
+//! anything. Start at `check`, which fills in a `Report`.
 
 mod peers;
 mod report;
@@ -18,12 +19,12 @@ use crate::given::Given;
 use crate::plan::Plan;
 use crate::survey::{explain, survey};
 
-/// What the store adds to each version of a key, and keeps free to delete it.
+/// The store's overhead per version of a key, including the space reserved for deleting it.
 const RECORD_BYTES: u64 = 100;
-/// The store's open and next segment, and its reserve.
+/// The space for the store's open segment, its next segment and its reserve.
 const FIXED_BYTES: u64 = 160 << 20;
 const MAX_LISTED_KEYS: usize = 20;
-/// A running etcd may compact or cut its WAL while it is read.
+/// Reading is retried, because a running etcd may compact or rotate its WAL meanwhile.
 const ATTEMPTS: usize = 3;
 
 /// Returns the text to print, and whether the switch will work.
@@ -48,7 +49,7 @@ pub fn check(given: Given) -> (String, bool) {
 }
 
 impl Report {
-    /// Goes on without each setting that is rejected, to find the next.
+    /// Builds the plan. Each rejected setting is reported and dropped, to find further problems.
     fn plan(&mut self, mut given: Given) -> Option<Plan> {
         self.problems.append(&mut given.hazards);
         let plan = loop {
@@ -73,7 +74,7 @@ impl Report {
         Some(plan)
     }
 
-    /// etcd may be listening on them.
+    /// Tries to bind the listeners. An address in use is fine, as etcd may be listening there.
     fn listeners(&mut self, plan: &Plan) {
         for endpoint in &plan.listeners.endpoints {
             match actix::System::new()
@@ -85,7 +86,7 @@ impl Report {
         }
     }
 
-    /// Returns those of the peer side.
+    /// Checks the certificates, and returns the peer side's.
     fn certificates(&mut self, plan: &Plan) -> Option<Tls> {
         let mut load = |certificates: &Option<Certificates>, is_needed: bool| {
             let mut certificates = certificates.clone()?;
@@ -185,7 +186,7 @@ impl Report {
         if plan.api.quota_bytes.is_some_and(|quota| bytes > quota) {
             self.notes.push(format!("about {} MiB of data may exceed the quota", bytes >> 20));
         }
-        // A snapshot for a member that lagged passes through a file on both sides.
+        // A snapshot for a lagging member is written to a file on both sender and receiver.
         let copies = if source.history.members.current.len() > 1 { 2 } else { 1 };
         self.space(&plan.member.layout.member(), copies * bytes + FIXED_BYTES);
         Ok((source, revision))

@@ -21,7 +21,7 @@ use crate::plan::CLUSTER;
 
 /// The operator's consent to convert without etcd's v2 keys.
 const SKIP_V2: &str = "GRYADKA_SKIP_V2_KEYS";
-/// With what `Disk::has_space_for` adds, a little more than the store's reserve.
+/// Together with the margin that `Disk::has_space_for` adds, a little over the store's reserve.
 const HEADROOM_BYTES: u64 = 20 << 20;
 
 /// etcd's files, with the log already read.
@@ -31,7 +31,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// Fails while etcd runs, unless that `may_run`.
+    /// Opens etcd's files. Fails while etcd is running, unless `may_run` is set.
     pub fn open(layout: &Layout, may_run: bool) -> Result<Source, String> {
         if layout.is_guarded() {
             let member = layout.member();
@@ -48,7 +48,7 @@ impl Source {
         Ok(Source { directory, history })
     }
 
-    /// All that stops a conversion before it has read the keys.
+    /// The problems that block a conversion, as far as they show without reading the keys.
     pub fn obstacles(&self) -> Vec<String> {
         let History { id, members, committed_members, v2_keys, changes, .. } = &self.history;
         let mut found = Vec::new();
@@ -80,7 +80,7 @@ impl Source {
         found
     }
 
-    /// What a conversion leaves out.
+    /// Describes what a conversion leaves out.
     pub fn omissions(&self) -> Result<Vec<String>, String> {
         let alarms = self.directory.inspect(|it| it.alarms()).map_err(unreadable)?;
         let mut found = Vec::from_iter(alarms.iter().map(|it| {
@@ -121,7 +121,7 @@ impl Source {
             };
             let mut digests = seed.finish(&leases, &mut rows).map_err(rejected)?;
             write(&mut rows)?;
-            // In etcd 3.4, each member salts passwords itself. A new one shows in the auth revision.
+            // In etcd 3.4, each member salts passwords itself. The auth revision shows changes.
             auth.users.iter_mut().for_each(|user| user.password.clear());
             digests.all = xxh3_64_with_seed(&auth.encode_to_vec(), digests.all);
             Ok((digests, revision))
@@ -166,7 +166,7 @@ impl Source {
         Ok(Origin { data: Some(data), ..self.members() })
     }
 
-    /// Its origin, without the data.
+    /// Returns the membership as an `Origin` without data.
     pub fn members(&self) -> Origin {
         let History { id, members, committed_members, .. } = &self.history;
         // If the others lack this member's removal, they may need its longer log.
@@ -203,7 +203,7 @@ impl Source {
     }
 }
 
-/// For [`Source::read_database`] without a store.
+/// A `write` callback for [`Source::read_database`] that drops the rows.
 pub fn discard(rows: &mut Vec<RowWrite>) -> Result<(), StoreError> {
     rows.clear();
     Ok(())

@@ -1,4 +1,4 @@
-//! The settings that an operator gave, whatever their source.
+//! The operator's settings, merged from flags, variables and the configuration file.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -15,11 +15,11 @@ pub struct Given {
     values: BTreeMap<&'static str, String>,
     /// How the operator wrote the name of each value.
     sources: BTreeMap<&'static str, String>,
-    /// The settings that have no flag, by their names with `GRYADKA_`.
+    /// The settings that have no flag, keyed by their `GRYADKA_` variable names.
     pub variables: BTreeMap<String, String>,
     /// Lines for the log.
     pub notes: Vec<Note>,
-    /// What does not stop the start, but makes `--check` fail.
+    /// Problems that do not block a start, but make `--check` fail.
     pub hazards: Vec<String>,
     /// Lets a test prove that every honoured setting is used.
     #[cfg(test)]
@@ -44,8 +44,8 @@ impl Given {
         Ok(())
     }
 
-    /// Adds a value from another source, and warns if the two differ. The earlier value stays,
-    /// unless the new one `overrides` it. A switch that etcd lacks is on if either source says so.
+    /// Adds a value from another source, and warns if the two differ. The earlier value wins unless
+    /// `overrides` is set. A boolean that etcd lacks is true if either source sets it.
     pub fn merge(
         &mut self,
         setting: &Setting,
@@ -76,7 +76,7 @@ impl Given {
         self.notes.push((log::Level::Warn, line));
     }
 
-    /// The given settings with their plain values.
+    /// The settings that were given, with their normalized values.
     pub fn iter(&self) -> impl Iterator<Item = (&'static Setting, &str)> {
         self.values.iter().map(|(name, value)| (setting(name), value.as_str()))
     }
@@ -123,19 +123,19 @@ impl Given {
         self.text(name) == "true"
     }
 
-    /// A negative number counts as zero.
+    /// Returns a numeric setting. A negative number is treated as zero.
     pub fn number(&self, name: &str) -> u64 {
         self.text(name).parse().unwrap_or(0)
     }
 
-    /// `None` for zero.
+    /// Returns a duration setting, or `None` if it is zero.
     pub fn duration(&self, name: &str) -> Option<Duration> {
         // A given value is in nanoseconds, and a default is written as the help shows it.
         let duration = crate::values::duration(self.text(name));
         duration.or(Some(Duration::from_nanos(self.number(name)))).filter(|it| !it.is_zero())
     }
 
-    /// The value that belongs to the setting's text.
+    /// Returns the value that `choices` pairs with the setting's text.
     pub fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<T, String> {
         let text = self.text(name);
         let found = choices.iter().find(|(choice, _)| *choice == text);

@@ -46,7 +46,7 @@ EXIT CODES:
     70  a consensus or storage invariant was violated
     74  disk failure";
 
-/// Deployers read the first line to learn which API they get.
+/// The text of `--version`. Deployment tools read the first line to learn which API they get.
 pub fn version(reported: ReportedVersion) -> String {
     format!("etcd Version: {reported}\ngryadka Version: {}", gryadka::process::version())
 }
@@ -80,7 +80,7 @@ pub fn help() -> String {
     )
 }
 
-/// Indented lines of at most 80 columns.
+/// Wraps text into indented lines of at most 80 columns.
 fn wrapped(text: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use crate::layout::{create_private, failed};
 
 pub const STORE: &str = "store";
-/// An optional empty file, which saves opening the store twice.
+/// An optional empty file that marks a joined member, so the store need not be opened twice.
 pub const JOINED: &str = "joined";
 
 pub fn read(directory: &Path) -> Result<Option<Identity>, String> {
@@ -45,7 +45,7 @@ pub fn write(identity: &Identity, directory: &Path) -> Result<(), String> {
         .map_err(|error| format!("{}: cannot be written: {error}", path.display()))
 }
 
-/// The error about a file that is `missing` or `corrupt`.
+/// The error message for an identity file whose `state` is `missing` or `corrupt`.
 pub fn unusable(directory: &Path, state: &str) -> String {
     let remedy = "remove this member from the cluster, delete member/, and add it again";
     format!("{}: {state}; {remedy}", directory.join(IDENTITY_FILE).display())
@@ -63,7 +63,7 @@ fn parse(bytes: &[u8]) -> Option<Identity> {
 mod tests {
     use super::*;
 
-    /// As release 0.3.0 writes it.
+    /// An identity file in the format of release 0.3.0.
     const STORED: &str = r#"{"id":10276657743932975437,"members":{"10276657743932975437":"http://localhost:2380"},"join":false}"#;
 
     #[test]

@@ -20,7 +20,7 @@ use etcd_bootstrap::directory::OWN_DIRECTORY;
 use gryadka::store::sync_directory;
 
 const SET_ASIDE: &str = "before-gryadka";
-/// Takes the files of `snap/`, and gets its final name once those of `wal/` have moved too.
+/// Receives the files of `snap/`, and is renamed once the files of `wal/` have moved too.
 const SETTING_ASIDE: &str = "before-gryadka.unfinished";
 const README: &str = "README";
 const EXPLANATION: &str = "\
@@ -40,7 +40,7 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Operators delete it to reset a member.
+    /// The `member/` directory, which operators delete to reset a member.
     pub fn member(&self) -> PathBuf {
         self.data_dir.join("member")
     }
@@ -66,7 +66,7 @@ impl Layout {
         self.snap().join("db")
     }
 
-    /// Keeps other processes of this program out.
+    /// Locks the data directory against other `gryadka-etcd` processes.
     pub fn lock(&self) -> Result<File, String> {
         let file = File::open(&self.data_dir).map_err(failed(&self.data_dir))?;
         let directory = self.data_dir.display();
@@ -85,12 +85,12 @@ impl Layout {
         self.database().is_dir()
     }
 
-    /// Whether files of etcd have ever been set aside here.
+    /// Whether etcd's files have ever been set aside here.
     pub fn has_set_aside(&self) -> bool {
         last_numbered(&self.snap().join(SET_ASIDE)).is_some()
     }
 
-    /// Whether [`Layout::guard`] was interrupted after it had taken the database from etcd.
+    /// Whether [`Layout::guard`] was interrupted after it had moved etcd's database.
     pub fn is_half_guarded(&self) -> bool {
         self.snap().join(SETTING_ASIDE).exists() && !self.database().is_file()
     }
@@ -142,7 +142,7 @@ impl Layout {
         Ok(())
     }
 
-    /// Reverses [`Layout::guard`], even if that was interrupted. The database returns last.
+    /// Reverses [`Layout::guard`], even if that was interrupted. The database is moved back last.
     pub fn unguard(&self) -> Result<(), String> {
         let (snap, wal, database) = (self.snap(), self.wal(), self.database());
         if database.is_file() {
@@ -182,7 +182,7 @@ impl Layout {
     }
 }
 
-/// What is in `directory`; nothing if that is not one.
+/// Lists a directory. The list is empty if the path is missing or is not a directory.
 fn entries(directory: &Path) -> Result<Vec<fs::DirEntry>, String> {
     let entries = match fs::read_dir(directory) {
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
@@ -193,13 +193,13 @@ fn entries(directory: &Path) -> Result<Vec<fs::DirEntry>, String> {
     entries.map_err(failed(directory))
 }
 
-/// The names of what is not a directory in `directory`; none if that is not one.
+/// Like `entries`, but returns only names, and omits subdirectories.
 pub fn files(directory: &Path) -> Result<Vec<String>, String> {
     let entries = entries(directory)?.into_iter().filter(|it| !it.path().is_dir());
     Ok(entries.filter_map(|it| it.file_name().into_string().ok()).collect())
 }
 
-/// Of the paths `STEM-1`, `STEM-2` and so on, the last one that exists.
+/// Returns the highest-numbered existing path among `STEM-1`, `STEM-2` and so on.
 pub fn last_numbered(stem: &Path) -> Option<(u64, PathBuf)> {
     let prefix = format!("{}-", stem.file_name()?.to_str()?);
     let numbered = |entry: fs::DirEntry| {
@@ -208,7 +208,7 @@ pub fn last_numbered(stem: &Path) -> Option<(u64, PathBuf)> {
     fs::read_dir(stem.parent()?).ok()?.flatten().filter_map(numbered).max()
 }
 
-/// The path after that one.
+/// Returns the path `STEM-N` that follows the highest existing one.
 pub fn free_name(stem: &Path) -> PathBuf {
     let mut name = stem.as_os_str().to_owned();
     name.push(format!("-{}", last_numbered(stem).map_or(0, |it| it.0).saturating_add(1)));

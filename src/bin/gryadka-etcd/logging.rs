@@ -50,7 +50,7 @@ impl Logging {
         })
     }
 
-    /// `RUST_LOG` replaces the level.
+    /// Starts the logger. `RUST_LOG` overrides the level.
     pub fn start(&self) -> Result<(), String> {
         let outputs = self.outputs.iter().map(|name| {
             open(name).map_err(|error| invalid("log-outputs", format!("{name}: {error}")))
@@ -94,15 +94,15 @@ impl Logging {
     }
 }
 
-/// The last directory, the file and the line, as in etcd.
+/// Formats the `caller` field as etcd does: the last directory, the file and the line.
 fn caller(record: &Record<'_>) -> String {
     let file = record.file().unwrap_or(record.target());
     let start = file.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at + 1);
     format!("{}:{}", &file[start..], record.line().unwrap_or(0))
 }
 
-/// Turns `replica 255` into `member ff`, which is what `etcdctl` shows. All three servers share
-/// these messages. Only Raft's own also write `member` with a decimal ID.
+/// Turns `replica 255` into `member ff`, which is what `etcdctl` shows. All three server binaries
+/// share these messages. Only the `raft` crate's messages also write `member` with a decimal ID.
 fn with_etcds_ids(message: String, is_from_raft: bool) -> String {
     let mut words = Vec::from_iter(message.split(' ').map(str::to_owned));
     for at in 1..words.len() {

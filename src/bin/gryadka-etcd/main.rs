@@ -1,14 +1,15 @@
-//! A Raft member that takes etcd's flags, variables and configuration file.
+//! A Raft member that takes etcd's flags, variables and configuration file. The settings become a
+//! `Given`, then a `Plan`. Start reading at `serve` below.
 //!
 //! | file | job |
 //! |---|---|
 //! | `settings`, `values` | the table of etcd's settings, and Go's notation for values |
-//! | `sources`, `yaml`, `given` | what the operator gave |
-//! | `plan`, `addresses`, `certificates`, `bootstrap`, `gates`, `logging` | its translation |
-//! | `layout`, `identity`, `survey` | the data directory, the member's ID, and the facts about them |
-//! | `conversion` | a store from etcd's files |
+//! | `sources`, `yaml`, `given` | reading the operator's settings |
+//! | `plan`, `addresses`, `certificates`, `bootstrap`, `gates`, `logging` | translating them |
+//! | `layout`, `identity`, `survey` | the data directory, the member's ID, and inspecting both |
+//! | `conversion` | building a store from etcd's files |
 //! | `bootstrapping` | the calls by which a majority [agrees on a new cluster](etcd_bootstrap) |
-//! | `start` | all that precedes the replica |
+//! | `start` | preparing the data directory before the replica starts |
 //! | `action`, `check`, `snapshots` | `--check`, `snapshot save` and `snapshot restore` |
 //! | `undo` | `undo-conversion` |
 //! | `help` | `--help` and `--version` |
@@ -166,7 +167,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         (true, false) => log::warn!("--force-new-cluster has no effect: this member has no data"),
         (false, _) => {}
     }
-    // A repair starts the process again, which would force a new cluster again.
+    // A repair restarts the process, which would force a new cluster again.
     let mut node = plan.node;
     node.self_repair &= !plan.forces_new_cluster;
     let ended = process::run_as_etcd(deployment, node, front, stop);

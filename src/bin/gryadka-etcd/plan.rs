@@ -1,4 +1,4 @@
-//! Translates etcd's settings into those of a node. Reads no file and no clock.
+//! Translates etcd's settings into a node's settings, without reading files or clocks.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -22,13 +22,13 @@ use crate::logging::Logging;
 use crate::settings::{NO_DISCOVERY, Treatment};
 use crate::values;
 
-/// The name of every cluster. Random IDs tell clusters apart.
+/// The name of every cluster. Random IDs distinguish clusters.
 pub const CLUSTER: &str = "etcd";
 const MAX_NAME_BYTES: usize = 255;
 /// etcd's own limit.
 const MAX_ELECTION_MS: u64 = 50_000;
 
-/// All that the settings say.
+/// The validated and translated settings.
 #[derive(Debug)]
 pub struct Plan {
     pub member: Member,
@@ -168,7 +168,7 @@ impl Member {
         Duration::from_millis(self.raft.election_ms.max)
     }
 
-    /// It is not checked as a file would be: etcd permits more names and addresses.
+    /// Builds the deployment. It is not validated like a file, as etcd permits more names and URLs.
     pub fn deployment(&self, Identity { id, members, join }: Identity) -> Deployment {
         let snapshot_dir = self.layout.own().join("snapshots");
         let raft = RaftActor { id, members, join, snapshot_dir, settings: self.raft };
@@ -192,7 +192,7 @@ impl Member {
     }
 }
 
-/// Notes each needless setting, and fails at the first rejected one.
+/// Adds a note for each setting without effect, and fails at the first unsupported setting.
 fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> {
     for (setting, value) in given.iter().filter(|(_, value)| !value.is_empty()) {
         let why = match setting.treatment {
@@ -307,7 +307,7 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     api.bcrypt_cost = match given.number("bcrypt-cost") {
         cost @ 4..=16 => cost as u32,
         17..=31 => return Err(invalid("bcrypt-cost", "expected 4 to 16")),
-        // As in etcd, for costs that bcrypt does not have.
+        // As in etcd, a cost outside bcrypt's range falls back to the default.
         _ => {
             notes.push((Level::Warn, format!("--bcrypt-cost: using {}", api.bcrypt_cost)));
             api.bcrypt_cost
@@ -316,7 +316,7 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     Ok(api)
 }
 
-/// `None` for the default.
+/// Returns the lifetime of auth tokens, or `None` for the default.
 fn token_ttl(given: &Given, notes: &mut Vec<Note>) -> Result<Option<Duration>, String> {
     let seconds = given.number("auth-token-ttl").min(u32::MAX.into());
     let options = given.list("auth-token");

@@ -1,4 +1,4 @@
-//! Every setting of etcd 3.4 to 3.7, and what becomes of it here.
+//! Every setting of etcd 3.4 to 3.7, and how this server treats it.
 
 use Kind::{Bool, Count, Signed, Text, Time};
 
@@ -9,7 +9,7 @@ pub struct Setting {
     pub name: &'static str,
     pub kind: Kind,
     pub treatment: Treatment,
-    /// Whether etcd lacks it.
+    /// Whether the setting is an extension that etcd lacks.
     pub is_added: bool,
 }
 
@@ -19,9 +19,9 @@ pub enum Treatment {
         default: &'static str,
         help: &'static str,
     },
-    /// Accepted, with the reason in the log.
+    /// Accepted without effect. The reason is logged.
     Needless(&'static str),
-    /// Stops the start, unless it has the value that turns it off.
+    /// Makes the start fail, unless the setting has the value `off`.
     Rejected {
         off: &'static str,
         why: &'static str,
@@ -41,7 +41,7 @@ impl Setting {
         SETTINGS.iter().find(|setting| setting.name == name)
     }
 
-    /// etcd accepts any value for these.
+    /// Whether etcd ignores the setting too, and so accepts any value for it.
     pub fn is_obsolete(&self) -> bool {
         matches!(self.treatment, Treatment::Needless(OBSOLETE))
     }
@@ -98,7 +98,7 @@ pub const NEEDLESS_GATES: [(Str, Str); 9] = [
 ];
 
 /// The settings that etcd lacks and that are only variables. `node::variables` returns them.
-/// The node checks each text itself. An invalid switch is ignored with a warning.
+/// The node validates each text itself. An invalid boolean is ignored with a warning.
 pub const WITHOUT_FLAG: [(Str, Kind); 6] = [
     ("DASHBOARD_WRITES", Text),
     ("MEMORY_LIMIT_BYTES", Text),

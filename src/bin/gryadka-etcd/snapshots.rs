@@ -1,7 +1,7 @@
 //! `snapshot save` and `snapshot restore`, on the directory of a stopped member.
 //!
-//! A restore stages etcd's files, sets this server's data aside, and replaces the guard by the
-//! database last. Until then etcd cannot start, and the command can be repeated from any point.
+//! A restore stages etcd's files, sets this server's data aside, and finally replaces the guard
+//! with the database. Until then etcd cannot start, and the command can be repeated from any point.
 
 mod comparison;
 
@@ -28,10 +28,10 @@ use crate::plan::Member;
 use crate::survey::{self, RECORD, survey};
 
 const SET_ASIDE: &str = "gryadka-before-restore";
-/// In `snap/` and in `wal/`.
+/// The staging directory's name, in both `snap/` and `wal/`.
 const STAGED: &str = "restoring";
 
-/// What a stopped member of this server holds.
+/// The data of a stopped `gryadka-etcd` member.
 struct Held {
     id: u64,
     provenance: Provenance,
@@ -68,7 +68,7 @@ impl Held {
     }
 }
 
-/// Writes all that the member holds, including entries whose outcome is unknown.
+/// Saves all of the member's data, including Raft entries that may not have been committed.
 pub fn save(member: &Member, file: &Path) -> Result<String, String> {
     let layout = &member.layout;
     as_owner(layout, || {
@@ -175,15 +175,15 @@ fn check_nothing_is_lost(held: &Held, snapshot: &Database) -> Result<(), String>
     ))
 }
 
-/// A round number, so that members which lag get the same, and no revision is used twice.
+/// Returns a round number, so that lagging members get the same one and no revision is reused.
 fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64> {
     let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
     let ahead = held.map_or(0, |it| it.remains.v3.revision().saturating_sub(revision).max(0));
     Ok((ahead + step / 2) / step * step + step)
 }
 
-/// The member and cluster ID in etcd's data, unless that is only a restore, and whether etcd may
-/// have run on it since an earlier way back.
+/// Returns the member ID and cluster ID in etcd's data, and whether etcd may have run on it since
+/// an earlier rollback. Returns `None` if that data is only a restore.
 fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     if layout.snap().join(STAGED).join("db").exists() {
         return Ok(None);
@@ -197,7 +197,7 @@ fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     Ok(candidate.and_then(|it| Some((it.id, it.origin.data?.cluster, false))))
 }
 
-/// The newer list. That of a member that lagged may be outdated.
+/// Returns the newer member list. A lagging member's own list may be outdated.
 fn members<'a>(own: Option<&'a Provenance>, saved: Option<&'a Provenance>) -> &'a [Listed] {
     let is_newer = |saved: &&Provenance| {
         own.is_none_or(|own| {
@@ -207,7 +207,8 @@ fn members<'a>(own: Option<&'a Provenance>, saved: Option<&'a Provenance>) -> &'
     saved.filter(is_newer).or(own).map_or(&[], |it| &it.members)
 }
 
-/// Members that were not restored alike get different IDs, so etcd keeps them apart.
+/// Derives the cluster ID. Members that were restored differently get different IDs, so etcd keeps
+/// them apart.
 fn cluster_id(snapshot: &File, members: &[Listed], skipped_revisions: i64) -> io::Result<u64> {
     use etcd_files::Source as _;
     const HASH_BYTES: usize = 32;
@@ -224,7 +225,7 @@ fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> R
     layout.guard()?;
     [&snap, &wal].into_iter().try_for_each(|it| remove(it).and_then(|()| create_private(it)))?;
     if let Err(error) = new.write(data, &snap, &wal) {
-        // It may have filled the disk.
+        // The partial files may have filled the disk.
         return remove(&snap).and(Err(error.to_string()));
     }
     give_back(layout)?;
@@ -242,7 +243,7 @@ fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> R
     remove(&snap).and_then(|()| remove(&wal))
 }
 
-/// Runs a command with the directory locked. Whatever root creates goes to the directory's owner.
+/// Runs a command with the directory locked. Files that root creates are chowned to its owner.
 pub fn as_owner(
     layout: &Layout,
     run: impl FnOnce() -> Result<String, String>,

@@ -43,7 +43,7 @@ enum Question {
     Version,
 }
 
-/// `arguments` excludes the program's name.
+/// Reads the settings from all sources. `arguments` excludes the binary's name.
 pub fn read(
     arguments: impl IntoIterator<Item = OsString>,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
@@ -91,7 +91,7 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
         let is_replaced = variable.is_etcds() && Setting::find(&variable.flag()).is_some();
         match variable.name().as_str() {
             "ETCD_CONFIG_FILE" => {}
-            // The file must not open a member that was meant to be protected.
+            // A configuration file must not disable protection that the variable asks for.
             "ETCD_ROOT_PASSWORD_FILE" => variable.apply(&mut file, true)?,
             Threads::VARIABLE => variable.apply(&mut file, !flags.has("threads"))?,
             name if is_replaced => replaced.push(name.to_owned()),
@@ -165,7 +165,7 @@ struct Variable {
 }
 
 impl Variable {
-    /// In the order of precedence, in which a setting's current name precedes its older one.
+    /// Returns them in order of precedence. A setting's current name precedes its older one.
     fn all(environment: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Variable> {
         let variable = |(name, value): (OsString, OsString)| {
             let name = name.to_string_lossy();

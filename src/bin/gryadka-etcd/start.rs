@@ -27,12 +27,12 @@ use crate::survey::{self, CONVERTED, RECORD, explain, inspect, read_facts};
 /// The Helm chart sets this, because it passes `--await-restore` without an operator's decision.
 const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
 
-/// The [`Record`], once the member has its identity.
+/// The file to which the [`Record`] is renamed once the member has its identity.
 const FOUNDED: &str = "founded.json";
 /// How long a new member looks for itself in the member list before it exits.
 const JOIN_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Returns who this member is, and whether it has data. etcd cannot use the directory afterwards.
+/// Returns the member's identity and whether it has data. Afterwards etcd cannot use the directory.
 pub fn prepare(plan: &Plan, front: &EtcdFront) -> Result<(Identity, bool), String> {
     let (layout, own) = (&plan.member.layout, plan.member.layout.own());
     let (flags, mut responses) = (plan.directory_flags(), Responses::default());
@@ -70,7 +70,7 @@ fn look_up(plan: &Plan) -> Result<Identity, String> {
     Ok(Identity { id, members, join: true })
 }
 
-/// The charter for initial members that start later; none on a member that was added.
+/// The bootstrap charter, for initial members that start later. `None` on a member added later.
 pub fn charter(layout: &Layout) -> Option<Charter> {
     let record = survey::read::<Record>(&layout.own().join(FOUNDED)).ok().flatten();
     record?.charter
@@ -95,7 +95,7 @@ fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
     });
     match &converted {
         Ok(_) => log::info!("converted etcd's data in {:.1?}", began.elapsed()),
-        // It may have filled the disk that etcd needs. The next start removes what is left.
+        // The files may have filled the disk that etcd needs. The next start removes any remainder.
         Err(_) => drop(remove(&staged)),
     }
     converted
@@ -150,7 +150,7 @@ fn bootstrap(
     bind(layout, &candidate, Some(&charter), &[])
 }
 
-/// Records what others may rely on. etcd must not accept another write after that.
+/// Persists the bootstrap state. Once others may rely on it, etcd must not accept another write.
 fn bind(
     layout: &Layout,
     candidate: &Candidate,
@@ -178,7 +178,7 @@ fn write_record(
     replace_json(&own.join(RECORD), &record).map_err(failed(own))
 }
 
-/// Prepares a founder's store for the chosen charter.
+/// Prepares an initial member's store for the chosen charter.
 fn seed(
     own: &Path,
     Record { candidate, charter, .. }: Record,

@@ -17,10 +17,10 @@ use crate::plan::Member;
 
 pub const RECORD: &str = "founding.json";
 pub const CONVERTED: &str = "converted.json";
-/// Small files that are copied without their times differ by less.
+/// Small files that are copied without preserving timestamps get timestamps within this span.
 const COPY_TIME: Duration = Duration::from_millis(500);
 
-/// Changes nothing.
+/// Inspects the data directory without changing it.
 pub fn read_facts(Member { layout, peer_url, .. }: &Member) -> Result<Facts, String> {
     let own = layout.own();
     let has = |name| own.join(name).exists();
@@ -41,8 +41,8 @@ pub fn read_facts(Member { layout, peer_url, .. }: &Member) -> Result<Facts, Str
     })
 }
 
-/// Opening a store may write to it. With `is_dry`, it is taken to have served instead, and any
-/// change of etcd's database counts as newer data.
+/// Performs one inspection. Opening a store may write to it, so with `is_dry` an existing store is
+/// assumed to have served, and any change to etcd's database counts as newer data.
 pub fn inspect(
     layout: &Layout,
     inspection: Inspection,
@@ -71,7 +71,7 @@ pub fn has_served(own: &Path) -> Result<bool, String> {
     Ok(has_served)
 }
 
-/// The facts, and the owner that is known after all inspections.
+/// Returns the facts and the directory's owner, after all inspections that are needed to decide it.
 pub fn survey(member: &Member, is_dry: bool) -> Result<(Facts, Owner), String> {
     let (facts, mut responses) = (read_facts(member)?, Responses::default());
     loop {
@@ -84,7 +84,7 @@ pub fn survey(member: &Member, is_dry: bool) -> Result<(Facts, Owner), String> {
     }
 }
 
-/// The message, with its remedy.
+/// Returns the error's message, with its remedy.
 pub fn explain(layout: &Layout, error: Error) -> String {
     let paths = [layout.member(), layout.own(), layout.own().join(STORE), layout.wal()];
     let [member, own, store, wal] = paths.each_ref().map(|path| path.display());
@@ -119,7 +119,7 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
     }
     let source = match Source::open(layout, false) {
         Ok(source) => source,
-        // An operator may have deleted a part of them.
+        // An operator may have deleted some of etcd's files.
         Err(_) => {
             let database = etcd_files::DataDirectory::open(&layout.data_dir, None).ok().flatten();
             return Ok(database.is_some_and(|it| it.digest().is_ok_and(|it| it == file_digest)));
@@ -151,10 +151,10 @@ fn file_times(own: &Path) -> Vec<FileTimes> {
     files.filter_map(|file| Some((file.created().ok(), file.modified().ok()?))).collect()
 }
 
-/// Whether the times of this server's files show that it has not run since that moment.
+/// Whether the timestamps of this server's files show that it has not run since `moment`.
 ///
-/// A copy that has not kept the times shows nothing. It has written one file after another, whereas
-/// a store that has served has created files while others were in use.
+/// A copy without the original timestamps proves nothing. Its files were written one after another,
+/// whereas a store that has served has created files while others were in use.
 fn is_after_last_use(moment: SystemTime, files: &[FileTimes]) -> bool {
     let is_original = |&(created, modified): &FileTimes| {
         let overlaps = |(other, _): &FileTimes| created < *other && *other < Some(modified);
@@ -165,7 +165,7 @@ fn is_after_last_use(moment: SystemTime, files: &[FileTimes]) -> bool {
         && files.iter().any(is_original)
 }
 
-/// `None` if the file does not exist.
+/// Reads a JSON file. Returns `None` if it does not exist.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
     match fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),

@@ -1,7 +1,7 @@
 //! `undo-conversion`: gives a directory back to etcd, if its new cluster has never served.
 //!
-//! It deletes no data. etcd's database returns after its other files, and this server's data is set
-//! aside last, so the command can be repeated from any point.
+//! It deletes no data. etcd's database is moved back after its other files, and this server's data
+//! is set aside last, so the command can be repeated from any point.
 
 use etcd_bootstrap::directory::{Undo, undo};
 

@@ -1,4 +1,5 @@
-//! etcd's configuration file. Its keys are the flags' names, except in a few sections.
+//! Reads etcd's configuration file, which `tree` parses. Its keys are the flags' names, except in a
+//! few sections.
 
 mod tree;
 
@@ -29,7 +30,7 @@ const ADMISSION: [&str; 13] = [
     "trusted-ca-file",
 ];
 
-/// The settings in a file.
+/// Parses the settings in a file.
 pub fn read(text: &str) -> Result<Given, String> {
     let entries = match tree::parse(text.trim_start_matches('\u{feff}'))? {
         Node::Null => return Ok(Given::default()),
@@ -48,8 +49,8 @@ pub fn read(text: &str) -> Result<Given, String> {
     Ok(given)
 }
 
-/// etcd ignores a TLS key at the top level, and release 0.3.0 honoured it. Unless the section says
-/// the same, this release admits others than one of them does.
+/// Warns of a top-level TLS key, which etcd ignores and release 0.3.0 honoured. Unless the section
+/// has the same value, this release admits different callers than one of those two.
 fn hazard(key: &str, node: &Node, in_sections: &Given) -> Option<String> {
     let name = Setting::find(key).map(|it| it.name).filter(|name| ADMISSION.contains(name))?;
     let mut at_top = Given::default();
@@ -112,7 +113,7 @@ fn read_security(given: &mut Given, section: &str, key: &str, node: &Node) -> Re
     let name = match key.strip_prefix("peer-").filter(|_| is_peer).unwrap_or(key) {
         key @ ("allowed-cn" | "allowed-hostname") => format!("{side}-cert-{key}"),
         "crl-file" => format!("{side}-crl-file"),
-        // Only peers are checked.
+        // Only peers' hosts are ever verified, so this has no meaning for clients.
         "skip-client-san-verification" if !is_peer => return Ok(()),
         key if is_peer => format!("peer-{key}"),
         // One section must not change the rules of the other.

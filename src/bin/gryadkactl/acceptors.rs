@@ -1,4 +1,4 @@
-//! `gryadkactl acceptors`: the acceptors of a running cluster.
+//! `gryadkactl acceptors`: shows and changes the acceptors of a running cluster.
 
 use std::time::Duration;
 
@@ -114,7 +114,7 @@ pub enum Acceptors {
     },
 }
 
-/// How long a node that does not answer is asked again, unless the command line says it.
+/// The default for how long an unresponsive node is retried.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(StructOpt)]
@@ -170,7 +170,7 @@ fn rate(text: &str) -> Result<u32, String> {
     }
 }
 
-/// Runs a command, and ends the process.
+/// Runs the command and exits.
 pub fn run(command: Acceptors) -> ! {
     let interrupted = "interrupted; no step is half done: run the same command again to resume";
     runtime::run(perform(command), ControlError::exit_status, interrupted)
@@ -205,7 +205,7 @@ async fn perform(command: Acceptors) -> Result<(), ControlError> {
         }
         Acceptors::Wipe { options, acceptor } => {
             let control = open(&options)?;
-            // clap does not tell an option from its variable.
+            // clap does not say whether a value came from the option or from its variable.
             let is_variable = path_variable("GRYADKA_CLUSTER") == Some(options.cluster.path)
                 && !std::env::args_os()
                     .any(|word| word.as_encoded_bytes().starts_with(b"--cluster"));

@@ -19,7 +19,7 @@ impl FromStr for Address {
     type Err = BadEndpoint;
 
     fn from_str(text: &str) -> Result<Address, BadEndpoint> {
-        // An error quotes what was typed.
+        // On failure, parse the original text, so that the error quotes what was typed.
         let endpoint = normalized(text).parse().or_else(|_| text.parse())?;
         Ok(Address { endpoint, has_scheme: text.contains("://") })
     }
@@ -40,13 +40,13 @@ fn normalized(text: &str) -> String {
 }
 
 impl Address {
-    /// The list in a variable, which is empty if that is not set.
+    /// Parses the comma-separated addresses in a variable. The list is empty if it is not set.
     pub fn list_in(variable: &str) -> Result<Vec<Address>, BadEndpoint> {
         let list = env::var_os(variable).unwrap_or_default();
         list.to_string_lossy().split_terminator(',').map(|text| text.trim().parse()).collect()
     }
 
-    /// Its URL, which begins with `http://` unless it was given a scheme.
+    /// The address as a URL. The default scheme is `http://`.
     pub fn url(&self) -> String {
         self.resolve(false).url().to_owned()
     }
@@ -60,7 +60,8 @@ impl Address {
         Endpoint::new(self.endpoint.name(), &url).expect("only the scheme has changed")
     }
 
-    /// Other names are not resolved, because one IP address may serve several clusters by name.
+    /// Whether `url` has this host and port. Names other than `localhost` are not resolved, because
+    /// one IP address may serve several clusters by name.
     pub fn is_at(&self, url: &str) -> bool {
         let [ours, theirs] = [self.endpoint.url(), url].map(|it| authority(it).to_lowercase());
         let is_alias = |name: &str, address: &str| {
@@ -83,7 +84,7 @@ pub async fn needs_tls(addresses: &[Address], tls: &Tls, timeout: Duration) -> O
     let responds = async |address: &Address, has_tls| {
         let node = Operator::new(address.resolve(has_tls).url()).with_security(&security);
         match node.download("/version", timeout, |_| Ok(())).await {
-            // This is how Go's servers answer plain text on a TLS port.
+            // Go's servers respond with 400 to plain text on a TLS port.
             Err(OperatorError::Refused { status: 400, .. } | OperatorError::Silent { .. }) => false,
             Ok(()) | Err(OperatorError::Refused { .. }) => true,
         }

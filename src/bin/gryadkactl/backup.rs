@@ -158,7 +158,7 @@ pub struct AbortRestore {
     etcd: Option<Address>,
 }
 
-/// Saves all keys, or checks a file, and ends the process.
+/// Saves or verifies a backup, and exits.
 pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> ! {
     let is_one_server = etcd.is_some();
     let nodes = nodes.or_only("--etcd", etcd);
@@ -215,7 +215,7 @@ pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
     runtime::run(done, ControlError::exit_status, "interrupted; nothing was saved")
 }
 
-/// Writes all keys back, and ends the process.
+/// Restores a backup, and exits.
 pub fn run_restore(restore: Restore) -> ! {
     let Restore { nodes, etcd, merge, lines, at, file, dry_run, .. } = restore;
     let options = RestoreOptions {

@@ -1,4 +1,4 @@
-//! `gryadkactl certs`: certificates to begin with.
+//! `gryadkactl certs`: generates a CA and certificates for nodes and users.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -45,7 +45,7 @@ pub struct Certificates {
     days: Option<u16>,
 }
 
-/// Makes them, and ends the process.
+/// Generates the certificates, and exits.
 pub fn run(arguments: Certificates) -> ! {
     let file = &arguments.cluster;
     let cluster = Cluster::load(file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
@@ -109,7 +109,7 @@ fn make(
     Ok(())
 }
 
-/// Under which names and addresses others reach a node.
+/// The host names and IP addresses at which a node is reached.
 fn hosts(node: &Deployment, redis: Option<SocketAddr>) -> Vec<String> {
     let urls = [node.peer_url(), node.client_url(), node.admin_url()];
     let mut hosts: Vec<String> =

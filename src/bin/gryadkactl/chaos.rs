@@ -1,4 +1,4 @@
-//! `gryadkactl chaos`: cut connections and dead nodes, on purpose.
+//! `gryadkactl chaos`: injects network faults and crashes.
 
 use std::fs::File;
 use std::io::Read;
@@ -118,7 +118,7 @@ pub enum Chaos {
     },
 }
 
-/// Runs a command, and ends the process.
+/// Runs the command and exits.
 pub fn run(command: Chaos) -> ! {
     let interrupted = "interrupted; the change may have reached only some nodes";
     let told = async { perform(command).await.map(|done| say(&done)) };

@@ -1,4 +1,5 @@
-//! `gryadkactl chart`: what the scripts of the Helm chart run in its pods and jobs.
+//! `gryadkactl chart`: the commands that the Helm chart's scripts run in its pods and jobs.
+//! Read `release` first, whose `Release` they all use. `pod` starts servers; `hooks` runs upgrades.
 
 mod attempts;
 mod backups;

@@ -1,4 +1,4 @@
-//! `gryadkactl check`: what a start would find wrong with files, without a start.
+//! `gryadkactl check`: validates files as a start would, without starting a node.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ pub struct Arguments {
     files: Vec<PathBuf>,
 }
 
-/// Checks them, and ends the process.
+/// Checks the files, and exits.
 pub fn run(Arguments { files }: Arguments) -> ! {
     let (mut errors, mut nodes) = (Vec::new(), Vec::new());
     let mut servers = BTreeSet::new();

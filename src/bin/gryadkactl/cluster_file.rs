@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use gryadka::process::input_path;
 use structopt::StructOpt;
 
-// Which cluster, wherever a command needs its file. What begins with three slashes here
-// would replace what the commands say of themselves.
+// The `--cluster` option of commands that need the cluster file. A doc comment here would replace
+// those commands' descriptions in `--help`.
 #[derive(StructOpt)]
 pub struct ClusterFile {
     /// The cluster file

@@ -132,7 +132,7 @@ fn command() -> Vec<OsString> {
     std::env::args_os().skip_while(|word| word != "--").skip(1).collect()
 }
 
-/// Unlike other times, this may be zero.
+/// Parses `--wait`, which may be zero, unlike other durations.
 fn parse_wait(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(Duration::ZERO) => Ok(Duration::ZERO),

@@ -39,10 +39,10 @@ pub struct Credentials {
     insecure_transport: Option<Option<Switch>>,
 }
 
-/// What a connection over TLS uses.
+/// The certificate files of a TLS connection.
 #[derive(Clone, Default)]
 pub struct Certificates {
-    /// The system's CAs stand in for a missing one.
+    /// The CA file. With `None`, the system's CAs are used.
     pub authority: Option<PathBuf>,
     pub own: Option<(PathBuf, PathBuf)>,
     pub skips_verification: bool,
@@ -97,7 +97,7 @@ impl Switch {
 }
 
 impl Certificates {
-    /// Those that etcdctl would use; `None` if it would not use TLS for an address without a scheme.
+    /// The certificates that etcdctl would use. `None` if it would not default to TLS.
     pub fn of_etcdctl() -> Option<Certificates> {
         let authority = path_variable("ETCDCTL_CACERT");
         let own = path_variable("ETCDCTL_CERT").zip(path_variable("ETCDCTL_KEY"));
@@ -106,14 +106,14 @@ impl Certificates {
         is_set.then(|| Certificates { authority, own, ..Certificates::without_files() })
     }
 
-    /// What etcdctl uses for an https address if it has no files.
+    /// The settings that etcdctl uses for an https address if it has no files.
     pub fn without_files() -> Certificates {
         let skips_verification =
             Switch::of_variable("ETCDCTL_INSECURE_SKIP_TLS_VERIFY") == Some(true);
         Certificates { skips_verification, ..Certificates::default() }
     }
 
-    /// `None` if there is no CA at all.
+    /// Loads the files. Returns `None` if there is no CA, not even the system's.
     pub fn load(&self) -> Result<Option<Tls>, Error> {
         let mut policy = Policy::default();
         policy.trusts_any_server = self.skips_verification;
@@ -135,7 +135,7 @@ impl Credentials {
         self.cacert.clone().or_else(|| path_variable("GRYADKA_CACERT"))
     }
 
-    /// Ours, with the gaps filled from `fallback`.
+    /// The certificates from our options and variables, with the gaps filled from `fallback`.
     pub fn certificates(&self, fallback: Certificates) -> Result<Certificates, Error> {
         // Our variable's certificate is never paired with etcdctl's key.
         let [cert, key] = match ["GRYADKA_CERT", "GRYADKA_KEY"].map(path_variable) {
@@ -159,8 +159,8 @@ impl Credentials {
         })
     }
 
-    /// etcdctl's login fills the gaps if it `falls_back`. If that is only a name, the password is
-    /// asked for if it `may_ask`.
+    /// Returns the login token. With `falls_back`, etcdctl's variables fill the gaps. If they give
+    /// only a name, `may_ask` allows a prompt for the password.
     pub fn token(&self, falls_back: bool, may_ask: bool) -> Result<Option<String>, Error> {
         let has_option = self.user.is_some() || self.password.is_some();
         let ours = self.auth_jwt_token.clone().or_else(|| variable(TOKEN_VARIABLE));

@@ -8,8 +8,8 @@ use gryadka::process::fail;
 
 use super::runtime::end;
 
-/// The deployment files in a directory that have the name of a node of this cluster and
-/// are of another one, with its name.
+/// Finds the files in `out` that are named after this cluster's nodes but belong to another
+/// cluster. Returns each path with that cluster's name.
 fn files_of_others(cluster: &Cluster, out: &Path) -> Vec<(PathBuf, String)> {
     let paths = cluster.deployments().keys().map(|node| out.join(format!("{node}.json")));
     let others = paths.filter_map(|path| {

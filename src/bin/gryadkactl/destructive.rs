@@ -1,4 +1,4 @@
-//! A command that replaces or discards data names its cluster first.
+//! Makes a command that replaces or discards data print its target cluster first.
 
 use std::io::{IsTerminal, stdin};
 
@@ -19,8 +19,8 @@ impl Settings {
     }
 }
 
-/// Checks and names the cluster. If one of our variables has chosen it while
-/// etcdctl's names another, a person at a terminal must agree.
+/// Checks the cluster and prints its ID. If a `GRYADKA_` variable has chosen it while
+/// `ETCDCTL_ENDPOINTS` names another, asks for confirmation when run at a terminal.
 pub async fn announce(cluster: &ClusterHandle, source: &str) -> Result<(), ControlError> {
     let theirs = Address::list_in(ETCDCTL_ENDPOINTS);
     let may_differ = source.starts_with("GRYADKA_")
@@ -50,7 +50,7 @@ pub async fn announce(cluster: &ClusterHandle, source: &str) -> Result<(), Contr
     Ok(())
 }
 
-/// The ID of the cluster that etcdctl would reach, which gets no login.
+/// The ID of the cluster that etcdctl would reach. No login is sent to it.
 async fn id_of_etcdctl(addresses: &[Address], ours: &ClusterHandle) -> Option<String> {
     addresses.first()?;
     let certificates = Certificates::of_etcdctl();

@@ -1,4 +1,4 @@
-//! The habits of etcdctl's users: options before the command, and commands that only etcdctl has.
+//! Supports etcdctl's habits: options before the command, and advice for commands that only it has.
 
 use std::ffi::OsString;
 
@@ -21,12 +21,12 @@ const GLOBAL_OPTIONS: [&str; 16] = [
     "--write-out",
     "-w",
 ];
-/// Such options that take a value only after `=`.
+/// The global options that take a value only after `=`.
 pub const SWITCHES: [&str; 3] = ["--debug", "--insecure-skip-tls-verify", "--insecure-transport"];
-/// The commands whose subcommands take such options.
+/// The commands whose subcommands take the global options.
 const GROUPS: [&str; 4] = ["acceptors", "chaos", "upgrade", "v3"];
 
-/// Moves the command in front of such options. The program's name comes first.
+/// Moves the command in front of the global options. The binary's name stays first.
 pub fn with_command_first(mut words: Vec<OsString>) -> Vec<OsString> {
     move_command_to(1, &mut words);
     if words.get(1).is_some_and(|word| GROUPS.iter().any(|group| word == group)) {

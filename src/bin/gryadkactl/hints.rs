@@ -17,7 +17,7 @@ pub fn expect_listeners(cluster: &ClusterHandle, kind: &'static str) {
     EXPECTED.set(Some((Box::leak(Box::new(cluster.clone())), kind)));
 }
 
-/// The error of a command that exits with `status`, and its notes.
+/// Appends hints to the error of a command that exits with `status`.
 pub async fn with_hints(status: i32, mut error: String) -> String {
     let is_set = |name| path_variable(name).is_some();
     let is_plain = error.contains("http://") || error.starts_with("not ready");

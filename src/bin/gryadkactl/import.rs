@@ -1,4 +1,4 @@
-//! `gryadkactl import`: the keys of the original.
+//! `gryadkactl import`: imports the keys of the upstream Gryadka JS.
 
 use std::time::Duration;
 
@@ -45,10 +45,10 @@ pub struct Arguments {
     timeout: Option<Duration>,
 }
 
-/// How long a node may take, unless the command line says it.
+/// The default request timeout.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Imports, and ends the process.
+/// Imports, and exits.
 pub fn run(arguments: Arguments) -> ! {
     let Arguments { nodes, acceptors, quorum, dry_run, timeout } = arguments;
     nodes.require_named();

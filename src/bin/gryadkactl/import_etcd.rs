@@ -115,7 +115,7 @@ impl Source {
     }
 }
 
-/// The name and the password of `NAME[:PASSWORD]`, for a source that may be etcdctl's or not.
+/// Parses `NAME[:PASSWORD]`. `ETCDCTL_PASSWORD` applies only if the source may be etcdctl's.
 fn login(user: String, is_etcdctls: bool) -> Result<(String, String), ControlError> {
     if let Some((name, password)) = user.split_once(':') {
         return Ok((name.into(), password.into()));

@@ -76,7 +76,7 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
             Chosen::Addresses(_) => {
                 let began = Instant::now();
                 let endpoints = settings.endpoints(options.within).await;
-                // A wait that is over still makes the command stricter than a health check.
+                // Keep `within` above zero, because `--wait` is stricter than a health check.
                 let left = options.within.saturating_sub(began.elapsed());
                 let within = left.max(options.within.min(Duration::from_millis(1)));
                 boxed::show_status_at(&endpoints, StatusOptions { within, ..options }).await

@@ -1,5 +1,4 @@
-//! `gryadkactl get`, `put`, ...: keys of a running cluster, and what its nodes
-//! know.
+//! The key commands (`gryadkactl get`, `put` and so on), and `gryadkactl debug`.
 
 use std::fs::File;
 use std::io::{Read, stdin};
@@ -61,7 +60,7 @@ pub struct DebugOptions {
 }
 
 impl KeyOptions {
-    /// The same, printing exact bytes.
+    /// Returns these options with the output format `raw`.
     pub fn raw(self) -> KeyOptions {
         KeyOptions { write: Some(KeyFormat::Raw), ..self }
     }
@@ -90,8 +89,7 @@ fn cluster(file: Option<&PathBuf>) -> Cluster {
     Cluster::load(file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error))
 }
 
-/// A value as it is given: itself, the content of `@FILE`, or for `-` what comes on
-/// standard input.
+/// Reads a value argument: the text itself, a file for `@FILE`, or standard input for `-`.
 ///
 /// This must not be a structopt parser: those run twice, and a pipe can be read only once.
 pub fn value(name: &str, given: &str) -> Bytes {
@@ -112,16 +110,16 @@ fn read_value(given: &str, max_bytes: usize) -> Result<Bytes, String> {
         None => return Ok(given.to_owned().into()),
     };
     let mut value = Vec::new();
-    // One byte more than a value may have: the node says what is too long.
+    // Read one byte over the limit, so that an oversized value is rejected, not truncated.
     let read = source.take(max_bytes as u64 + 1).read_to_end(&mut value);
     read.map_err(|error| format!("{given}: {error}"))?;
     Ok(value.into())
 }
 
-/// How long a key is asked for, unless the command line says it.
+/// The default total timeout of a key command.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Performs a command on a key, and ends the process.
+/// Runs a key command and exits.
 pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
     perform_with_ttl(options, command, None)
 }
@@ -184,7 +182,7 @@ fn open(
     })
 }
 
-/// Prints what a node knows, and ends the process.
+/// Prints a node's internal state, and exits.
 pub fn debug(options: &DebugOptions, variable: &str) -> ! {
     let (mut path, mut address) = (String::new(), &options.address[..]);
     if variable == "key" {
@@ -218,7 +216,7 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
         }
         let cluster = ClusterHandle::at(urls);
         hints::expect_listeners(&cluster, "admin");
-        // On Raft each node knows its own copy alone.
+        // On Raft, each node knows only its own copy, so `debug key` asks all of them.
         let answer = boxed::debug(&cluster, &path, variable == "key").await?;
         say(&serde_json::to_string_pretty(&answer).expect("a value"));
         Ok(())

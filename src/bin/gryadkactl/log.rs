@@ -1,4 +1,4 @@
-//! `gryadkactl log`: what a stopped node has stored.
+//! `gryadkactl log`: verifies or dumps a stopped node's store.
 
 use std::path::{Path, PathBuf};
 
@@ -42,7 +42,7 @@ pub enum Log {
     },
 }
 
-/// Does what was asked for.
+/// Runs the command and exits.
 pub fn run(command: Log) -> ! {
     match command {
         Log::Verify { directory } => {

@@ -1,7 +1,7 @@
-//! Which nodes a command addresses, and with which credentials. An option beats our variables,
-//! and those beat etcdctl's.
+//! Which nodes a command addresses, and with which credentials. Options override `GRYADKA_`
+//! variables, which override etcdctl's.
 //!
-//! The variables are read here and not by clap, which cannot tell them from options afterwards.
+//! The variables are read here and not by clap, which would not distinguish them from options.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -71,7 +71,7 @@ pub enum Prefer {
 }
 
 impl Nodes {
-    /// Lets the one node of `--etcd` or `--into` replace the others.
+    /// Replaces the nodes with the single node of `--etcd` or `--into`, if that is given.
     pub fn or_only(self, option: &'static str, node: Option<Address>) -> Nodes {
         match node {
             Some(node) => {
@@ -109,7 +109,7 @@ impl Nodes {
         self.command_timeout
     }
 
-    /// Also gives the process the credentials for these nodes. Exits if anything is invalid.
+    /// Resolves the settings, and installs the credentials process-wide. Exits if any is invalid.
     pub fn settings(&self, prefer: Prefer) -> Settings {
         let default = Timeouts::default();
         let request = self.command_timeout.unwrap_or(default.request);
@@ -174,9 +174,9 @@ impl Nodes {
         }
     }
 
-    /// For nodes that are named in another way than etcdctl's, its certificates are used only if
-    /// the nodes need TLS and GRYADKA_CACERT is not set. Its login is used only if
-    /// ETCDCTL_ENDPOINTS names no other nodes, or if its CA verifies all https addresses.
+    /// Chooses the credentials. For nodes that are not named through etcdctl's variables, its
+    /// certificates are used only if the nodes need TLS and GRYADKA_CACERT is not set. Its login is
+    /// used only if ETCDCTL_ENDPOINTS names no other nodes, or its CA verifies all https addresses.
     fn security(&self, urls: &[String]) -> Result<(Security, BareScheme), credentials::Error> {
         let (credentials, follows) = (&self.credentials, self.follows_etcdctl());
         let is_etcdctls = !self.ignores_etcdctl && (follows || may_be_etcdctls(urls));

@@ -1,4 +1,4 @@
-//! `gryadkactl recover`: a new cluster of what one node has.
+//! `gryadkactl recover`: forces a new cluster from one node's data.
 
 use std::path::PathBuf;
 
@@ -39,7 +39,7 @@ pub struct Arguments {
     bump_index: Option<u64>,
 }
 
-/// Does it, and ends the process.
+/// Runs the recovery and exits.
 pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) -> ! {
     let (deployment, options) =
         Deployment::load_with_options(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));

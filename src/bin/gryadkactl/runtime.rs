@@ -1,4 +1,4 @@
-//! Runs a command, and ends the process with its status.
+//! Runs a command, and exits with its exit code.
 
 use std::fmt::Display;
 
@@ -9,10 +9,10 @@ use gryadka::process::{self, fail};
 
 use super::hints;
 
-/// The status of a program that Ctrl-C has ended.
+/// The conventional exit code after Ctrl-C.
 const INTERRUPTED: i32 = 130;
 
-/// Runs a command until Ctrl-C, and ends the process.
+/// Runs a command until it finishes or is interrupted, and exits.
 pub fn run<E: Display>(
     command: impl Future<Output = Result<(), E>>,
     exit_status: fn(&E) -> i32,
@@ -29,7 +29,7 @@ pub async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 
 
 /// Not generic, so that the runtime is compiled once for all commands.
 pub fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted: &str) -> ! {
-    // It is not dropped: that would wait for a name that is still being resolved.
+    // The system is never dropped, because that would wait for pending DNS lookups.
     let system = actix::System::new();
     let command = command
         .or_else(async |(status, error)| Err((status, hints::with_hints(status, error).await)));
@@ -55,7 +55,7 @@ pub fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interru
     }
 }
 
-/// Ends the process when all is done.
+/// Exits after a successful command: with 0, or with 1 if its output could not be written.
 pub fn end() -> ! {
     match output_failure() {
         None => std::process::exit(0),

@@ -25,7 +25,7 @@ pub enum Chosen {
 pub enum BareScheme {
     Http,
     Https,
-    /// With these certificates if the nodes need TLS.
+    /// Uses TLS with these certificates if the nodes require it, and otherwise plain HTTP.
     Either(Tls),
 }
 
@@ -34,7 +34,7 @@ pub struct Settings {
     /// The option or variable that names the nodes.
     pub source: &'static str,
     pub security: Security,
-    /// Whether etcdctl would send its login without TLS.
+    /// Whether the login is of a kind that etcdctl would send even without TLS.
     pub has_password: bool,
     pub bare_scheme: BareScheme,
     pub timeouts: Timeouts,
@@ -42,7 +42,7 @@ pub struct Settings {
 }
 
 impl Chosen {
-    /// Those of the client listeners. An address without a scheme gets `http://`.
+    /// The client listeners' URLs. An address without a scheme gets `http://`.
     pub fn urls(&self) -> Vec<String> {
         match self {
             Chosen::Addresses(addresses) => addresses.iter().map(Address::url).collect(),
@@ -52,8 +52,8 @@ impl Chosen {
 }
 
 impl Settings {
-    /// The client addresses, at least one. If their scheme depends on the nodes, it waits `within`
-    /// for one to start.
+    /// Returns the client endpoints, at least one. If the scheme must be probed, waits up to
+    /// `within` for a node to start.
     pub async fn endpoints(&self, within: Duration) -> Vec<Endpoint> {
         let endpoints = match &self.nodes {
             Chosen::Addresses(addresses) => {
@@ -83,9 +83,9 @@ impl Settings {
         }
     }
 
-    /// Says how the nodes are reached, if that was asked for or may surprise.
+    /// Prints how the nodes are reached, with `--debug` or if a password is withheld.
     pub fn report(&self, urls: Vec<&str>) {
-        // etcdctl would send it, so its users would not understand the rejection.
+        // etcdctl would send the password, so its users would not understand the rejection.
         if let Some(url) =
             urls.iter().find(|url| self.has_password && !Security::may_send_token_to(url))
         {
@@ -100,7 +100,7 @@ impl Settings {
         }
     }
 
-    /// The handle of the client listeners, which has not checked them yet.
+    /// Returns a handle on the client listeners, without checking that they form one cluster.
     pub async fn handle(&self) -> ClusterHandle {
         let cluster =
             ClusterHandle::new(&self.endpoints(self.timeouts.request).await, self.timeouts);
@@ -108,7 +108,7 @@ impl Settings {
         cluster
     }
 
-    /// The handle of the client listeners, if they belong to one cluster.
+    /// Returns a handle on the client listeners, after checking that they form one cluster.
     pub async fn open(&self) -> Result<ClusterHandle, ControlError> {
         checked(self.handle().await).await
     }

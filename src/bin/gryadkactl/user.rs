@@ -1,4 +1,4 @@
-//! `gryadkactl user`: who may use the nodes.
+//! `gryadkactl user`: edits the users file.
 
 use std::path::PathBuf;
 
@@ -48,7 +48,7 @@ pub struct Arguments {
     remove: bool,
 }
 
-/// Changes the file, and ends the process.
+/// Changes the file, and exits.
 pub fn run(Arguments { name, file, role, keys, keep_token, remove }: Arguments) -> ! {
     let _lock = files::lock(&file).unwrap_or_else(|error| {
         fail(1, format!("{}: cannot be written: {error}; check its directory", file.display()))

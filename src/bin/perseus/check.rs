@@ -1,4 +1,4 @@
-//! `perseus check`: whether a history is linearizable that somebody brings.
+//! `perseus check`: checks whether a Jepsen history is linearizable.
 
 use std::error::Error;
 use std::fs::File;
@@ -30,7 +30,7 @@ fn read(file: &Path) -> Result<History, Box<dyn Error>> {
     Ok(history)
 }
 
-/// Judges the history in a file.
+/// Checks the history in a file, and prints the verdict.
 pub fn run(file: &Path) -> ExitCode {
     let history = match read(file) {
         Ok(history) => history,

@@ -1,5 +1,5 @@
-//! `perseus experiment`, `report` and `compare`: what clients see when nodes fail, of our
-//! protocols and of other products.
+//! `perseus experiment`, `report` and `compare`: measure what clients see when nodes fail, for
+//! gryadka's protocols and for other products.
 
 use std::env;
 use std::io::{self, Write};
@@ -111,7 +111,7 @@ impl Arguments {
     }
 }
 
-/// Tries what the arguments say.
+/// Runs the experiment that the arguments describe.
 pub fn run(arguments: Arguments) -> ExitCode {
     let experiment = arguments.experiment();
     if arguments.dry_run {
@@ -152,7 +152,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     eprintln!("{}", directory.join("report.html").display());
     match performed {
         None => {
-            // What the target wrote is of no use; what cannot be removed is in the way of nobody.
+            // The interrupted run's data is useless, and a failure to remove it is harmless.
             let _ = std::fs::remove_dir_all(directory.join("run"));
             ExitCode::from(130)
         }
@@ -168,7 +168,7 @@ fn show(text: &str) -> Result<(), String> {
     }
 }
 
-/// Draws the results in a directory again.
+/// Regenerates the report from the results in a directory.
 pub fn report(directory: &Path) -> ExitCode {
     let written = Results::read(directory).and_then(|results| {
         results.write(directory)?;
@@ -183,7 +183,7 @@ pub fn compare(one: &Path, other: &Path) -> ExitCode {
     shown(both)
 }
 
-/// Prints a report, or why there is none.
+/// Prints a report or its error, and returns the exit code.
 pub fn shown(text: Result<String, LabError>) -> ExitCode {
     match text.map_err(|error| error.to_string()).and_then(|text| show(&text)) {
         Ok(()) => ExitCode::SUCCESS,
@@ -191,11 +191,11 @@ pub fn shown(text: Result<String, LabError>) -> ExitCode {
     }
 }
 
-/// Set in the process that may make hosts.
+/// The environment variable that marks the process that may create network namespaces.
 const INSIDE: &str = "PERSEUS_HAS_NAMESPACES";
 
-/// Runs the same program with the same arguments where it may make hosts, and tells how it
-/// ended. `None` when this process may. All that it has started ends with this one.
+/// Runs this command again where it may create network namespaces, and returns its exit code.
+/// Returns `None` if this process is already there. Whatever it starts ends with this process.
 pub fn go_inside() -> Option<ExitCode> {
     if env::var_os(INSIDE).is_some() {
         return None;
@@ -212,8 +212,8 @@ pub fn go_inside() -> Option<ExitCode> {
     })
 }
 
-/// Waits until a command of [`isolated`] has ended. Who tells this process to stop means
-/// the program that it runs.
+/// Waits for a command from [`isolated`] to exit. A stop signal for this process is forwarded to
+/// the program inside.
 async fn wait_for(command: Command) -> io::Result<ExitStatus> {
     let mut child = tokio::process::Command::from(command).spawn()?;
     tokio::select! {
@@ -221,7 +221,7 @@ async fn wait_for(command: Command) -> io::Result<ExitStatus> {
         _ = told_to_stop(false) => {}
     }
     if let Some(id) = child.id() {
-        // Its only child. It may have heard the same Ctrl-C, and have ended.
+        // Signals the wrapper's only child, which may have got the same Ctrl-C and exited.
         let tell = r#"kill -TERM $(cat "/proc/$0/task/$0/children") 2>/dev/null"#;
         let _ = Command::new("sh").args(["-c", tell, &id.to_string()]).status();
     }

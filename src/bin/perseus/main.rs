@@ -1,4 +1,5 @@
-//! Puts load on a cluster and tells how it fares.
+//! `perseus`: a load generator, fault injector and linearizability checker. These files parse the
+//! command line, and the `perseus` crate does the work. Start at `Arguments` below.
 
 mod check;
 mod errors;
@@ -28,7 +29,7 @@ use plot::{Plot, draw, open_plot, report_output};
 #[global_allocator]
 static ALLOCATOR: system::Allocator = system::Allocator;
 
-/// The most connections to a node, clients or keys.
+/// The upper limit for `--connections`, `--clients` and `--keys`.
 const MAX_COUNT: usize = 1024;
 
 const EXAMPLES: &str = "EXAMPLES:
@@ -177,8 +178,8 @@ fn endpoints(run: &Run) -> Result<Vec<Endpoint>, String> {
 
 fn plan(run: Run) -> Result<LoadPlan, String> {
     let mut plan = LoadPlan::new(endpoints(&run)?, report_output(run.plot.as_deref()));
-    // The defaults stand here, and below in the suite's, because clap takes an option
-    // that lacks its value for its default.
+    // The defaults are applied here, as in `suite`, and not declared to clap, which would use the
+    // default for an option whose value is missing.
     plan.api = run.api.unwrap_or(Api::EtcdV2);
     plan.api.require_client()?;
     plan.format = run.format.unwrap_or(LoadFormat::Totals);
@@ -236,7 +237,7 @@ async fn run_plan(plan: LoadPlan, plot: Option<Plot>) -> ExitCode {
     exit_code(&report)
 }
 
-/// A reader that left, as `head` does, had what it wanted: that is no error.
+/// A broken pipe is not an error: a reader such as `head` has all it wants.
 fn exit_code(report: &LoadReport) -> ExitCode {
     match report.output_error {
         Some(io::ErrorKind::BrokenPipe) => ExitCode::SUCCESS,

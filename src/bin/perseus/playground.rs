@@ -1,4 +1,4 @@
-//! `perseus up` and what is done to the cluster that it starts.
+//! `perseus up`, and the commands that inject faults into the cluster that it starts.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -34,15 +34,15 @@ pub struct Arguments {
     command: Vec<String>,
 }
 
-/// Where the cluster of this shell takes orders.
+/// The environment variable with the path of the control socket for this shell's cluster.
 const SOCKET: &str = "PERSEUS_SOCKET";
 
-/// Starts the cluster, and waits until the shell has ended or somebody says `down`.
+/// Starts the cluster, and waits until the shell exits or `perseus down` is run.
 pub fn up(arguments: Arguments) -> ExitCode {
     if let Some(code) = go_inside() {
         return code;
     }
-    // A file system that nobody else sees, and that is gone with this process.
+    // A private file system, which disappears with this process.
     let directory = Path::new("/run/perseus");
     match actix::System::new().block_on(play(&arguments, directory)) {
         Ok(code) => code,
@@ -80,14 +80,14 @@ async fn play(arguments: &Arguments, directory: &Path) -> Result<ExitCode, LabEr
         }
         served = playground.serve(&socket) => served.map(|()| ExitCode::SUCCESS),
         _ = told_to_stop(false) => {
-            // Who has heard the same Ctrl-C says its last words.
+            // The child may have got the same Ctrl-C, so let it print its final output.
             let _ = tokio::time::timeout(Duration::from_secs(2), child.wait()).await;
             Ok(ExitCode::from(130))
         }
     }
 }
 
-/// Says a line to the cluster of this shell.
+/// Sends a command to the control socket of this shell's cluster.
 pub fn say(line: &str) -> ExitCode {
     let Some(socket) = env::var_os(SOCKET).map(PathBuf::from) else {
         return failed("there is no cluster here; run this in the shell of perseus up TARGET");

@@ -8,7 +8,7 @@ use gryadka::ctl::{FileKind, is_stream};
 /// Where a plot is written.
 pub type Plot = Box<dyn Write>;
 
-/// Opens the plot before the run, so that the run is not in vain.
+/// Opens the plot file. Call it before the run, so that a bad path does not waste the run.
 pub fn open_plot(path: Option<&Path>) -> Result<Option<Plot>, String> {
     let plot = path.map(|path| FileKind::Plot.create(path));
     plot.transpose().map_err(|error| format!("--plot {error}"))

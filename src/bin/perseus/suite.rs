@@ -1,4 +1,4 @@
-//! `perseus suite`: so many requests, and whether their answers were right.
+//! `perseus suite`: sends a fixed number of requests, and verifies their responses.
 
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -18,7 +18,6 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::errors::{bad_arguments, count, failed};
 use super::plot::{Plot, draw, open_plot, report_output};
 
-/// The most keys.
 const MAX_KEYS: usize = 1024;
 
 const EXAMPLES: &str = "EXAMPLES:
@@ -81,9 +80,9 @@ pub struct Arguments {
 /// How the report is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
-    /// Lines.
+    /// Human-readable text.
     Table,
-    /// One object.
+    /// One JSON object.
     Json,
 }
 
@@ -142,7 +141,7 @@ pub fn run(arguments: Arguments) -> ExitCode {
     }
 }
 
-/// The file of the plot is made before the suite, so that nothing is in vain.
+/// Creates the plot file before the suite runs, so that a bad path does not waste the run.
 fn prepare(arguments: &Arguments) -> Result<(SuitePlan, Layout, Option<Plot>), String> {
     let plan = plan(arguments)?;
     let layout = match plan.condition {
@@ -153,7 +152,7 @@ fn prepare(arguments: &Arguments) -> Result<(SuitePlan, Layout, Option<Plot>), S
     Ok((plan, layout, open_plot(arguments.plot.as_deref())?))
 }
 
-/// Runs the suite until it is done or a signal comes; then all is as before.
+/// Runs the suite until it ends or a signal arrives. Revives any killed node, and cleans up keys.
 async fn perform(
     plan: SuitePlan,
     layout: Layout,
@@ -167,7 +166,7 @@ async fn perform(
         return ExitCode::FAILURE;
     };
     let title = plan.to_string();
-    // JSON is one object: the rounds are in it.
+    // JSON output is a single object that includes the rounds, so no lines are printed for them.
     let lines: &mut dyn Write = match form {
         Form::Table => &mut output,
         Form::Json => &mut io::sink(),
@@ -197,7 +196,7 @@ async fn perform(
     }
 }
 
-/// Prints the report and draws the plot; gives the reason if the suite fails.
+/// Prints the report and draws the plot. Returns the reason if the suite has failed.
 fn finish(
     suite: &Suite,
     title: &str,

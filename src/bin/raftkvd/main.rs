@@ -1,4 +1,5 @@
-//! A member of a Raft cluster, described by its command line alone.
+//! `raftkvd`: a member of a Raft cluster, configured by its command line alone. `main` turns the
+//! `Arguments` into a deployment and runs it.
 
 mod rebuild;
 
@@ -171,8 +172,8 @@ impl Arguments {
         Ok(options)
     }
 
-    /// The defaults are raftexample's. They stand here because clap takes an
-    /// option that lacks its value for its default.
+    /// The defaults are raftexample's. They are applied here and not declared to clap, which would
+    /// use the default for an option whose value is missing.
     fn command_line(self, program: &'static str) -> CommandLine {
         let files = self.cert_file.zip(self.key_file).zip(self.trusted_ca_file);
         CommandLine {
@@ -195,8 +196,8 @@ fn parse_election_timeout(text: &str) -> Result<u64, &'static str> {
     milliseconds.ok_or("expected a whole number from 300 to 50000")
 }
 
-/// The name that the program was called by, if it is one of ours: another one
-/// would start an empty member in a directory of that name.
+/// Returns `raftexample` if the binary was called by that name, and otherwise `raftkvd`. Using any
+/// other name would start an empty member in a directory of that name.
 fn program() -> &'static str {
     let called = env::args_os().next().unwrap_or_default();
     match Path::new(&called).file_name() {
@@ -236,7 +237,7 @@ fn main() {
     let admin = admin.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     deployment.listen.admin = admin;
     if let Some(cluster) = cluster {
-        // A repair starts the process again, which would rebuild it again.
+        // A repair restarts the process, which would rebuild the member again.
         options.self_repair = false;
         let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, &cluster));
         deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));
@@ -258,7 +259,7 @@ fn main() {
              start it without --force-new-cluster"
         );
         ctl::describe_loss(&deployment).iter().for_each(|loss| log::warn!("{loss}"));
-        // Whoever starts it again with the same command would lose what came since.
+        // Exit instead of serving: a restart with the same flags would lose the later writes.
         return;
     }
     process::run_node_with(program, deployment, options, false);

@@ -22,7 +22,7 @@ pub async fn run(
     cluster: &HttpUrl,
 ) -> Result<Deployment, Box<dyn Error>> {
     let tls = secure_connections(former)?;
-    // It must not run, here or in another directory.
+    // The old member must not be running, on this data directory or another.
     try_addresses(former)?;
     check_directories(former)?;
     let raft = former.actors.raft.as_ref().expect("raftkvd runs a replica");

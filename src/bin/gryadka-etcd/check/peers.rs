@@ -1,4 +1,4 @@
-//! Whether the members will reach one another, and agree on their data.
+//! Checks that the members will reach one another, and that their data agrees.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use super::report::Report;
 use crate::conversion::Source;
 use crate::plan::Plan;
 
-/// Where etcd's peer listener hashes its keys up to a revision.
+/// The path at which etcd's peer listener returns a hash of its keys up to a revision.
 const HASH_PATH: &str = "/members/hashkv";
 
 pub fn check(
@@ -58,7 +58,7 @@ pub fn check(
     });
 }
 
-/// Connects the member to itself in memory, which tries its certificate in both roles.
+/// Connects the member to itself in memory, which tests its certificate as client and as server.
 async fn shake_hands(tls: &Tls, url: &HttpUrl) -> Result<(), String> {
     let name = ServerName::try_from(url.host().to_owned()).map_err(|error| error.to_string())?;
     let server = tls.server(Callers::All).expect("a member has its own certificate");

@@ -1,4 +1,4 @@
-//! What `--check` has found.
+//! The findings of `--check`.
 
 /// A problem would stop the switch from etcd. A note describes a difference.
 #[derive(Default)]

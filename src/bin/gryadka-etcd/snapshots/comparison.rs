@@ -1,4 +1,4 @@
-//! Whether a snapshot has all that a member holds.
+//! Checks whether a snapshot contains all of a member's data.
 
 use std::io;
 

@@ -7,9 +7,9 @@ use libyaml_safer::{EventData, Parser, ScalarStyle};
 
 /// etcd's own keys go three levels deep.
 const MAX_DEPTH: usize = 16;
-/// With aliases expanded. It is four times the limit on a file.
+/// The size limit with aliases expanded. It is four times the limit on a file.
 const MAX_BYTES: usize = 4 << 20;
-/// What a node counts for beside its text.
+/// The overhead that each node counts towards that limit, in addition to its text.
 const NODE_BYTES: usize = 32;
 
 /// Clones are cheap, so that an alias copies nothing.
@@ -29,12 +29,12 @@ struct Open {
     bytes_before: usize,
 }
 
-/// The only document of a file.
+/// Parses a file, which may hold at most one document.
 pub fn parse(text: &str) -> Result<Node, String> {
-    // The parser needs the last line to end.
+    // The parser needs a final newline.
     let (text, mut parser) = (format!("{text}\n"), Parser::new());
     parser.set_input(text.as_bytes());
-    // The first holds the documents.
+    // The bottom of this stack collects the documents.
     let mut open = vec![Open::default()];
     let (mut anchors, mut bytes) = (BTreeMap::<String, (Node, usize)>::new(), 0);
     for event in parser {
@@ -87,8 +87,8 @@ pub fn parse(text: &str) -> Result<Node, String> {
     }
 }
 
-/// As in etcd, the last value of a key counts, even if a merge (`<<`) gives it. Of a list of
-/// merged maps, the first counts.
+/// Builds a map. As in etcd, a key's last value wins, even if it comes from a merge (`<<`). In a
+/// list of merged maps, the first wins.
 fn to_map(items: &[Node]) -> Result<Node, &'static str> {
     let mut map = BTreeMap::new();
     for pair in items.chunks(2) {

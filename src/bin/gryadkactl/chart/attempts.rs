@@ -1,4 +1,4 @@
-//! The result of a step, and repeating a step until it succeeds.
+//! The chart commands' result type and retry loop.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ pub type Result<T = ()> = std::result::Result<T, String>;
 
 pub const POLL: Duration = Duration::from_secs(1);
 
-/// Repeats an attempt until it succeeds. Returns its last error.
+/// Retries until the attempt succeeds. Returns the last error once `time` has passed.
 pub async fn within<T>(time: Duration, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + time;
     loop {

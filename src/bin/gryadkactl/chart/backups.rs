@@ -1,5 +1,5 @@
-//! The steps of a backup and a restore that call the cluster. `transfer.sh` moves the file, and they
-//! exchange the files below in the pod's scratch directory.
+//! The steps of a backup and a restore that call the cluster. `transfer.sh` uploads and downloads
+//! the backup. Both sides communicate through the files named below, in the scratch directory.
 
 use std::fs;
 use std::time::Duration;
@@ -89,7 +89,8 @@ pub async fn run(release: &Release, command: Command) -> Result {
     }
 }
 
-/// With the cluster's ID. A cluster that waits for a restore is not behind the Service.
+/// Returns the restore status and the cluster ID. It asks the pods directly, because a cluster that
+/// awaits a restore is not behind the Service.
 async fn restore_status(release: &Release) -> Result<(Value, String)> {
     let ask = async |n| {
         let node = release.as_root(&release.url(n)).await?;

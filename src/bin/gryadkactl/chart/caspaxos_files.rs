@@ -1,4 +1,4 @@
-//! The files of CASPaxos. Pod N runs the node pN.NAME, the proposer pN and the acceptor aN.
+//! Writes CASPaxos's configuration files. Pod N runs node pN.NAME, proposer pN and acceptor aN.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -59,7 +59,7 @@ pub fn write_cluster(
     Ok(path)
 }
 
-/// Writes all that a pod's server reads, and returns its deployment file.
+/// Writes all files that a pod's server reads, and returns the path of its deployment file.
 pub fn write_all(release: &Release, own: Ordinal, initial: &Ordinals) -> Result<PathBuf> {
     let (name, tls) = (node(release, own), release.scratch.join("tls"));
     caspaxos_users::write(release)?;

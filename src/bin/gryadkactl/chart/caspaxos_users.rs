@@ -1,4 +1,4 @@
-//! The users of CASPaxos, which each pod derives from its own mounts of the ConfigMap and the Secret.
+//! The CASPaxos users file, which each pod derives from its mounts of the ConfigMap and the Secret.
 //!
 //! A kubelet updates those mounts only every minute or so, unless the pod changes. So the hook
 //! annotates the pods, and then logs in as a witness: an extra user whose password is a hash of all
@@ -13,7 +13,7 @@ use super::attempts::{Result, within};
 use super::kubernetes::Kubernetes;
 use super::release::{Release, rejects_login};
 
-/// No name in `auth.users` begins with an underscore. It may read only the key of the same name.
+/// No name in `auth.users` starts with an underscore. The witness may read only a key of its name.
 const WITNESS: &str = "_chart-witness";
 
 fn user(role: Role, keys: Option<String>, password: &str) -> User {
@@ -35,7 +35,7 @@ fn read(release: &Release) -> Result<Users> {
     Ok(users)
 }
 
-/// It depends on root's password itself, so it cannot be derived from the hashes in the users file.
+/// Includes root's plain password, so the result cannot be derived from the users file's hashes.
 fn witness_password(release: &Release, users: &Users) -> Result<String> {
     let hash = Token::of(&json!([release.password("root")?, users]).to_string());
     Ok(json!(hash).as_str().ok_or("a hash is not a string")?.to_owned())
@@ -54,7 +54,7 @@ pub fn write(release: &Release) -> Result {
 
 /// Waits until a pod's server has exactly the users that this hook sees.
 ///
-/// Under a tag that has moved, a pod may run the tools of an earlier release, which add no witness.
+/// If the image tag has moved, a pod may run an earlier release's tools, which add no witness.
 pub async fn confirm(release: &Release, n: Ordinal, has_hooks_tools: bool) -> Result {
     let is_rejected = async || {
         let password = witness_password(release, &read(release)?)?;

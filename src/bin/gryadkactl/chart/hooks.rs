@@ -1,4 +1,4 @@
-//! The hooks before and after a change. They read facts, and execute what [`rollout`] decides.
+//! The Helm hooks before and after a change. They gather facts, and run what [`rollout`] decides.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -57,13 +57,13 @@ struct Hook<'a> {
     release: &'a Release,
     kubernetes: Kubernetes<'a>,
     wanted: Wanted,
-    /// How long it waits for one step.
+    /// The timeout of one step.
     wait: Duration,
-    /// The incarnation and the health of each pod, and since when it has them.
+    /// Each pod's incarnation and health, and when they last changed.
     seen: BTreeMap<Ordinal, ((String, bool), Instant)>,
 }
 
-/// The facts, and what their steps need.
+/// The facts for `rollout`, and the objects that executing its steps needs.
 struct Survey {
     facts: Facts,
     set: StatefulSet,
@@ -91,7 +91,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
     };
     let set = within(PATIENCE, disown).await?;
     if set.as_ref().zip(arguments.values).is_some_and(|(set, values)| set.has_values(&values)) {
-        // With `kubectl apply`, this hook runs after the change and beside the other one.
+        // With `kubectl apply`, this hook runs after the change, concurrently with the other hook.
         return Ok(());
     }
     let mut change = Change {
@@ -138,7 +138,7 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
     hook.wanted.min_ready = Duration::from_secs(arguments.min_ready_seconds);
     hook.wanted.finished_release = arguments.finished_release;
     if hook.wanted.kind.has_users {
-        // A running CASPaxos node keeps its users if the new ones are invalid, but would not start again.
+        // A CASPaxos node keeps its users if the new ones are invalid, but could not restart.
         release.password("root")?;
         release.users()?.iter().try_for_each(|user| release.password(&user.name).map(drop))?;
         if !release.is_raft() {
@@ -151,7 +151,7 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
     };
     within(hook.wait.min(PATIENCE), is_applied).await?;
     if hook.wanted.kind.has_users && !release.is_raft() {
-        // The first survey may need root's new password. A failure here only delays that.
+        // Reading the members may need root's new password. A failure here only delays that.
         join_all((0..MAX_REPLICAS).map(|n| hook.kubernetes.refresh_mounts(n))).await;
     }
     let facts = hook.run(Some(&arguments.values), rollout::next_step).await?;
@@ -179,7 +179,7 @@ impl<'a> Hook<'a> {
         Hook { release, kubernetes, wanted, wait, seen: BTreeMap::new() }
     }
 
-    /// Executes steps until all is done, or until none has been new for the time that it waits.
+    /// Executes steps until the rollout is done, or until no new step has succeeded for `wait`.
     async fn run(
         &mut self,
         values: Option<&str>,
@@ -190,7 +190,7 @@ impl<'a> Hook<'a> {
         let (mut tried, mut deadline) = (Tried::new(), Instant::now() + self.wait);
         loop {
             let survey = self.survey_patiently().await?;
-            // A hook goes on after Helm has stopped waiting for it.
+            // A hook keeps running after Helm has stopped waiting for it.
             if !survey.set.is_claimed_by(&id) || values.is_some_and(|it| !survey.set.has_values(it))
             {
                 return Err("a later upgrade has taken over".into());

@@ -10,11 +10,12 @@ use super::release::Release;
 /// The member's container. An admission webhook may put others before it.
 const CONTAINER: &str = "gryadka";
 const SERVING_LABEL: &str = "gryadka-serving";
-/// Annotations of the StatefulSet: the digests of its values with and without replicas, and the only hook that may act.
+/// Annotations of the StatefulSet: the digests of its values with and without `replicas`, and the
+/// ID of the only hook that may act.
 const VALUES: &str = "gryadka/values";
 const OTHER_VALUES: &str = "gryadka/other-values";
 const HOOK: &str = "gryadka/hook";
-/// An annotation of a pod, whose value means nothing.
+/// A pod annotation that is changed only to trigger a refresh of the pod's mounts.
 const REFRESH: &str = "gryadka/refresh";
 const FIELD_MANAGER: &str = "gryadka-hook";
 
@@ -66,7 +67,7 @@ fn container(pod: &Value) -> &Value {
     named(&pod["status"]["containerStatuses"], CONTAINER)
 }
 
-/// What Kubernetes says about a pod, which may be null.
+/// Parses a pod's Kubernetes object, which is null if the pod does not exist.
 pub fn parse_pod(pod: &Value, revision: Option<&str>) -> Pod {
     let (metadata, status) = (&pod["metadata"], container(pod));
     if !metadata.is_object() || !metadata["deletionTimestamp"].is_null() {
@@ -93,12 +94,12 @@ pub fn copies_tools(pod: &Value) -> bool {
     !named(&pod["spec"]["initContainers"], "tools").is_null()
 }
 
-/// What changes whenever a pod's server starts again.
+/// A string that changes whenever a pod's server restarts.
 pub fn incarnation(pod: &Value) -> String {
     format!("{} {}", pod["metadata"]["uid"], container(pod)["restartCount"])
 }
 
-/// Why a pod may not be healthy.
+/// Describes a pod's phase and conditions, to explain why it may be unhealthy.
 pub fn describe(pod: &Value) -> Option<String> {
     let (name, phase) = (pod["metadata"]["name"].as_str()?, pod["status"]["phase"].as_str()?);
     let states = [&container(pod)["state"]["waiting"]]
@@ -127,7 +128,7 @@ pub fn bytes(quantity: &Value) -> u64 {
 }
 
 impl Kubernetes<'_> {
-    /// The response is null if the object does not exist.
+    /// Calls the Kubernetes API. The response is null if the object does not exist.
     async fn call(&self, method: &str, path: &str, body: Option<Value>) -> Result<Value> {
         let mut script = Command::new("bash");
         script
@@ -171,7 +172,7 @@ impl Kubernetes<'_> {
         Ok(set.is_object().then_some(StatefulSet(set)))
     }
 
-    /// Stops any other hook before its next step.
+    /// Claims the StatefulSet for this hook, which stops any other hook before its next step.
     pub async fn claim(&self, hook: &str) -> Result {
         self.patch(&self.set_path(), json!({ "metadata": { "annotations": { HOOK: hook } } })).await
     }
@@ -203,7 +204,7 @@ impl Kubernetes<'_> {
         self.patch(&self.pod_path(n), json!({ "metadata": { "annotations": annotations } })).await
     }
 
-    /// Never deletes the pod's successor.
+    /// Deletes or evicts a pod. A precondition on its UID protects the pod's successor.
     pub async fn delete_pod(&self, n: Ordinal, pod: &Value, evicts: bool) -> Result {
         let options = json!({ "preconditions": { "uid": pod["metadata"]["uid"] } });
         let eviction = json!({

@@ -13,25 +13,25 @@ use super::attempts::Result;
 use super::caspaxos_files;
 use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready};
 
-/// What one node says.
+/// The cluster's membership according to one node.
 pub struct View {
     /// The node's client URL.
     pub url: String,
     pub cluster: ClusterId,
     pub members: Members,
-    /// All members of a Raft cluster, also those that are no pod of this release.
+    /// All members of a Raft cluster, including those that are not pods of this release.
     pub replicas: BTreeMap<ReplicaId, Replica>,
 }
 
 pub struct Replica {
-    /// Empty until it has caught up for the first time.
+    /// Empty until the member has caught up for the first time.
     pub name: String,
     pub peer_url: String,
     pub ordinal: Option<Ordinal>,
 }
 
 impl View {
-    /// The ID of an acceptor is its ordinal.
+    /// Returns the member IDs and the status of pod `own`. An acceptor's ID is its ordinal.
     pub fn listing(&self, own: Ordinal) -> Listing {
         let Members { all, unsettled, needs_rescan, .. } = &self.members;
         let is_raft = !self.replicas.is_empty();

@@ -25,7 +25,7 @@ use super::members::{self, View};
 use super::release::{MAX_REPLICAS, Release, failed, is_ready};
 use super::{caspaxos_files, caspaxos_users};
 
-/// Empty files on the volume.
+/// The names of empty marker files on the volume.
 const RECOVERS: &str = "recover";
 const AWAITS_RESTORE: &str = "awaits-restore";
 const HAD_USERS: &str = "had-users";
@@ -116,7 +116,7 @@ impl Volume<'_> {
     }
 }
 
-/// How the directories of a cluster's former members begin.
+/// The name prefix of the directories that hold the data of a cluster's former members.
 fn former(cluster: Option<ClusterId>) -> String {
     format!("former-member-{}", cluster.map_or(String::new(), |id| format!("{id}-")))
 }
@@ -128,7 +128,7 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     let command = || {
         let mut command = Command::new(program);
         command.args(flags);
-        // Unlike a flag, a variable does not stop an earlier release.
+        // Unlike an unknown flag, a variable does not make an earlier release fail.
         let is_protected = release.is_raft() && release.kind().has_users;
         command.envs(
             is_protected.then(|| ("ETCD_ROOT_PASSWORD_FILE", release.passwords().join("root"))),
@@ -143,7 +143,7 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     server.env("GRYADKA_RESTORE_NEEDS_ALL", "1");
     let mut wanted = BTreeSet::from_iter((0..release.replicas).chain([own]));
     if view.is_none() && volume.stored(own).is_none() {
-        // After an unfinished shrink, it must not found a cluster without the members that are to leave.
+        // After an unfinished shrink, a new cluster must include the members due to leave.
         wanted
             .extend(members::unconfirmed(release).await.into_iter().flat_map(|it| it.members.all));
     }
@@ -153,7 +153,7 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
         }
         server.args(initial_cluster(release, own, view.as_ref(), wanted));
     } else {
-        // Until the first change of the acceptors, every node must list those that founded the cluster.
+        // Until the acceptors first change, every node must list the initial ones.
         let stored = volume.configuration().map(|it| {
             it.configuration
                 .acceptors()
@@ -212,7 +212,8 @@ async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
     }
 }
 
-/// A member with data ignores these flags. An empty one without a `view` needs all others empty too.
+/// Returns the `--initial-cluster` flags, which a member with data ignores. An empty member without
+/// a `view` needs all other members to be empty too.
 fn initial_cluster(
     release: &Release,
     own: Ordinal,
@@ -261,13 +262,14 @@ fn digest_of_credentials(release: &Release) -> u64 {
     xxh3_64(&Vec::from_iter(contents).join(&0))
 }
 
-/// Has the server reload its credentials, and deletes what was set aside once it can do without it.
+/// Runs alongside the server. Makes it reload changed credentials, and deletes the data that was
+/// set aside once the member is healthy.
 pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result {
     let (volume, server) = (Volume(release), getppid().ok_or("the server has ended")?);
     let has_leftovers = || !volume.directories(&former(None)).is_empty();
     while getppid() == Some(server) && (reloads(release) || has_leftovers()) {
         let digest = digest_of_credentials(release);
-        // The server takes the signal only once it listens.
+        // The server handles the signal only once it is listening.
         if reloads(release) && digest != loaded && TcpStream::connect("127.0.0.1:2379").is_ok() {
             let reload = |()| kill_process(server, Signal::HUP).map_err(|error| error.to_string());
             caspaxos_users::write(release).and_then(reload).unwrap_or_else(warn);
@@ -292,7 +294,7 @@ pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result 
     Ok(())
 }
 
-/// Has the next start make a new cluster of this pod's data, and ends the container.
+/// Marks this pod's data to become a new cluster at the next start, and stops the container.
 pub async fn recover(release: &Release, is_confirmed: bool) -> Result {
     if !is_confirmed {
         let why = "writes that this member has not stored would be lost; to accept that, add --yes-i-lose";

@@ -13,9 +13,9 @@ use tokio::process::Command;
 
 use super::attempts::Result;
 
-/// The chart allows no more.
+/// The most replicas that the chart allows.
 pub const MAX_REPLICAS: Ordinal = 7;
-/// For a request that needs no more than a quorum.
+/// The timeout of a request that needs no more than a quorum.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(StructOpt)]
@@ -63,7 +63,7 @@ impl Release {
         self.protocol == "raft"
     }
 
-    /// A pod has users if it has their Secret, whatever the values say by now.
+    /// A pod has users if their Secret is mounted, whatever the current values say.
     pub fn kind(&self) -> Kind {
         let (has_tls, has_users) = (self.scheme == "https", self.passwords().is_dir());
         Kind { is_raft: self.is_raft(), has_tls, has_users }
@@ -90,7 +90,7 @@ impl Release {
         format!("{}://{}:2380", self.scheme, self.host(n))
     }
 
-    /// It leads only to pods that are ready.
+    /// The client Service's URL, which leads only to pods that are ready.
     pub fn service(&self) -> String {
         format!("{}://{}-client.{}.svc:2379", self.scheme, self.name, self.namespace)
     }
@@ -103,7 +103,7 @@ impl Release {
         self.secrets.join("passwords")
     }
 
-    /// Without a byte order mark and line ends.
+    /// Reads a password from the Secret, without a byte order mark or line ends.
     pub fn password(&self, key: &str) -> Result<String> {
         match secret_text(&self.verbatim_password(key)) {
             "" => Err(format!("the Secret in auth.existingSecret has no key {key}")),
@@ -133,9 +133,9 @@ impl Release {
 
     fn tls_files(&self) -> Option<Files> {
         let file = |name| self.tls().join(name);
-        // Whatever the values say now, a Raft pod that has not been replaced yet may require one.
+        // Whatever the values say, a Raft pod that is not yet replaced may require a certificate.
         let own = self.is_raft().then(|| (file("tls.crt"), file("tls.key")));
-        // A hook that rejects a change of TLS has the new Secrets and the former settings.
+        // A hook that rejects a TLS change has the new Secrets and the previous settings.
         let is_mounted = self.kind().has_tls && file("ca.crt").exists();
         is_mounted.then(|| Files { authorities: file("ca.crt"), own })
     }
@@ -147,7 +147,7 @@ impl Release {
         Ok(())
     }
 
-    /// Root's token at a node. After a change in the Secret, the node may still have the former one.
+    /// Root's token for a node. After the Secret changes, the node may still have the old password.
     async fn token(&self, url: &str) -> Result<Option<String>> {
         if !self.kind().has_users {
             return Ok(None);
@@ -171,7 +171,7 @@ impl Release {
         Ok(Operator::new(url).on_behalf_of(self.token(url).await?.as_deref()))
     }
 
-    /// This program, with root's credentials and these pods as its endpoints.
+    /// Builds a `gryadkactl` command with root's credentials, and these pods as its endpoints.
     pub async fn gryadkactl(&self, pods: impl IntoIterator<Item = Ordinal>) -> Result<Command> {
         let mut command = Command::new(std::env::current_exe().map_err(|it| it.to_string())?);
         let urls = Vec::from_iter(pods.into_iter().map(|n| self.url(n)));
@@ -190,7 +190,7 @@ impl Release {
         Ok(command)
     }
 
-    /// Runs such a command, which prints its own errors.
+    /// Runs `gryadkactl` against these pods. It prints its own errors.
     pub async fn run(&self, pods: impl IntoIterator<Item = Ordinal>, words: &[&str]) -> Result {
         let status = self.gryadkactl(pods).await?.args(words).status().await;
         match status.map_err(|error| error.to_string())?.success() {
@@ -200,7 +200,7 @@ impl Release {
     }
 }
 
-/// Whether a node rejects the caller's credentials or their lack. `None` if it has not told.
+/// Whether a node responds to this client with 401. `None` after any other error.
 pub async fn requires_login(node: &Operator) -> Option<bool> {
     match node.get("/v2/members", TIMEOUT).await {
         Ok(_) => Some(false),
@@ -215,7 +215,7 @@ pub async fn rejects_login(url: &str, name: &str, password: &str) -> Option<bool
     requires_login(&Operator::new(url).on_behalf_of(Some(&header))).await
 }
 
-/// A probe needs no credentials.
+/// Whether a node passes `/readyz`, which needs no credentials.
 pub async fn is_ready(url: &str) -> bool {
     Operator::new(url).download("/readyz", TIMEOUT, |_| Ok(())).await.is_ok()
 }

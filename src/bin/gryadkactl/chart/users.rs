@@ -1,5 +1,5 @@
 //! Makes the users of gryadka-etcd match the values. Each of them has one role, helm:NAME, which
-//! also tells it from a user that somebody has added by hand.
+//! also distinguishes it from a user that was added by hand.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -49,7 +49,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// A call that has succeeded before is no error.
+/// Ignores an error that contains `sign`, which shows that the call has succeeded before.
 fn unless(sign: &str, result: Result<Value>) -> Result {
     result.map(drop).or_else(|why| if why.contains(sign) { Ok(()) } else { Err(why) })
 }
@@ -59,7 +59,7 @@ async fn set_password(release: &Release, url: &str, root: &Operator, name: &str)
     let password = release.password(name)?;
     let user = json!({ "name": name, "password": password });
     unless("already exists", call(root, "auth/user/add", user.clone()).await)?;
-    // If the password was set with an editor's additions, its clients send those too.
+    // If the password was set with a byte order mark or CR, its clients send those too.
     let verbatim = release.verbatim_password(name);
     if verbatim != password && call(root, "auth/status", json!({})).await?["enabled"] == true {
         let is_rejected = rejects_login(url, name, &verbatim).await;
