@@ -23,7 +23,7 @@ pub struct Batch(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     requests: Vec<Request>,
-    /// The states that the current change has met, each with its one evaluation.
+    /// Each state that the current change has been tried on, with its cached evaluation.
     trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
     /// The states on which an evaluation left a value without a TTL, each with that value's origin.
     stored: Mutex<Vec<(State, Option<Origin>)>>,
@@ -31,7 +31,7 @@ struct Shared {
     found_bytes: AtomicUsize,
 }
 
-/// What the observers were told by the evaluation on one state.
+/// The changes that the evaluation on one state reported to the observers.
 #[derive(Debug)]
 struct Observed {
     state: State,
@@ -44,12 +44,12 @@ pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
     b"TRYAGAIN the command was not applied, because it waited too long or its client had gone",
 ));
 
-/// What a batch does to a given state.
+/// The result of evaluating a batch on one state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Evaluation {
     /// The replies to the first requests, at least one. The rest belong in another batch.
     pub replies: Vec<Reply>,
-    /// What must be committed before the replies are sent.
+    /// The write that must be committed before the replies are sent.
     pub write: Option<Write>,
 }
 
@@ -69,12 +69,12 @@ impl Batch {
         }))
     }
 
-    /// Its requests.
+    /// The batch's requests, in order of arrival.
     pub fn requests(&self) -> &[Request] {
         &self.0.requests
     }
 
-    /// Whether evaluating it runs Lua.
+    /// Whether evaluating the batch runs Lua.
     pub fn has_script(&self) -> bool {
         self.requests().iter().any(Request::has_script)
     }
@@ -88,19 +88,19 @@ impl Batch {
         self.requests().iter().map(Request::value_bytes).fold(scripted, usize::max)
     }
 
-    /// The size of the largest value on which it has been evaluated.
+    /// The size of the largest value on which the batch has been evaluated.
     #[doc(hidden)]
     pub fn found_bytes(&self) -> usize {
         self.0.found_bytes.load(Relaxed)
     }
 
-    /// A batch without scripts as CASPaxos's change function.
+    /// The CASPaxos change function for a batch without scripts.
     pub fn change(&self, value: Option<&Bytes>, has_ttl: bool) -> Option<Write> {
         let state = State { value: value.cloned(), index: 0, ttl_ms: has_ttl.then_some(1) };
         self.evaluate_commands(&state).write
     }
 
-    /// Any batch as CASPaxos's change function. `state` has the key's full TTL, whose countdown was
+    /// The CASPaxos change function for any batch. `state` has the full TTL, whose countdown was
     /// started by the change `started`. `evaluate` runs scripts within the quick budget.
     ///
     /// Withdrawals and scripts depend on time, yet a proposer may try one state twice and later
@@ -133,7 +133,8 @@ impl Batch {
         *self.trials() = vec![(state, Ok(evaluation))];
     }
 
-    /// The replies of the change that found `before`, or `None` if its scripts were too long.
+    /// Returns the replies of the change that found `before`, or `None` if its scripts exceeded
+    /// their budget.
     pub(crate) fn replies_at(&self, before: &State) -> Option<Vec<Reply>> {
         // The attempt that was chosen need not be the latest one.
         if let Some(chosen) = self.observed().drain(..).rfind(|it| is_same(&it.state, before)) {
@@ -174,7 +175,7 @@ impl Batch {
         }
     }
 
-    /// Remembers the value that the latest attempt of a change has stored, if it has taken effect.
+    /// Records the origin of a value whose write may or may not have taken effect.
     pub(crate) fn on_unknown(&self, index_floor: u64) {
         let Some((key, origins)) = self.origins() else { return };
         for (before, evaluation) in self.trials().iter() {
@@ -292,7 +293,7 @@ impl Batch {
     }
 }
 
-/// Values that were never chosen can share an index, so the contents are compared too.
+/// Compares the contents too, because values that were never chosen can share an index.
 fn is_same(one: &State, other: &State) -> bool {
     (one.index, &one.value, one.ttl_ms.is_some())
         == (other.index, &other.value, other.ttl_ms.is_some())
@@ -330,8 +331,8 @@ fn run_member(
         None => run(request, draft, None),
         Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),
         Some(lua) => match run_scripts(request, draft, lua) {
-            // A page fault or the hypervisor may have taken the time. That must not put a lock's
-            // script in the queue of the long ones.
+            // A page fault or the hypervisor may have used up the time. Retry, so that this does
+            // not put a lock's script in the queue for long-running scripts.
             Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, draft, lua),
             reply => reply,
         },

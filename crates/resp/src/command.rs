@@ -14,12 +14,12 @@ pub(crate) enum Command {
     /// Needs no key: `PING`, or an error that a transaction reports in its place.
     Constant(Reply),
     Get,
-    /// With the first and the last offset. Negative ones count from the end.
+    /// Holds the first and the last offset. Negative offsets count from the end.
     GetRange(i64, i64),
-    /// Reads, and gives an existing key this expiry. Redis checks the TTL only if there is one.
+    /// Reads the key and sets its expiry. Redis reports an invalid TTL only if the key exists.
     GetEx(Result<Expiry, Reply>),
     Type,
-    /// With the number of times that the key was named.
+    /// Holds the number of times that the key was named.
     MGet(usize),
     Exists(usize),
     Ttl {
@@ -50,7 +50,7 @@ pub(crate) enum SetReply {
     Previous,
 }
 
-/// What a command needs, or what a user may do.
+/// The permissions that a command needs, or that a user has.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(crate) struct Access {
     pub read: bool,
@@ -83,7 +83,7 @@ impl Command {
         Access { read, write }
     }
 
-    /// Whether it deletes the key, unless it changes nothing.
+    /// Whether the command's only possible change is to delete the key.
     pub fn is_deletion(&self) -> bool {
         use Command::*;
         match self {
@@ -92,7 +92,7 @@ impl Command {
         }
     }
 
-    /// Whether it may give an existing key a TTL.
+    /// Whether the command may give an existing key a TTL.
     pub fn may_set_ttl(&self) -> bool {
         let expiry = match self {
             Command::Set { if_exists: Some(false), .. } => return false,
@@ -115,7 +115,7 @@ impl Command {
         )
     }
 
-    /// The size of the new value that it may store.
+    /// The size of the new value that the command may store.
     pub fn value_bytes(&self) -> usize {
         match self {
             Command::Set { value, .. } => value.len(),

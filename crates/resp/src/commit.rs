@@ -16,9 +16,9 @@ use crate::request::Request;
 
 /// The definite outcome of a compare-and-swap.
 pub enum Swap {
-    /// It was applied, and left this state.
+    /// The write was applied, and left this state.
     Done(State),
-    /// It was not applied. The state is a linearizable read.
+    /// The write was not applied. The state is a linearizable read.
     Conflict(State),
 }
 
@@ -48,7 +48,7 @@ pub trait Register {
     /// Whether the batch's deadline has passed.
     fn is_overdue(&self) -> bool;
 
-    /// Whether [`Register::change`] applies [`Batch::change_at`] instead, and so takes scripts.
+    /// Whether [`Register::change`] applies [`Batch::change_at`] instead, and so accepts scripts.
     #[doc(hidden)]
     fn changes_with_scripts(&self) -> bool {
         false
@@ -65,7 +65,7 @@ pub trait Register {
 pub struct Committed {
     /// The replies to its first requests. The others had no effect, and must be queued again.
     pub replies: Vec<Reply>,
-    /// The key afterwards.
+    /// The key's state after the batch.
     pub state: State,
 }
 
@@ -73,12 +73,12 @@ pub struct Committed {
 pub struct Failed {
     /// How many requests get the error.
     pub requests: usize,
-    /// After [`Refusal::Unknown`], they must never be evaluated again.
+    /// The error. After [`Refusal::Unknown`], the failed requests must never be evaluated again.
     pub refusal: Refusal,
 }
 
 /// Commits `batch`. `guess` is a recent state of the key. It can save an operation or replace it by
-/// a cheaper one, but no reply rests on it unchecked.
+/// a cheaper one, but no reply depends on it without validation.
 ///
 /// # Errors
 /// The register failed, or other nodes kept changing the key.
@@ -88,7 +88,7 @@ pub async fn commit(
     register: &impl Register,
 ) -> Result<Committed, Failed> {
     match commit_together(batch, guess, register).await {
-        // A full disk still takes reads, renewals and deletes, which must not fail with the others.
+        // A full disk still allows reads, renewals and deletes, which must not fail with the rest.
         Err(Failed { requests: 2.., refusal: Refusal::Full(_) }) if !register.is_overdue() => {
             commit_together(&Batch::new(batch.requests()[..1].to_vec()), None, register).await
         }
@@ -168,7 +168,7 @@ async fn commit_together(
     Err(all(Refusal::Overloaded))
 }
 
-/// Whether a write stores a value, or the trace of one that a script has created and deleted.
+/// Whether a write stores a value, or records that a script created and then deleted the key.
 fn needs_change(write: &Write, state: &State) -> bool {
     matches!(write, Write::Set(..)) || state.value.is_none()
 }

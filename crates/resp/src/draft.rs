@@ -15,8 +15,8 @@ pub struct State {
     pub ttl_ms: Option<u64>,
 }
 
-/// What `WATCH` compares: whether the key exists, and its index. The index alone would not do,
-/// because an absent key reports the floor of collected keys, which its next value may share.
+/// The pair that `WATCH` compares: whether the key exists, and its index. The index alone is not
+/// enough: an absent key reports the floor of collected keys, which its next value may share.
 pub(crate) type Version = (bool, u64);
 
 impl State {
@@ -32,7 +32,7 @@ impl State {
 /// When a written key expires.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Lifetime {
-    /// Never.
+    /// The key never expires.
     #[default]
     Permanent,
     /// After this many milliseconds, at least 1.
@@ -45,14 +45,14 @@ pub enum Lifetime {
 /// Marks the milliseconds of a [`Write`] as an absolute deadline. No TTL is that long.
 const DEADLINE: u64 = 1 << 63;
 
-/// The time since 1970 that the milliseconds of a [`Write`] stand for, unless they are a TTL. Only
-/// a session that was [given the time](crate::Session::set_time) writes deadlines.
+/// Decodes the milliseconds of a [`Write`] as a Unix time, or returns `None` if they are a TTL.
+/// Only a session that was [given the time](crate::Session::set_time) writes deadlines.
 #[doc(hidden)]
 pub fn deadline_of(ms: u64) -> Option<u64> {
     (ms & DEADLINE != 0).then_some(ms & !DEADLINE)
 }
 
-/// When a command lets its key expire.
+/// The expiry that a command sets on its key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(crate) enum Expiry {
     #[default]
@@ -71,12 +71,12 @@ impl Expiry {
     /// A time that has passed. A command that would set it deletes the key.
     pub const PAST: Expiry = Expiry::After(0);
 
-    /// Whether a command that would set it deletes the key instead.
+    /// Whether this expiry is in the past, so that setting it deletes the key.
     pub fn has_passed(self) -> bool {
         matches!(self, Expiry::PAST | Expiry::Missed)
     }
 
-    /// Whether it is a deadline that was given while the session's time was 0.
+    /// Whether this is a deadline that arrived while the session's time was 0 (unknown).
     fn is_at_unknown_distance(self) -> bool {
         matches!(self, Expiry::At { unix_ms, left_ms } if left_ms == unix_ms)
     }
@@ -104,15 +104,15 @@ pub enum Write {
     Delete,
 }
 
-/// What a request does to the key that it finds.
+/// The effect of a request on the current state of its key.
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// None of the others.
+    /// None of the effects below.
     Harmless,
     /// A key without a TTL gets one, even a deadline that has just passed. Its value is not replaced.
     AddsTtl,
-    /// Likewise, but another client may have stored the value after the request was sent.
+    /// Like `AddsTtl`, but another client may have stored the value after the request was sent.
     AddsTtlToNewer,
     /// The key may expire sooner than it would have.
     Shortens,
@@ -122,7 +122,7 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Whether it may end a lock.
+    /// Whether this effect may release a lock.
     pub fn is_release(self) -> bool {
         !matches!(self, Effect::Harmless | Effect::AddsTtl)
     }
@@ -133,14 +133,14 @@ impl Effect {
 pub(crate) struct Draft {
     value: Option<Bytes>,
     expiry: Expiry,
-    /// What [`Expiry::Keep`] stands for.
+    /// The remaining TTL that [`Expiry::Keep`] preserves.
     kept_ms: Option<u64>,
     /// `None` once the draft is changed.
     version: Option<Version>,
-    /// How often the value or the expiry was set.
+    /// How many times the value or the expiry was set.
     pub writes: u64,
     deletions: u64,
-    /// How often `SET` has stored another value.
+    /// How many times `SET` has stored a different value.
     replacements: u64,
     /// Whether the latest deletion was due to an absolute deadline.
     has_expired: bool,
@@ -186,7 +186,7 @@ impl Draft {
         }
     }
 
-    /// Its deadline, if that could not be compared with the time.
+    /// Returns the absolute deadline if it was set while the current time was unknown.
     pub fn unjudged_deadline(&self) -> Option<u64> {
         match self.expiry {
             Expiry::At { unix_ms, .. } if self.expiry.is_at_unknown_distance() => Some(unix_ms),
@@ -231,7 +231,7 @@ impl Draft {
         Some(value)
     }
 
-    /// What a change from this draft to `next` does to the key.
+    /// Classifies the change from this draft to `next`.
     pub fn effect_of(&self, next: &Draft) -> Effect {
         let is_kept = next.replacements == self.replacements;
         let has_only_expired =

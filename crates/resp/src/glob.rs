@@ -1,8 +1,8 @@
 //! Redis's glob patterns, for `SCAN` and `PSUBSCRIBE`.
 
-/// Whether `pattern` matches all of `text`. It takes at most the product of their lengths.
+/// Whether `pattern` matches all of `text`. The time is bounded by the product of their lengths.
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
-    // Where to continue if the latest `*` must take another byte.
+    // Where to backtrack to if the latest `*` must consume another byte.
     let mut retry = None;
     loop {
         if let [b'*', rest @ ..] = pattern {

@@ -7,7 +7,7 @@ use crate::limits::MAX_CLIENT_NAME_BYTES;
 use crate::reply::{Protocol, Reply, quoted};
 use crate::syntax::{Rejection, is};
 
-/// The version of Redis whose replies these are. Clients choose their commands by it.
+/// The Redis version that this server emulates. Clients use it to choose their commands.
 pub const REDIS_VERSION: &str = "7.0.15";
 
 /// Credentials from `AUTH` or `HELLO`, for the caller to check.
@@ -20,7 +20,7 @@ pub struct Login {
     pub(crate) hello: Option<Hello>,
 }
 
-/// A question of Sentinel's discovery protocol, with the name of the master.
+/// A query in Sentinel's discovery protocol. The argument is the master's name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Sentinel {
     /// `SENTINEL MASTERS`.
@@ -61,7 +61,7 @@ pub(crate) struct Hello {
 }
 
 impl Hello {
-    /// Also returns the credentials, if there are any.
+    /// Parses the arguments of `HELLO`, and returns the settings and any credentials.
     pub fn parse(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Rejection> {
         let (mut hello, mut login) = (Hello::default(), None);
         let Some((version, mut options)) = arguments.split_first() else {
@@ -101,7 +101,7 @@ impl Hello {
 pub(crate) struct Client {
     id: i64,
     pub protocol: Protocol,
-    /// Empty if it has none.
+    /// Empty if the client has set no name.
     pub name: Bytes,
 }
 
@@ -137,7 +137,7 @@ impl Client {
                 self.name = client_name(name)?;
                 Ok(Reply::OK)
             }
-            // Nothing shows these.
+            // These fields are accepted but never displayed.
             (b"setinfo", [field, _]) if is(field, "lib-name") || is(field, "lib-ver") => {
                 Ok(Reply::OK)
             }

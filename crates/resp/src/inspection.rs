@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::syntax::{self, Rejection, is};
 
-/// What such a command asks for.
+/// A parsed `CLIENT LIST`, `CLIENT KILL` or `SLOWLOG` command.
 #[derive(PartialEq, Eq, Debug)]
 pub enum Inspection {
     /// Lists the connections that pass all filters.
@@ -13,7 +13,7 @@ pub enum Inspection {
     Kill(Vec<ClientFilter>),
     /// Closes the connection from this `ip:port`, or fails.
     KillOne(Bytes),
-    /// Returns at most so many slow commands.
+    /// Returns at most this many slow commands.
     SlowCommands(usize),
     /// Returns the number of slow commands.
     CountSlowCommands,
@@ -24,17 +24,17 @@ pub enum Inspection {
 /// A condition on a connection.
 #[derive(PartialEq, Eq, Debug)]
 pub enum ClientFilter {
-    /// It has one of these IDs.
+    /// The connection has one of these IDs.
     Ids(Vec<i64>),
-    /// Its `ip:port`.
+    /// The client has this `ip:port`.
     Address(Bytes),
-    /// It belongs to this user.
+    /// The connection belongs to this user.
     User(Bytes),
-    /// It is at least so many seconds old.
+    /// The connection is at least this many seconds old.
     MinAge(i64),
-    /// It is not the caller's.
+    /// Matches every connection except the caller's.
     Others,
-    /// It has a type that no connection here has.
+    /// Matches nothing. Used for client types that this server does not have.
     Nothing,
 }
 

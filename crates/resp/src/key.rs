@@ -1,4 +1,4 @@
-//! The register that holds a Redis key.
+//! Maps Redis keys to register names and back.
 //!
 //! Redis keys are arbitrary bytes. Each becomes one path segment below [`KEY_PREFIX`], in which
 //! `%XX` stands for a byte that is unprintable or that the v2 API would interpret: `/`, and `_` or
@@ -12,14 +12,14 @@ use kv::Key;
 
 use crate::reply::Reply;
 
-/// What the names of all Redis keys begin with.
+/// The prefix of the register names of all Redis keys.
 pub const KEY_PREFIX: &str = "redis/";
 /// The empty key, which would otherwise name the directory.
 const EMPTY: &str = "%";
 /// How many databases there are, as in Redis's default configuration.
 pub(crate) const DATABASES: u8 = 16;
 
-/// What the names of a database's keys begin with.
+/// The prefix of the register names in a database.
 pub(crate) fn prefix_of(database: u8) -> Cow<'static, str> {
     match database {
         0 => KEY_PREFIX.into(),

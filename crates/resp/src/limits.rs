@@ -9,7 +9,7 @@ pub const MAX_REPLY_BYTES: usize = 2 << 20;
 pub(crate) const MAX_ANONYMOUS_REQUEST_BYTES: usize = 16 << 10;
 pub(crate) const MAX_INLINE_BYTES: usize = 64 << 10;
 pub(crate) const MAX_WORDS: usize = 1024;
-/// What a word or an element of a reply counts besides its contents.
+/// The size charged for a word or a reply element, in addition to its contents.
 pub(crate) const WORD_OVERHEAD_BYTES: usize = 32;
 pub(crate) const MAX_CLIENT_NAME_BYTES: usize = 1024;
 /// Also bounds the name of a channel.
@@ -29,14 +29,14 @@ pub(crate) const MAX_REPLY_DEPTH: usize = 32;
 pub(crate) const MAX_QUEUED_BYTES: usize = 64 << 20;
 /// One busy key leaves room for the others.
 pub(crate) const MAX_QUEUED_BYTES_PER_KEY: usize = MAX_QUEUED_BYTES / 2;
-/// What a queued request counts besides its words.
+/// The size charged for a queued request, in addition to its words.
 pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 /// The proposer evaluates a batch on its event loop.
 pub(crate) const MAX_BATCH_BYTES: usize = 2 << 20;
 /// How many evaluations of a batch may end in a conflict.
 pub(crate) const MAX_ATTEMPTS: usize = 64;
 
-/// What the scripts of one request may use together.
+/// The resource limits shared by all scripts of one request.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     pub(crate) instructions: u64,
@@ -48,7 +48,7 @@ pub struct Budget {
     pub(crate) request_bytes: usize,
     /// After this long, the rest of a batch is left for the next one.
     pub(crate) batch_time: Duration,
-    /// Whether a request that needs more fails.
+    /// Whether exceeding this budget fails the request, instead of retrying it with a larger one.
     pub(crate) is_final: bool,
 }
 
@@ -64,7 +64,7 @@ impl Budget {
         is_final: false,
     };
 
-    /// The most that a request gets. It needs a thread that serves nothing else.
+    /// The largest budget. It needs a dedicated thread.
     pub const FULL: Budget = Budget {
         instructions: 1_000_000,
         memory_bytes: 16 << 20,

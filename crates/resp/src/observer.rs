@@ -1,4 +1,4 @@
-//! Tells the sender of a request what it did to its key, which its reply does not always show.
+//! Reports a request's effect on its key to the sender, since the reply does not always show it.
 
 use std::sync::{Arc, Mutex};
 
@@ -31,7 +31,7 @@ impl KeyChange {
 pub struct Observer(Arc<Mutex<Option<KeyChange>>>);
 
 impl Observer {
-    /// It is final once the request has a reply other than [`WITHDRAWN`](crate::WITHDRAWN).
+    /// The reported change, final once the reply is other than [`WITHDRAWN`](crate::WITHDRAWN).
     pub fn get(&self) -> Option<KeyChange> {
         *self.0.lock().expect("a panic ends the process")
     }

@@ -1,11 +1,11 @@
-//! Where the values without a TTL came from, which decides whether a late TTL is meant for them.
+//! Tracks which request stored each value without a TTL, to decide whether a late TTL applies.
 //!
 //! A register does not name its writer. So a node remembers the indices of its own latest writes,
 //! for all connections together, because clients reconnect and use pools. A write through another
 //! node or API changes the index, even if it stores equal bytes, and the origin is then unknown.
 //!
 //! In two cases the value itself serves as evidence, because its key would otherwise stay forever:
-//! a counter that has only grown since, and the very result of a write whose outcome was unknown.
+//! a counter that has only grown since, and the exact result of a write whose outcome was unknown.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -25,10 +25,10 @@ pub(crate) struct Origin {
     pub is_counter: bool,
 }
 
-/// Who sent a request, and when.
+/// The connection that sent a request, and the time of sending.
 #[derive(Clone, Debug)]
 pub(crate) struct Sender {
-    /// The origin of what the request stores.
+    /// The origin assigned to any value that the request stores.
     pub origin: Origin,
     /// A request that started before this time is older.
     pub sent_at: Duration,
@@ -91,7 +91,7 @@ pub(crate) struct Origins(Mutex<Entries>);
 #[derive(Debug)]
 struct Entries {
     done: Cache<Entry>,
-    /// Later writes, which may or may not have replaced those.
+    /// Later writes with an unknown outcome, which may have replaced the values in `done`.
     unknown: Cache<Entry>,
 }
 
@@ -124,7 +124,7 @@ impl Origins {
         self.lock().unknown.insert(key.clone(), entry);
     }
 
-    /// The value has got a TTL, or is gone.
+    /// Forgets a key's origin, because the key has received a TTL or was deleted.
     pub fn forget(&self, key: &Key) {
         let mut entries = self.lock();
         entries.done.take(key);

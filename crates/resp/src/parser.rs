@@ -44,13 +44,13 @@ pub enum ProtocolError {
 }
 
 impl ProtocolError {
-    /// What to send before closing.
+    /// The error reply to send before closing the connection.
     pub fn reply(&self) -> Reply {
         Reply::error(format!("ERR Protocol error: {self}"))
     }
 }
 
-/// The position within one connection's requests.
+/// An incremental parser for one connection's requests.
 #[derive(Default)]
 pub struct Parser {
     words: Vec<Bytes>,
@@ -65,8 +65,8 @@ pub struct Parser {
 }
 
 impl Parser {
-    /// Consumes the next request, which has at least one word, or else what it can of an
-    /// incomplete one. The words are copies, so a stored value does not pin the buffer.
+    /// Consumes and returns the next request, which has at least one word, or consumes part of an
+    /// incomplete one and returns `None`. Words are copied, so stored values do not pin the buffer.
     ///
     /// # Errors
     /// After an error, every call returns it again.

@@ -5,7 +5,7 @@
 //!
 //! Neighbouring commands on one key form a group, which commits as one request. A group starts when
 //! a command on another key follows or the input runs out, and when the window has room for it.
-//! The rules decide whether its write takes effect. Replies leave in the order of the commands.
+//! `rules.rs` decides whether its write takes effect. Replies are sent in command order.
 
 mod node;
 mod order;
@@ -27,18 +27,18 @@ use crate::{Reply, Request, WITHDRAWN};
 
 /// A request to commit. Its result goes to [`Pipeline::on_ended`] with its number.
 pub enum Start {
-    /// It must end before another one starts.
+    /// The request must end before another one starts.
     Alone(u64, Request),
-    /// It joins the queue of its key at once, and others may start meanwhile. A write has a turn,
-    /// which must be awaited before it is the first of a batch, and ended with its result.
+    /// The request joins its key's queue immediately, and others may start meanwhile. A write has a
+    /// `Turn`, which must be awaited before the write leads a batch, and ended with its result.
     Concurrent(u64, Request, Option<Arc<Turn>>),
 }
 
-/// What to do about the first group.
+/// The caller's next action for the oldest group.
 pub enum Output<Tag> {
     /// Runs this read again, alone, because its reply was dropped.
     Repeat(u64, Request),
-    /// Sends these.
+    /// Sends these replies.
     Replies(Replies<Tag>),
 }
 
@@ -63,10 +63,10 @@ struct Started<Tag> {
     loads_script: bool,
     began: Duration,
     may_write: bool,
-    /// Present if it runs concurrently.
+    /// The group's key, if the group runs concurrently.
     key: Option<Key>,
     turn: Option<Arc<Turn>>,
-    /// The whole of a concurrent read, in case its reply is dropped.
+    /// A copy of a concurrent read, kept so that it can be repeated if its reply is dropped.
     read: Option<Request>,
     ended: Option<Ended>,
 }
@@ -118,7 +118,7 @@ impl<Tag> Pipeline<Tag> {
         self.open.loads_script
     }
 
-    /// Whether any group does.
+    /// Whether any open or started group puts a script in the cache.
     pub fn loads_script(&self) -> bool {
         self.open.loads_script || self.loading > 0
     }
@@ -128,7 +128,7 @@ impl<Tag> Pipeline<Tag> {
         self.open.request.as_ref().is_none_or(|first| first.can_join(request))
     }
 
-    /// Adds a request that it [takes](Pipeline::takes) to the open group.
+    /// Adds a request to the open group. [`takes`](Pipeline::takes) must have accepted it.
     pub fn add(&mut self, request: Request, tag: Tag) {
         self.open.loads_script |= request.loads_script();
         self.open.weight.add_request(&request, self.open.request.is_none());
@@ -200,7 +200,7 @@ impl<Tag> Pipeline<Tag> {
         self.started.front().filter(|first| first.ended.is_none()).map(|_| self.first)
     }
 
-    /// Takes the result of a request. One that is no longer awaited is ignored.
+    /// Records the result of a request. Ignores a request that is no longer awaited.
     pub fn on_ended(&mut self, number: u64, ended: Ended) {
         let group = number.checked_sub(self.first).and_then(|at| self.started.get_mut(at as usize));
         let Some(group) = group.filter(|group| group.ended.is_none()) else { return };
@@ -211,7 +211,7 @@ impl<Tag> Pipeline<Tag> {
         group.ended = Some(ended);
     }
 
-    /// What to do next about the first group, if it has ended.
+    /// Returns the next action for the oldest group, if that group has ended.
     pub fn next_output(&mut self) -> Option<Output<Tag>> {
         if self.started.front()?.ended.as_ref()?.result.is_none()
             && let Some(read) = self.repeat_first()
@@ -249,7 +249,7 @@ impl<Tag> Pipeline<Tag> {
         Some(read)
     }
 
-    /// Takes the result of a command that ran outside of the pipeline, such as `WATCH`.
+    /// Records the result of a command that ran outside the pipeline, such as `WATCH`.
     pub fn on_other_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
         self.rules.on_input(self.node.clock.now().saturating_sub(took));
         self.rules.on_reply(result, took);
@@ -263,20 +263,20 @@ impl<Tag> Pipeline<Tag> {
         Reply::Integer(if is_open { 0 } else { quorum.saturating_sub(1) as i64 })
     }
 
-    /// The connection is about to wait for input. `has_input` tells whether some has arrived that is
-    /// not in the pipeline yet. Returns after how long this must be reported again, if it still
-    /// waits then. It must also be reported again when a pause has settled.
+    /// Reports that the connection is about to wait for input. `has_input` returns whether input
+    /// has arrived that is not in the pipeline yet. If the connection is still waiting, call this
+    /// again after the returned delay, and also when a process pause has settled.
     pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
         let has_open_group = self.has_open_group();
         self.rules.on_waiting(|| has_open_group || has_input())
     }
 
-    /// The client no longer waits for any reply.
+    /// Reports that the client no longer waits for any reply.
     pub fn on_client_gone(&self) {
         self.rules.on_client_gone();
     }
 
-    /// Whether that has been reported.
+    /// Whether `on_client_gone` has been called.
     pub fn has_client_gone(&self) -> bool {
         self.rules.has_client_gone()
     }
@@ -284,7 +284,7 @@ impl<Tag> Pipeline<Tag> {
 
 /// The reply to one command.
 pub enum Response {
-    /// It was given to [`Pipeline::add_reply`].
+    /// A reply that was passed to [`Pipeline::add_reply`].
     Known(Reply),
     /// The result of a request.
     Result(Result<Reply, Refusal>),

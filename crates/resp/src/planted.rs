@@ -15,13 +15,13 @@ pub enum Bug {
     HidesUnknownCommits,
     /// A batch is evaluated again for its replies, although a request was withdrawn since.
     ForgetsEvaluations,
-    /// A transaction commits whatever became of the key that it watched.
+    /// A transaction commits even if its watched key has changed.
     IgnoresWatch,
     /// A first TTL is withdrawn like any other late write.
     DropsFirstTtl,
     /// A late first TTL applies to another client's value.
     GivesFirstTtlToAnyValue,
-    /// A connection's rules take an unknown outcome for a failure.
+    /// A connection's rules treat an unknown outcome as a failure.
     ReleasesAfterUnknown,
 }
 

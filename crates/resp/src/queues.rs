@@ -107,7 +107,7 @@ impl<Waiter> Queues<Waiter> {
         Some(queue.waiting.drain(..count).unzip())
     }
 
-    /// Returns the last requests of the batch in flight, one for each waiter, to the front.
+    /// Moves the last requests of the batch in flight, one per waiter, to the front of the queue.
     pub fn put_back(&mut self, key: &Key, batch: &Batch, waiters: Vec<Waiter>) {
         let queue = self.keys.get_mut(key).expect("the key has a batch in flight");
         for (request, waiter) in batch.requests().iter().rev().zip(waiters.into_iter().rev()) {
@@ -116,7 +116,7 @@ impl<Waiter> Queues<Waiter> {
         }
     }
 
-    /// Makes the key idle when nothing will take its batches. Returns who was still waiting.
+    /// Makes the key idle when nothing will take its batches. Returns the remaining waiters.
     pub fn abandon(&mut self, key: &Key) -> Vec<Waiter> {
         let Some(queue) = self.keys.remove(key) else { return Vec::new() };
         self.bytes -= queue.bytes;

@@ -9,7 +9,7 @@ use crate::limits::WORD_OVERHEAD_BYTES;
 /// The version of the protocol, as chosen by `HELLO`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Protocol {
-    /// What a connection begins with.
+    /// The initial protocol of every connection.
     #[default]
     Resp2,
     /// Adds maps, text and a null of its own.
@@ -58,7 +58,7 @@ impl Reply {
         matches!(self, Reply::Error(_))
     }
 
-    /// At least the length of its encoding.
+    /// An upper bound on the encoded length.
     pub fn size_bytes(&self) -> usize {
         let contents = match self {
             Reply::Status(text) | Reply::Error(text) | Reply::Bulk(text) | Reply::Text(text) => {
@@ -125,7 +125,7 @@ pub(crate) fn quoted(word: &[u8]) -> String {
     format!("'{}'", word[..word.len().min(128)].escape_ascii())
 }
 
-/// Scripts choose the text, and a line break in it would forge the next reply.
+/// Replaces line breaks with spaces: scripts choose the text, and could forge the next reply.
 fn put_line(kind: u8, text: &[u8], out: &mut BytesMut) {
     out.extend_from_slice(&[kind]);
     out.extend(text.iter().map(|&byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }));

@@ -1,4 +1,4 @@
-//! What runs atomically: a command, a script, a transaction, or a group of those on one key.
+//! The unit of atomic execution: a command, a script, a transaction, or a group of them on one key.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;
@@ -37,11 +37,11 @@ impl Step {
 #[derive(Clone, Debug)]
 pub(crate) struct Eval {
     pub script: Script,
-    /// All equal.
+    /// The declared keys, which all name the same key.
     pub keys: Vec<Bytes>,
     pub arguments: Vec<Bytes>,
     pub database: u8,
-    /// All evaluations convert deadlines alike.
+    /// The time of arrival, fixed so that every evaluation converts deadlines the same way.
     pub now: Time,
     pub unmet_need: UnmetNeed,
 }
@@ -51,9 +51,9 @@ pub(crate) struct Eval {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Verdict {
     Run,
-    /// It gets [`WITHDRAWN`](crate::WITHDRAWN).
+    /// The request is not applied, and its reply is [`WITHDRAWN`](crate::WITHDRAWN).
     Withdraw,
-    /// The batch ends before it, even if that leaves the batch empty.
+    /// The batch ends before this request, even if that leaves the batch empty.
     Wait,
 }
 
@@ -74,13 +74,13 @@ pub struct Request {
     pub(crate) steps: Vec<Step>,
     pub(crate) size_bytes: usize,
     pub(crate) rights: Access,
-    /// It runs only if its key still has this version.
+    /// The request runs only if its key still has this version.
     pub(crate) watched: Option<Version>,
     condition: Option<Condition>,
     /// Present for a write that a pipeline has started.
     pub(crate) sender: Option<Sender>,
     pub(crate) observer: Option<Observer>,
-    /// The rest of its group.
+    /// The other requests in its group.
     followers: Vec<Request>,
     follower_bytes: usize,
 }
@@ -113,8 +113,8 @@ impl Request {
         }
     }
 
-    /// Has each evaluation ask `condition` about the effect that the request turns out to have. If
-    /// a group is withdrawn, it may be asked again about the part that gives the key its first TTL.
+    /// Makes each evaluation pass the request's actual effect to `condition` for a verdict. If a
+    /// group is withdrawn, `condition` may be called again for the part that sets the first TTL.
     #[doc(hidden)]
     pub fn decide_with(
         &mut self,
@@ -123,13 +123,13 @@ impl Request {
         self.condition = Some(Condition(Arc::new(condition)));
     }
 
-    /// Has it report what it does to its key.
+    /// Returns an observer that receives the request's effect on its key.
     #[doc(hidden)]
     pub fn observe(&mut self) -> Observer {
         self.observer.get_or_insert_default().clone()
     }
 
-    /// Its effect if it gives a value of this origin the first TTL.
+    /// The request's effect if it sets the first TTL on a value of this origin.
     pub(crate) fn first_ttl_effect(&self, value: Option<Origin>) -> Effect {
         match self.sender.as_ref().is_none_or(|sender| sender.follows(value)) {
             true => Effect::AddsTtl,
@@ -160,7 +160,7 @@ impl Request {
             return false;
         }
         let scripts = || self.members().filter(|member| member.runs_lua()).count();
-        // A limit must not part a write from the command that gives it a TTL.
+        // A limit must not separate a write from the command that gives it a TTL.
         let slack = usize::from(next.is_expire());
         let bytes = size_of::<Request>() + next.size_bytes;
         self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS + slack
@@ -172,12 +172,12 @@ impl Request {
         matches!(self.steps[..], [Step::Command(Command::Expire { .. })])
     }
 
-    /// Whether it may give an existing key a TTL. Any script may.
+    /// Whether the request may give an existing key a TTL. Any script may.
     pub(crate) fn may_set_ttl(&self) -> bool {
         self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.may_set_ttl()))
     }
 
-    /// Whether it transfers the value that its key holds, however large that is. A counter is
+    /// Whether the request transfers the key's stored value, which may have any size. A counter is
     /// small, and a plain `SET` is weighed by its own value.
     pub(crate) fn moves_stored_value(&self) -> bool {
         let Some(Step::Command(first)) = self.steps.first() else { return self.key.is_some() };
@@ -203,20 +203,20 @@ impl Request {
         self.all_steps().any(|step| matches!(step, Step::Command(Command::Ttl { .. })))
     }
 
-    /// Whether its last write deletes the key. That is not known of a script before it runs.
+    /// Whether the last write deletes the key. False for a script, whose effect is not known yet.
     #[doc(hidden)]
     pub fn is_deletion(&self) -> bool {
         let last = self.all_steps().filter(|step| step.may_write()).last();
         matches!(last, Some(Step::Command(command)) if command.is_deletion())
     }
 
-    /// Whether its reply may be as large as a value.
+    /// Whether the reply may be as large as a value.
     #[doc(hidden)]
     pub fn may_return_value(&self) -> bool {
         self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.returns_value()))
     }
 
-    /// Whether running it adds a script to the cache.
+    /// Whether running the request adds a script to the cache.
     #[doc(hidden)]
     pub fn loads_script(&self) -> bool {
         self.all_steps().any(|step| match step {
@@ -230,22 +230,22 @@ impl Request {
         self.name == "exec"
     }
 
-    /// The register that it reads or writes.
+    /// The register that the request reads or writes.
     pub fn key(&self) -> Option<&Key> {
         self.key.as_ref()
     }
 
-    /// The command in lowercase, from a fixed set.
+    /// The command's name in lowercase, from a fixed set.
     pub fn name(&self) -> &'static str {
         self.name
     }
 
-    /// Its approximate size in memory.
+    /// The request's approximate size in memory.
     pub fn size_bytes(&self) -> usize {
         self.size_bytes + self.follower_bytes
     }
 
-    /// The size of the largest new value that it may store, apart from what its scripts store.
+    /// The size of the largest new value that the request may store, not counting scripts.
     pub(crate) fn value_bytes(&self) -> usize {
         let sizes = self.all_steps().map(|step| match step {
             Step::Command(command) => command.value_bytes(),
@@ -254,7 +254,7 @@ impl Request {
         sizes.max().unwrap_or(0)
     }
 
-    /// Whether it cannot write. Any script may.
+    /// Whether the request cannot write. Any script may write.
     pub fn is_read_only(&self) -> bool {
         !self.all_steps().any(Step::may_write)
     }
@@ -268,11 +268,11 @@ impl Request {
         self.steps.iter().any(|step| !matches!(step, Step::Command(_)))
     }
 
-    /// Restricts it to what the user may do with its key. A script's commands are checked as it
-    /// runs.
+    /// Restricts the request to the user's permissions on its key. A script's commands are checked
+    /// as it runs.
     ///
     /// # Errors
-    /// `NOPERM`, if it needs more.
+    /// `NOPERM`, if the request needs a permission that the user lacks.
     pub fn authorize(&mut self, may_read: bool, may_write: bool) -> Result<(), Reply> {
         self.rights = Access { read: may_read, write: may_write };
         let is_permitted = |step: &Step| match step {

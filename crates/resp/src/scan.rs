@@ -11,7 +11,7 @@ use crate::syntax::{Rejection, integer, is, syntax_error};
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct Scan {
-    /// 0 to begin.
+    /// Where to resume, or 0 to start a scan.
     pub cursor: u64,
     /// About how many keys to examine.
     pub count: usize,
@@ -51,7 +51,7 @@ impl Scan {
         prefix_of(self.database).trim_end_matches('/').to_owned()
     }
 
-    /// Whether it lists this key.
+    /// Whether `key` passes the scan's filters.
     pub fn selects(&self, key: &[u8]) -> bool {
         self.wants_strings && self.pattern.as_ref().is_none_or(|it| glob::matches(it, key))
     }

@@ -7,6 +7,7 @@
 //!
 //! An error that Redis would also raise can be caught, and leaves the script's earlier writes in
 //! place. Anything that Redis has and this server lacks ends the request without any of its writes.
+//! Read `interpreter.rs` first.
 
 mod bit;
 pub(crate) mod cache;

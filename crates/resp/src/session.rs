@@ -26,9 +26,9 @@ use crate::script::needs::UnmetNeed;
 use crate::subscriptions::Subscriptions;
 use crate::syntax::{self, Rejection, Time, is};
 
-/// What the caller does about a command.
+/// The action that the caller must take for a command.
 pub enum Action {
-    /// Sends this.
+    /// Sends this reply.
     Reply(Reply),
     /// Sends `OK` and closes the connection.
     Quit,
@@ -38,15 +38,15 @@ pub enum Action {
     Info(Vec<Bytes>),
     /// Responds as a Sentinel.
     Sentinel(Sentinel),
-    /// Authorizes and runs the request, before it handles the next command.
+    /// Authorizes and runs the request before handling the next command.
     Run(Request),
 }
 
-/// What a server does about a command. It extends [`Action`], whose variants are a stable API.
+/// The action that a server takes for a command. It extends [`Action`], which is a stable API.
 #[doc(hidden)]
 pub enum Task {
     Action(Action),
-    /// Sends this if the node can serve.
+    /// Sends this reply if the node can serve requests.
     Ping(Reply),
     /// Responds to `ROLE`.
     Role,
@@ -57,11 +57,11 @@ pub enum Task {
     Scan(Scan),
     /// Counts the selected keys.
     Count(Scan),
-    /// Looks at the server's connections.
+    /// Lists or closes connections, or accesses the slow log.
     Inspect(Inspection),
-    /// Sends these with [`Reply::encode_push`].
+    /// Sends these replies with [`Reply::encode_push`].
     Push(Vec<Reply>),
-    /// Sends this and closes the connection.
+    /// Sends this reply and closes the connection.
     Close(Reply),
 }
 
@@ -75,7 +75,7 @@ impl From<Reply> for Task {
 enum Watch {
     #[default]
     Nothing,
-    /// Its index is being read. If that fails, so does `EXEC`.
+    /// The key's index is being read. If the read fails, so does `EXEC`.
     Reading(Key),
     At(Key, Version),
     /// `WATCH` was rejected, so `EXEC` will fail.
@@ -102,7 +102,7 @@ pub struct Session {
     is_sentinel: bool,
     scripts: Arc<ScriptCache>,
     unmet_need: UnmetNeed,
-    /// In milliseconds since 1970, if the server provides it.
+    /// The current Unix time in milliseconds, if the server provides it.
     time_ms: Option<i64>,
 }
 
@@ -196,14 +196,14 @@ impl Session {
         Reply::OK
     }
 
-    /// Whether the client takes this node for a Sentinel: `SENTINEL` was its first command, apart
+    /// Whether the client treats this node as a Sentinel: `SENTINEL` was its first command, apart
     /// from those that Sentinels and servers have in common.
     #[doc(hidden)]
     pub fn is_sentinel(&self) -> bool {
         self.is_sentinel
     }
 
-    /// What the client has called the connection.
+    /// The connection name that the client has set.
     #[doc(hidden)]
     pub fn name(&self) -> &[u8] {
         &self.client.name
@@ -220,7 +220,7 @@ impl Session {
         self.subscriptions.messages(channel, text)
     }
 
-    /// Fails whatever would rely on a rejected command.
+    /// Returns `error`, and makes later commands fail if they would rely on the rejected one.
     fn reject(&mut self, words: &[Bytes], error: Reply) -> Task {
         let has = |position, keyword| words.get(position).is_some_and(|it: &Bytes| is(it, keyword));
         self.has_begun |= syntax::identify(words).is_err();
@@ -236,7 +236,7 @@ impl Session {
         } else if has(0, "client") && has(1, "tracking") && has(2, "on") {
             self.lacks = Some("CLIENT TRACKING");
         } else if has(0, "client") && has(1, "reply") && (has(2, "off") || has(2, "skip")) {
-            // The client would take each reply for that of another command.
+            // The client would match every later reply to the wrong command.
             return Task::Close(error);
         }
         error.into()
@@ -289,7 +289,7 @@ impl Session {
         })
     }
 
-    /// Handles a command that has no part in a transaction.
+    /// Handles a command that cannot be queued in a transaction.
     fn dispatch_alone(
         &mut self,
         name: &'static str,
@@ -345,7 +345,7 @@ impl Session {
         }))
     }
 
-    /// The selected database, unless the connection is not as its client has set it up.
+    /// Returns the selected database, or an error if a connection setup command was rejected.
     fn database(&self) -> Result<u8, Rejection> {
         let (command, remedy) = match (self.lacks, self.database) {
             (None, Some(database)) => return Ok(database),
@@ -387,7 +387,7 @@ impl Session {
         Transaction::Open(Box::new(request))
     }
 
-    /// Ends the watch and the transaction, which it returns unless that has failed.
+    /// Ends the watch and the transaction. Returns the transaction unless it has failed.
     fn end(&mut self) -> Option<Request> {
         self.watch = Watch::Nothing;
         match self.transaction.take()? {

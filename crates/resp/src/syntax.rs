@@ -13,7 +13,7 @@ const ANY: usize = usize::MAX;
 /// older one is meant as a deletion.
 const MAX_LATENESS_MS: i64 = 86_400_000;
 
-/// Each command's name, and the least and most words that it has.
+/// Each command's name, and its minimum and maximum number of words.
 const COMMANDS: &[(&str, usize, usize)] = &[
     ("get", 2, 2),
     ("set", 3, ANY),
@@ -82,15 +82,15 @@ pub(crate) struct Time {
     pub keeps_deadlines: bool,
 }
 
-/// Why words are not a command. The kinds differ in what becomes of a transaction or script.
+/// Why a command is rejected. The variants affect a transaction or script differently.
 pub(crate) enum Rejection {
-    /// Redis finds it when the command runs, so the rest of a transaction still does.
+    /// Redis reports this error when the command runs, so the rest of a transaction still runs.
     Argument(Reply),
-    /// Redis finds it when the command is queued.
+    /// Redis reports a wrong number of arguments when the command is queued.
     Arity(&'static str),
-    /// Redis may accept it. Whatever fails because of it changes nothing.
+    /// Redis may accept the command. A transaction or script that it fails changes nothing.
     Unsupported(Reply),
-    /// Likewise.
+    /// The command names a second key. Handled like `Unsupported`.
     SecondKey,
 }
 
@@ -143,7 +143,7 @@ pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
     }
 }
 
-/// What to tell the user of a command that this server lacks.
+/// The explanation given to the user for an unsupported command.
 pub(crate) fn why_unknown(name: &[u8]) -> &'static str {
     if HASH_COMMANDS.iter().any(|it| is(name, it)) {
         "this server does not support hashes, so libraries that need them, such as Redisson, do \
@@ -321,11 +321,11 @@ fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Comma
     Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, if_expiring })
 }
 
-/// How a command gives the time of an expiry.
+/// The unit of a command's expiry argument, and whether it is absolute.
 #[derive(Clone, Copy, PartialEq)]
 struct Unit {
     ms: i64,
-    /// Present for a deadline, which counts from 1970.
+    /// The current time, if the argument is a Unix time instead of a TTL.
     now: Option<Time>,
 }
 

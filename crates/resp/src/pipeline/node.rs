@@ -1,4 +1,4 @@
-//! What a pipeline learns from its node: the time, the load, and the results of requests.
+//! A pipeline's inputs from its node: the time, the load, and the results of requests.
 
 use std::panic::RefUnwindSafe;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use kv::Refusal;
 use crate::Reply;
 use crate::origin::Origins;
 
-/// What the rules know about time. Requests consult it on the threads that evaluate them.
+/// The time source of the write rules. Requests call it on the threads that evaluate them.
 pub trait Clock: Send + Sync + RefUnwindSafe {
     /// The time since any fixed moment. It also passes while the process is paused.
     fn now(&self) -> Duration;
@@ -25,20 +25,20 @@ pub trait Clock: Send + Sync + RefUnwindSafe {
 /// A time during which the process did not run.
 #[derive(Clone, Copy, Debug)]
 pub struct Pause {
-    /// When it ended.
+    /// When the pause ended.
     pub resumed_at: Duration,
-    /// By then, the system has delivered what was sent during the pause.
+    /// By this time, the operating system has delivered the input sent during the pause.
     pub settled_at: Duration,
 }
 
-/// What all connections of a node share.
+/// The state shared by all connections of a node.
 pub struct Node {
     pub(super) clock: Box<dyn Clock>,
     /// Whether a connection's commands on different keys commit concurrently.
     pub(super) is_key_order: bool,
     /// The weight of all groups that have started and have no reply yet.
     pub(super) weight: AtomicUsize,
-    /// Above this, each connection may have only little in flight.
+    /// Above this weight, each connection's window shrinks to its minimum.
     pub(super) max_weight: usize,
     /// How many connections there have been.
     pub(super) connections: AtomicU64,
@@ -46,7 +46,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that admits `max_commands` small commands at once.
+    /// Creates a node that admits `max_commands` small commands concurrently.
     pub fn new(clock: impl Clock + 'static, is_key_order: bool, max_commands: usize) -> Arc<Node> {
         let clock = Box::new(clock);
         Arc::new(Node {
@@ -60,11 +60,11 @@ impl Node {
     }
 }
 
-/// How a request has ended.
+/// The outcome of a request.
 pub struct Ended {
-    /// `None` if it ran, but there was no memory to keep its reply.
+    /// `None` if the request ran, but there was no memory to keep its reply.
     pub result: Option<Result<Reply, Refusal>>,
-    /// The size of the value that it found.
+    /// The size of the value that the request found.
     pub value_bytes: usize,
 }
 

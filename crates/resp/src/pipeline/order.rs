@@ -1,6 +1,6 @@
-//! Keeps a connection's deletions behind its earlier writes, while its keys commit concurrently.
+//! Orders a connection's deletions after its earlier writes, while its keys commit concurrently.
 //!
-//! A client that releases a lock has sent the writes that the lock protected before. Whether a
+//! A client sends the writes that a lock protects before it releases the lock. Whether a
 //! script deletes is known only once it has been evaluated, so a deletion waits in its key's queue.
 //! It waits only for requests that were queued before it, which rules out a cycle.
 
@@ -22,13 +22,13 @@ pub(super) struct WriteOrder {
 
 #[derive(Default)]
 struct Unfinished {
-    /// All but those that are known to delete their key.
+    /// The unfinished writes, except those known to delete their key.
     writes: BTreeMap<u64, Key>,
-    /// The deletions that wait for some of them.
+    /// The deletions that are waiting for earlier writes.
     waiting: BTreeMap<u64, Waker>,
 }
 
-/// The place of one write among those of its connection.
+/// The position of one write in its connection's write order.
 pub struct Turn {
     order: Arc<WriteOrder>,
     number: u64,
@@ -65,8 +65,8 @@ impl WriteOrder {
 }
 
 impl Turn {
-    /// The write turns out to delete its key. If that `is_final`, because the write does not set
-    /// the key again, later deletions no longer wait for it.
+    /// Marks the write as a deletion. If `is_final`, the write does not set the key again, so
+    /// later deletions stop waiting for it.
     pub(super) fn note_deletion(&self, is_final: bool) {
         self.is_deletion.store(true, SeqCst);
         if is_final {
@@ -78,12 +78,12 @@ impl Turn {
         self.is_first_of(&self.order.lock())
     }
 
-    /// The key's queue keeps the order of the writes to the same key.
+    /// Ignores earlier writes to the same key, because the key's queue already orders them.
     fn is_first_of(&self, unfinished: &Unfinished) -> bool {
         unfinished.writes.range(..self.number).all(|(_, key)| *key == self.key)
     }
 
-    /// Resolves at once unless the write is known to be a deletion.
+    /// Waits for the earlier writes if this write is known to be a deletion.
     pub fn wait(&self) -> impl Future<Output = ()> {
         poll_fn(|context| {
             if !self.is_deletion.load(SeqCst) {
@@ -98,7 +98,7 @@ impl Turn {
         })
     }
 
-    /// The write has ended, with this error if it has one. Repeating that does no harm.
+    /// Marks the write as ended, with its error if any. This is idempotent.
     pub fn end(&self, refusal: Option<&Refusal>) {
         self.order.note_outcome(self.number, refusal);
         let mut unfinished = self.order.lock();

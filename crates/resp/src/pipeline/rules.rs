@@ -26,17 +26,17 @@ use super::order::{Turn, WriteOrder, is_unknown};
 use crate::origin::{Origin, Sender};
 use crate::{Bug, Effect, Reply, Request, Verdict, WITHDRAWN};
 
-/// A client has this part of the timeout to learn of an unknown outcome.
+/// A client is given the timeout divided by this to learn of an unknown outcome.
 const LEARNING_FRACTION: u32 = 3;
-/// Input that has waited unread for less than this part of the timeout counts as just sent. To look
-/// for it after every command would cost a system call.
+/// Input that has waited unread for less than the timeout divided by this counts as just sent.
+/// Checking for input after every command would cost a system call.
 const UNREAD_FRACTION: u32 = 100;
 /// On a slow link, a value of this size waits for the key's previous value, and for the values of
-/// rivals. It gets as much time as a proposer allows for that.
+/// competing writers. Its write gets as much time as a proposer allows for that transfer.
 const LARGE_BYTES: usize = 16 << 10;
 const TRANSFER_TIME: Duration = Duration::from_secs(60);
 
-/// What the writes in flight need to know about their connection.
+/// The connection state shared with the writes in flight.
 struct Shared {
     node: Arc<Node>,
     has_client_gone: AtomicBool,
@@ -46,7 +46,7 @@ struct Shared {
 /// The facts about one write that are fixed when it starts.
 struct Write {
     shared: Arc<Shared>,
-    /// It was sent after this time. `None` if it is stale from the start.
+    /// The write was sent after this time. `None` if it is stale from the start.
     fresh_since: Option<Duration>,
     deadline: Duration,
     is_large: bool,
@@ -108,7 +108,7 @@ pub(super) struct Rules {
     /// The number of the latest write whose unknown outcome the client knew of when it sent that
     /// input.
     learned: u64,
-    /// A later such write, and when the client will know of it.
+    /// The number of a later write with an unknown outcome, and when the client will know of it.
     learning: Option<(u64, Duration)>,
     /// The latest unknown write that `WAIT` has reported.
     reported: u64,
@@ -138,7 +138,8 @@ impl Rules {
         self.fresh_since.filter(|since| pause.is_none_or(|pause| pause.settled_at <= *since))
     }
 
-    /// A command starts. No request starts during a pause, so its end stands for all of it.
+    /// Records that a command starts. No request starts during a pause, so the end of a pause
+    /// serves as the send time of all input that waited through it.
     pub fn on_input(&mut self, now: Duration) {
         if self.sent_at.is_none() {
             let pause = self.shared.node.clock.latest_pause(now);
@@ -154,12 +155,12 @@ impl Rules {
         self.reported > self.left_behind
     }
 
-    /// Whether a write is withdrawn whatever its key holds.
+    /// Whether a write is withdrawn without evaluation, whatever its key holds.
     pub fn withdraws_unseen(&self, request: &Request, now: Duration) -> bool {
         self.fresh_since(now).is_none() && !request.may_set_ttl()
     }
 
-    /// Makes each evaluation of a write follow the rules. Returns its turn, in key order.
+    /// Applies the rules to each evaluation of a write. Returns its turn in key-order mode.
     pub fn govern(
         &mut self,
         request: &mut Request,
@@ -213,7 +214,7 @@ impl Rules {
         }
     }
 
-    /// Returns after how long the client will know of an unknown outcome.
+    /// Returns the time until the client will know of an unknown outcome.
     pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
         let now = self.shared.node.clock.now();
         let is_fresh = self.fresh_since(now).is_some() || !has_input();

@@ -1,9 +1,9 @@
 //! Bounds the work that a connection has in flight.
 //!
-//! A command weighs 1, and more for the bytes that it brings or may return. Most commands also move
-//! the value that they find, as `EXPIRE` does, and its size is unknown beforehand. So it is taken to
-//! be like the latest ones. Until there are any, only a few such commands start, and their number
-//! then doubles with each round trip, as in TCP's slow start.
+//! A command weighs 1, plus more for the bytes that it sends or may return. Most commands, such as
+//! `EXPIRE`, also transfer the stored value, whose size is estimated from recent values. Until
+//! there is an estimate, only a few such commands start, and their number then doubles with each
+//! round trip, as in TCP's slow start.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -13,13 +13,13 @@ use super::node::{Ended, Node};
 use crate::{Reply, Request};
 
 const BYTES_PER_WEIGHT: usize = 4 << 10;
-/// What one connection may have in flight.
+/// The weight that one connection may have in flight.
 const MAX_WEIGHT: usize = 1024;
-/// What it may have while the node has more in flight than it admits at once.
+/// The limit per connection while the node's total weight is at or above its maximum.
 const MIN_WEIGHT: usize = 16;
 /// The least weight of a command that may return a value.
 const READ_WEIGHT: usize = 4;
-/// How many groups may move values of unknown size at first.
+/// The initial limit on groups that transfer a stored value of unknown size.
 const FIRST_MOVERS: usize = 16;
 /// After this long without commands, earlier values say nothing about the next ones.
 const IDLE_TIME: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 pub(super) struct Weight {
     own: usize,
     moves_value: bool,
-    /// What it counts for on the node, once it has started.
+    /// The weight charged to the node when the group started.
     on_node: usize,
 }
 
@@ -54,10 +54,10 @@ pub(super) struct Window {
     node: Arc<Node>,
     own: usize,
     on_node: usize,
-    /// How many of them move a stored value, and how many may.
+    /// How many of these groups transfer a stored value, and the limit on that number.
     movers: usize,
     max_movers: usize,
-    /// The expected size of such a value. It rises at once, and falls gradually.
+    /// The estimated size of a stored value. It rises immediately and falls gradually.
     value_bytes: usize,
     ended_at: Duration,
 }
@@ -75,7 +75,7 @@ impl Window {
         }
     }
 
-    /// Whether a group may start beside the others.
+    /// Whether a group may start alongside the groups in flight.
     pub fn takes(&self, weight: Weight) -> bool {
         let movers = self.movers + usize::from(weight.moves_value);
         let total = self.own + weight.own + movers * (self.value_bytes / BYTES_PER_WEIGHT);

@@ -14,7 +14,7 @@ pub(crate) type Digest = [u8; 20];
 pub(crate) struct Script {
     pub digest: Digest,
     pub source: Bytes,
-    /// Whether it must be cached once it is known to compile.
+    /// Whether the script must be cached once it is known to compile.
     pub is_new: bool,
 }
 
@@ -83,7 +83,7 @@ pub(crate) fn hex(digest: &Digest) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Accepts either case.
+/// Parses a hexadecimal digest in upper or lower case.
 pub(crate) fn parse_digest(text: &[u8]) -> Option<Digest> {
     let mut digest = Digest::default();
     if text.len() != 2 * digest.len() {

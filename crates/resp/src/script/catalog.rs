@@ -1,7 +1,7 @@
-//! What Redis 7.0 makes of a script's command before it runs it.
+//! The checks that Redis 7.0 applies to a script's command before running it.
 //!
 //! Clients act on the wording. Redisson takes a reply that begins with `ERR unknown command` to be
-//! about `EVALSHA_RO`, and sends its script again without end.
+//! about `EVALSHA_RO`, and resends its script forever.
 
 use bytes::Bytes;
 
@@ -35,7 +35,7 @@ pub(super) fn check(words: &[Bytes]) -> Result<(), CallError> {
     if rule.ends_with('!') { Err(CallError::NotAllowed) } else { Ok(()) }
 }
 
-/// What follows the colon in a command's entry. The list has subcommands after their command.
+/// Returns the text after the colon in a command's entry. Subcommands follow their command.
 fn find(name: &[u8], argument: Option<&Bytes>) -> Option<&'static str> {
     let mut found = None;
     for (entry, rule) in COMMANDS.split_ascii_whitespace().filter_map(|it| it.split_once(':')) {

@@ -38,7 +38,7 @@ pub(super) fn format_number(number: f64, precision: i32) -> String {
     }
 }
 
-/// What `redis.pcall` returns for a reply.
+/// Converts a reply to the Lua value that `redis.pcall` returns.
 pub(super) fn to_value(lua: &Lua, reply: &Reply) -> mlua::Result<Value> {
     let field =
         |name: &str, text: &Bytes| lua.create_table_from([(name, lua.create_string(text)?)]);

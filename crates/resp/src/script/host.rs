@@ -1,4 +1,4 @@
-//! The functions through which scripts reach their key, and the others that are written in Rust.
+//! The Rust functions exposed to scripts, including those that access the script's key.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -17,21 +17,21 @@ use crate::draft::Draft;
 use crate::reply::{Reply, quoted};
 use crate::syntax::{self, Rejection, Time};
 
-/// What a `redis.call` or a search counts besides its bytes.
+/// The instructions charged for a `redis.call` or a search, in addition to its bytes.
 const CALL_INSTRUCTIONS: u64 = 20;
 const PATTERN_STEPS_PER_INSTRUCTION: usize = 8;
 
-/// What the running script may touch.
+/// The state that the running script may access.
 pub(super) struct Context {
     pub draft: Draft,
     key: Option<Bytes>,
-    /// Its database, and the time of its arrival.
+    /// The script's database and time of arrival.
     setting: (u8, Time),
     rights: Access,
     has_written: bool,
     /// The error for a command that this server lacks. If the script then fails, it changes nothing.
     pub refused: Option<Reply>,
-    /// Likewise for a library or function, with the reason.
+    /// Like `refused`, but for a missing library or function. Holds the reason.
     pub lacked: Option<String>,
 }
 
@@ -156,7 +156,7 @@ fn reject(
     Ok(error)
 }
 
-/// `string.find`, except that a malformed pattern gives `false` and a message.
+/// `string.find`, except that a malformed pattern returns `false` and a message.
 fn search(
     lua: &Lua,
     (text, pattern, init, is_plain): (LuaString, LuaString, i64, bool),

@@ -119,7 +119,7 @@ impl Interpreter {
         }
     }
 
-    /// Whether the clock ended the latest request.
+    /// Whether the latest request exceeded its time limit.
     pub(crate) fn ran_out_of_time(&self) -> bool {
         matches!(self.meter.check(), Err(Abort::Exhausted("time")))
     }
@@ -141,7 +141,7 @@ impl Interpreter {
             Err(error) => return Ok(error),
         };
         let result = self.run(function, eval, rights, draft);
-        // Unless the meter has stopped it, the script may have put the error in its own words.
+        // Unless the meter stopped the script, it may have caught and reworded the error.
         let refused =
             self.context.borrow_mut().refused.take().filter(|_| self.meter.check().is_ok());
         match (&result, &refused) {
@@ -199,7 +199,7 @@ impl Interpreter {
     /// The reply for an error that the script did not catch.
     fn failure(&self, error: &Value, script: &Script) -> Result<Reply, Abort> {
         let (code, message) = match error {
-            // Functions of ours fail only for the meter or for lack of memory.
+            // The host functions fail only if the meter stops them or memory runs out.
             Value::Error(_) => return Err(Abort::Exhausted("memory")),
             Value::String(text) if *text == "not enough memory" => {
                 return Err(Abort::Exhausted("memory"));

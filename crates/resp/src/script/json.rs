@@ -12,16 +12,16 @@ use super::meter::{Abort, Meter};
 
 /// cjson allows 1,000 levels, which a small stack does not hold.
 const MAX_DEPTH: usize = 64;
-/// What a value counts besides its bytes.
+/// The instructions charged for a value, in addition to its bytes.
 const VALUE_INSTRUCTIONS: u64 = 4;
-/// Each byte is handled separately, so it counts more than one that is copied.
+/// Each byte is handled separately, so it costs more than a byte that is only copied.
 const BYTES_PER_INSTRUCTION: usize = 8;
 /// The bytes that have an escape of one letter, and those letters.
 const ESCAPED: &[u8] = b"\"\\/\x08\x0c\n\r\t";
 const ESCAPES: &[u8] = b"\"\\/bfnrt";
 
 enum Stop {
-    /// Redis raises an error too.
+    /// Invalid input, for which Redis also raises an error.
     Invalid(String),
     Aborted(mlua::Error),
 }

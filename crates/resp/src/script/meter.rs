@@ -1,4 +1,4 @@
-//! What a running request has left of its budget.
+//! Tracks the remaining budget of a running request.
 
 use std::cell::{Cell, RefCell};
 use std::time::Instant;
@@ -12,9 +12,9 @@ pub(crate) const BYTES_PER_INSTRUCTION: usize = 64;
 /// Why a request ends without any of its writes.
 #[derive(Clone, Debug)]
 pub(crate) enum Abort {
-    /// It has used up the named resource.
+    /// The request has used up the named resource.
     Exhausted(&'static str),
-    /// It cannot be served with any budget.
+    /// The request cannot be served with any budget.
     Refused(Reply),
 }
 
@@ -48,7 +48,7 @@ impl Meter {
         self.instructions.get()
     }
 
-    /// Once it has failed, it fails until the next request, whatever the script catches.
+    /// Charges instructions. A failure lasts until the next request, even if the script catches it.
     pub fn charge(&self, instructions: u64) -> Result<(), Abort> {
         self.check()?;
         let Some(left) = self.instructions.get().checked_sub(instructions) else {

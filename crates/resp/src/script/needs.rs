@@ -1,4 +1,4 @@
-//! Tells a connection that its script failed for something that this server lacks. The script may
+//! Notifies a connection that its script failed because of an unsupported feature. The script may
 //! have run on another thread, in a batch with those of other clients.
 
 use std::sync::{Arc, Mutex};

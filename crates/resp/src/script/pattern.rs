@@ -5,7 +5,7 @@
 
 const MAX_CAPTURES: usize = 32;
 const MAX_DEPTH: usize = 200;
-/// The error of a pattern that Lua itself might match.
+/// The error for a pattern that exceeds this matcher's limits, although Lua might match it.
 pub(super) const TOO_COMPLEX: &str = "pattern too complex";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -23,7 +23,7 @@ pub(super) enum Stop {
 
 pub(super) struct Matcher<'a> {
     text: &'a [u8],
-    /// How many more bytes it may look at.
+    /// How many more bytes the matcher may examine.
     pub steps: usize,
     pub captures: Vec<Capture>,
 }

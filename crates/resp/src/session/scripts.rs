@@ -78,7 +78,7 @@ impl Session {
         Ok(self.scripts.identify(source))
     }
 
-    /// Within a transaction, an earlier `EVAL` has not run yet and so has cached nothing.
+    /// Also searches the open transaction, whose `EVAL`s have not run and so are not cached yet.
     fn find_script(&self, name: &[u8]) -> Option<Script> {
         let digest = parse_digest(name)?;
         self.scripts.find(&digest).or_else(|| {
