@@ -1,4 +1,4 @@
-//! The way from a connection thread to the consensus loop, and what can be read without taking it.
+//! How connection threads send requests to the consensus loop, and read local state without it.
 //!
 //! | module | job |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! What a node does with a request between its socket and its consensus protocol.
+//! Request handling between a node's sockets and its consensus protocol. Read `service.rs` first.
 //!
 //! The crate opens no socket, and takes its limits, time and randomness from a node's `Context`.
 //! So the simulators run several nodes of it on one thread.
@@ -9,8 +9,8 @@
 //! | `v2` | etcd v2's keys and watchers, on either protocol |
 //! | `v3` | etcd v3's keys, watches, leases, locks, logins and compaction |
 //! | `redis` | the queues of Redis requests, and the CASPaxos commands that they become |
-//! | `consensus` | the way to the consensus loop |
-//! | `limits` | who sends a request, and whether there is room for it |
+//! | `consensus` | passes requests to the consensus loop |
+//! | `limits` | client identity, admission control and memory budgets |
 //! | `node` | the `Context`, and what a node knows about itself and its peers |
 //!
 //! Other crates name the modules without their folders. Only the items that `gryadka` re-exports

@@ -2,10 +2,10 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `context` | holds all that belongs to one node, including its limits |
+//! | `context` | holds all per-node state, including its limits; read it first |
 //! | `environment` | supplies clocks, randomness and threads; a simulator has its own |
 //! | `quorum_monitor`, `health_facts` | whether the node has a quorum; what else its health depends on |
-//! | `clocks`, `distances`, `pauses` | what is known of peers' clocks, of their distance, and of pauses |
+//! | `clocks`, `distances`, `pauses` | peers' clocks, round-trip times and process pauses |
 //! | `warning` | reports an unreachable peer at a limited rate |
 
 #[doc(hidden)]

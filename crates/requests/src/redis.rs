@@ -28,7 +28,7 @@ use crate::limits::memory::{Reservation, SMALL_BYTES};
 use crate::node::context::Context;
 use crate::redis::registers::Registers;
 
-/// What the waiting replies to reads leave free, so that the replies before them can be sent.
+/// The memory that queued read replies must leave free, so that earlier replies can be sent.
 const SENDING_ROOM_BYTES: usize = 2 * MAX_REPLY_BYTES;
 
 /// A request's result, on its way to the connection.
@@ -59,12 +59,12 @@ impl Delivery {
 
 struct Waiter {
     reply: oneshot::Sender<Delivery>,
-    /// A request is not started after this. A batch retries until its latest deadline.
+    /// The request is not started after this time. A batch retries until its latest deadline.
     deadline: Instant,
     /// Whether its connection may have other requests in flight.
     is_concurrent: bool,
     turn: Option<Arc<Turn>>,
-    /// A batch counts for the client of its first request.
+    /// The client. A batch is charged to the client of its first request.
     requester: Requester,
 }
 
@@ -118,7 +118,7 @@ impl RedisQueues {
         self.scripts.quick.cache.clone()
     }
 
-    /// What the pipelines of the node's connections share.
+    /// Creates the state shared by the pipelines of the node's connections.
     pub fn pipelines(&self, is_key_order: bool) -> Arc<Node> {
         Node::new(NodeClock(AssertUnwindSafe(self.context().clone())), is_key_order, MAX_COMMANDS)
     }
@@ -152,7 +152,7 @@ impl RedisQueues {
         delivery.ended.result.expect("only replies to concurrent requests are dropped")
     }
 
-    /// Queues a request on a key at once, and commits it in another task. A write has a `turn`.
+    /// Queues a request immediately, and commits it in another task. A write has a `turn`.
     pub fn submit(
         self: &Arc<Self>,
         request: Request,
@@ -180,7 +180,7 @@ impl RedisQueues {
         Ok(())
     }
 
-    /// Commits a batch that has the key to itself on this node.
+    /// Commits a batch, which must be this node's only batch in flight for the key.
     async fn commit(
         &self,
         key: &Key,
@@ -275,7 +275,7 @@ impl Committer {
     }
 }
 
-/// If its thread stops first, the key must not stay busy for the other threads.
+/// Releases the key if this thread stops early, so that it does not stay busy for other threads.
 impl Drop for Committer {
     fn drop(&mut self) {
         if !self.is_done {

@@ -1,5 +1,5 @@
-//! What stands between the client APIs and a protocol: the messages that its actor
-//! takes, what can be read without one, and how much may be under way.
+//! `Service`, the layer between the client APIs and a consensus protocol: the messages to the
+//! protocol's actor, local reads, and the limits on requests in flight.
 
 mod importing;
 mod nodes;
@@ -37,55 +37,55 @@ use crate::v2::raft_keyspace::ReplicaKeyspace;
 use crate::v2::subscription::Subscriptions;
 use crate::v3::V3;
 
-/// A command for the protocol actor. It carries its way back and the permit it was let in with.
-/// If its client goes away, a write may still take effect but is not tried again.
+/// A command for the protocol actor, with its reply channel and its admission permit.
+/// If its client disconnects, a write may still take effect but is not retried.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Submit {
     /// The key.
     pub key: Key,
-    /// The command, and the name of the request.
+    /// The command, and its request ID.
     pub submission: Submission,
     /// How long the client waits.
     pub timeout: Duration,
-    /// The way back.
+    /// The reply channel.
     pub answer: oneshot::Sender<Result<Answer, Refusal>>,
-    /// Held until the command is answered.
+    /// Held until the command has a response.
     pub permit: Permit,
 }
 
-/// A listing for the protocol actor.
+/// Asks the protocol actor to list keys.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct List {
-    /// What the keys begin with.
+    /// The prefix of the keys to list.
     pub prefix: String,
-    /// Every record, or whether there is one.
+    /// Whether to return every record, or only check that one exists.
     pub scope: Scope,
-    /// How long the client waits while nothing of it comes.
+    /// How long the client waits without progress.
     pub timeout: Duration,
-    /// The way back.
+    /// The reply channel.
     pub answer: oneshot::Sender<Result<Listed, Refusal>>,
-    /// Held until the listing is answered.
+    /// Held until the listing has a response.
     pub permit: Permit,
 }
 
-/// A change of members for a protocol actor that can make one.
+/// A membership change, for a protocol actor that supports it.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct ChangeMembers {
-    /// How to change them.
+    /// The change to make.
     pub change: MemberChange,
     /// How long the client waits.
     pub timeout: Duration,
-    /// The way back.
+    /// The reply channel.
     pub answer: oneshot::Sender<Result<Changed, ChangeError>>,
-    /// Held until the change is answered.
+    /// Held until the change has a response.
     pub permit: Permit,
 }
 
-/// What the client APIs know of a protocol: where to send commands, how many
-/// at once, and what else it offers.
+/// The client APIs' handle to a consensus protocol. It routes commands, limits how many are in
+/// flight, and exposes the protocol's optional features.
 #[derive(Clone)]
 pub struct Service {
     route: Route,
@@ -102,7 +102,7 @@ pub struct Service {
     #[doc(hidden)]
     pub admitter: Arc<Admitter>,
     proposers: Option<Arc<dyn Proposers>>,
-    /// Whether the client APIs reject requests until the cluster has had a restore.
+    /// Whether the client APIs reject requests until the cluster has been restored.
     #[doc(hidden)]
     pub awaits_restore: bool,
     /// Where this node listens for Redis clients. The other nodes ask for it.
@@ -119,7 +119,7 @@ enum Route {
     Replica(RaftLoop),
 }
 
-/// Says what is missing, unless it holds.
+/// A check whose error describes the missing requirement.
 type Precondition = dyn Fn() -> Result<(), String> + Send + Sync;
 
 /// The replica of this node, whose cluster can change its members while it runs.
@@ -130,15 +130,15 @@ struct Local {
 }
 
 impl Service {
-    /// The most commands in flight; more wait for their turn.
+    /// The maximum number of commands in flight. Further commands wait.
     pub const MAX_COMMANDS: usize = admission::MAX_COMMANDS;
-    /// Listings under way at once: each may hold tens of MiB.
+    /// The maximum number of concurrent listings. Each may hold tens of MiB.
     pub const MAX_LISTINGS: usize = admission::MAX_LISTINGS;
     /// How long a command may take by default, and each page of a listing.
     pub const TIMEOUT: Duration = context::TIMEOUT;
 
-    /// The service of protocol actors that share the keys, one at least; `list` knows
-    /// all of them.
+    /// Creates a service for one or more protocol actors that shard the keys. The `list` actor
+    /// lists the keys of all shards.
     pub fn new(submit: Vec<Recipient<Submit>>, list: Recipient<List>) -> Self {
         Service::with_route(
             Route::Mailboxes(submit.into()),
@@ -165,7 +165,7 @@ impl Service {
         }
     }
 
-    /// The same, but that this actor serves all keys.
+    /// Returns a copy of this service that sends the commands on all keys to one actor.
     pub fn through(&self, submit: Recipient<Submit>) -> Self {
         Service { route: Route::Mailboxes([submit].into()), ..self.clone() }
     }
@@ -192,7 +192,7 @@ impl Service {
         self.submit_within(key, submission, timeout).await
     }
 
-    /// Runs a command that may take this long.
+    /// Runs a command with the given timeout.
     pub async fn submit_within(
         &self,
         key: Key,
@@ -219,8 +219,8 @@ impl Service {
         }
     }
 
-    /// Lists the live records under a prefix, and makes of them what the caller
-    /// wants on a thread that may take its time: they may be tens of MiB.
+    /// Lists the live records under a prefix, and passes them to `render` on a blocking thread,
+    /// because they may total tens of MiB.
     pub async fn list<T: Send + 'static>(
         &self,
         prefix: String,
@@ -240,9 +240,8 @@ impl Service {
         }
     }
 
-    /// Gives all live records of one moment, which is after this was called, to `take`, part
-    /// by part, until that says false. Tells the entry of the log up to which they are
-    /// applied. `None` where there is no replica.
+    /// Passes a linearizable snapshot of all live records to `take` in chunks, until it returns
+    /// false. Returns the last applied Raft log index, or `None` if this node has no replica.
     pub async fn export(
         &self,
         mut take: impl FnMut(Vec<(Key, Record)>) -> bool + Send + 'static,
@@ -250,7 +249,7 @@ impl Service {
         self.export_with(move |view| view.export(&mut take)).await
     }
 
-    /// Whether there may be a live record under a prefix: false is sure.
+    /// Whether a live record may exist under a prefix. Only `false` is certain.
     pub async fn has_any(&self, prefix: String, consistency: Consistency) -> Result<bool, Refusal> {
         let permit = self.admitter.admit(0).await?.permit;
         let listed = match self.local_for(consistency) {
@@ -265,17 +264,17 @@ impl Service {
         self.replica.is_some()
     }
 
-    /// The members, in the order of their ids; `None` where they are fixed.
+    /// The members, ordered by ID, or `None` if membership is fixed.
     pub fn members(&self) -> Option<Vec<MemberView>> {
         self.replica.as_ref().map(|replica| replica.view.members())
     }
 
-    /// Whether clients that look for this node among the members find it.
+    /// Whether clients can find this node in the member list.
     pub fn is_shown(&self) -> bool {
         self.replica.as_ref().is_none_or(|replica| replica.view.show_this_node())
     }
 
-    /// Changes the members; `None` where they are fixed.
+    /// Changes the members, or returns `None` if membership is fixed.
     pub async fn change_members(
         &self,
         change: MemberChange,
@@ -296,13 +295,13 @@ impl Service {
         Some(result.await.unwrap_or_else(stopped))
     }
 
-    /// The state of the protocol; `None` where there is nothing to see.
+    /// The protocol's state, or `None` if this node has no replica.
     pub fn state(&self) -> Option<serde_json::Value> {
         self.replica.as_ref().map(|replica| replica.view.describe())
     }
 
-    /// A hash over all keys; `None` where there is nothing to see. It counts
-    /// as a listing.
+    /// A hash of all keys, or `None` if this node has no replica. It counts against the limit on
+    /// listings.
     pub async fn hash(&self) -> Option<Result<serde_json::Value, Refusal>> {
         let view = self.replica.as_ref()?.view.clone();
         Some(match self.admitter.scan_permit(0).await {
@@ -311,19 +310,19 @@ impl Service {
         })
     }
 
-    /// What is under way, and how much may be.
+    /// Reports the work in flight and its limits, as JSON.
     pub fn describe(&self) -> serde_json::Value {
         serde_json::json!(self.under_way())
     }
 
-    /// Refuses everything from now on and ends all watches; what is under way goes on.
+    /// Rejects all new requests and ends all watches. Requests in flight continue.
     pub fn close(&self) {
         self.admitter.close();
         self.quorum.stop();
         self.subscriptions.close_all();
     }
 
-    /// Waits until nothing is under way, but no longer than `timeout`.
+    /// Waits until no request is in flight, for at most `timeout`.
     pub async fn drained(&self, timeout: Duration) {
         self.admitter.drained(timeout).await;
     }
@@ -342,7 +341,7 @@ impl Service {
         Service::with_route(Route::Proposers([proposer].into()), None, admitter)
     }
 
-    /// Serves CASPaxos's keys. `handoffs` has one for each shard, in their order.
+    /// Serves CASPaxos's keys. `handoffs` has one queue per shard, in shard order.
     pub fn with_proposers(
         self,
         keys: Arc<impl Keyspace + Proposers + 'static>,
@@ -392,7 +391,7 @@ impl Service {
             Ok(permit) => permit,
             Err(refusal) => return Some(Err(refusal)),
         };
-        // Once any key was read, all is applied that was acknowledged before.
+        // After a linearizable read of any key, all previously acknowledged writes are applied.
         let any = Key::try_from("any").expect("a name");
         if let Err(refusal) = self.submit(any, Command::Get).await {
             return Some(Err(refusal));
@@ -488,7 +487,7 @@ impl Service {
     }
 }
 
-/// Which of so many actors that share the keys serves a key.
+/// Returns the index of the shard that serves `key`, out of `shards`.
 pub fn shard_of(key: &Key, shards: usize) -> usize {
     if shards == 1 {
         return 0;

@@ -1,4 +1,6 @@
-//! The etcd v3 keyspace of a Raft replica, as the services use it.
+//! The etcd v3 keyspace of a Raft replica. `V3` is the handle through which the services use it.
+//!
+//! Read this file first, then `v3/requests.rs`, which has one method per etcd request.
 
 mod accounting;
 mod auth;
@@ -67,12 +69,12 @@ const TIME_PER_KEY: Duration = Duration::from_micros(4);
 const MAX_TIMED_KEYS: u64 = 1_000_000;
 
 /// Validates, admits and runs v3 requests. Callers check the users file and the feature level, and
-/// may poll its futures on any event loop. Unless it acts for a client, it may do everything.
+/// may poll its futures on any event loop. It has all permissions unless it acts for a client.
 #[derive(Clone)]
 pub struct V3 {
     member: Arc<Member>,
     caller: Caller,
-    /// How its caller sends the responses.
+    /// The encoding in which the caller sends responses.
     encoding: Encoding,
 }
 
@@ -102,9 +104,9 @@ struct Member {
     etcd: Arc<EtcdOptions>,
     tokens: Tokens,
     passwords: Passwords,
-    /// Whether the oldest history goes when room is short.
+    /// Whether the oldest history is discarded when space runs short.
     fits_history: AtomicBool,
-    /// The largest write that waits for room in the quota.
+    /// The size of the largest write that is waiting for room in the quota.
     awaited_bytes: AtomicU64,
     /// See [`health::Quota::rejected_bytes`].
     rejected_bytes: AtomicU64,
@@ -143,7 +145,7 @@ impl V3 {
 
 #[doc(hidden)]
 impl V3 {
-    /// Also returns an inbox for the replica actor, which must run on the current thread.
+    /// Returns a handle and an inbox for the replica actor, which must run on the current thread.
     pub fn new(
         raft: RaftLoop,
         cluster: OwnCluster,
@@ -174,7 +176,7 @@ impl V3 {
         )
     }
 
-    /// The same handle for a caller that sends its responses in this form.
+    /// Returns this handle for a caller that sends its responses in `encoding`.
     pub fn with_encoding(self, encoding: Encoding) -> V3 {
         V3 { encoding, ..self }
     }
@@ -187,7 +189,7 @@ impl V3 {
         &self.member.etcd
     }
 
-    /// The release of etcd that this member tells its clients.
+    /// The etcd version that this member reports to its clients.
     #[doc(hidden)]
     pub fn reported_version(&self) -> ReportedVersion {
         let from_variable = self.context().settings.reported_version.get().copied();
@@ -231,7 +233,7 @@ impl V3 {
             .await
     }
 
-    /// The same for a list of leases or of their keys, which must check its reader's budget.
+    /// Like `read_lease`, for a list of leases or their keys. `read` must check the budget.
     pub async fn list_leases<T: Send + 'static>(
         &self,
         read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
@@ -248,7 +250,7 @@ impl V3 {
         mvcc::is_planted(self.member.feed.bug, bug)
     }
 
-    /// Validates and encodes a command, unless its client may not add what it carries.
+    /// Validates and encodes a command. Fails if its client may not add this much data.
     fn prepare(&self, command: &Command) -> Result<Proposal, Error> {
         let proposal = Proposal::within(command, self.request_limits())
             .map_err(|error| self.with_real_limit(command, error))?;
@@ -258,7 +260,7 @@ impl V3 {
         }
     }
 
-    /// Clients match etcd's text, so it changes only if the configured limit is not the real one.
+    /// Adds the actual cap to the error only if the setting exceeds it: clients match etcd's text.
     fn with_real_limit(&self, command: &Command, error: Error) -> Error {
         let bytes = self.request_limits().bytes;
         let is_lowered = self.member.etcd.max_request_bytes > Some(bytes)
@@ -277,7 +279,7 @@ impl V3 {
     /// Checks a proposal against the feature level and the quota. It may wait for a compaction, so
     /// the caller must not have pinned the history.
     async fn await_admission(&self, proposal: &Proposal) -> Result<(), Error> {
-        // A leader of an earlier release could not say what is wrong.
+        // A leader that runs an earlier release could not explain why it rejects the proposal.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
         if proposal.is_oversized() && level().is_err() {
             Box::pin(self.catch_up()).await?;
@@ -294,7 +296,7 @@ impl V3 {
 
     async fn propose_admitted(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
         match self.submit(self.signed(&proposal)).await {
-            // It had no effect, and this member may not have known that it needed a user.
+            // The proposal had no effect. This member may not have known that auth is enabled.
             Err(Error::UserEmpty) => {
                 Box::pin(self.catch_up()).await?;
                 Box::pin(self.submit(self.signed(&proposal))).await

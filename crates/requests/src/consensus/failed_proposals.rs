@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 
 use prometheus::{IntCounter, register_int_counter};
 
-/// Changes that came to nothing, or may have.
+/// Counts the writes that failed or have an unknown outcome.
 pub static FAILED_PROPOSALS: LazyLock<IntCounter> = LazyLock::new(|| {
     let help = "Writes submitted at this node that failed or have an unknown outcome.";
     register_int_counter!("etcd_server_proposals_failed_total", help)

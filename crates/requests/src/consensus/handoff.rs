@@ -45,7 +45,7 @@ pub fn attach() {
     let (wakers, mut woken) = channel::<Waker>();
     TURN.set(Some(Turn { outboxes: Vec::new(), flusher: None, wakers }));
     let attachment = Attachment;
-    // Once woken, it runs after the tasks that are ready by then, which is the end of the turn.
+    // Once woken, this task runs after all tasks that are ready, which marks the end of the turn.
     tokio::task::spawn_local(poll_fn(move |context| {
         while let Poll::Ready(Some(wakers)) = woken.poll_next_unpin(context) {
             wakers.into_iter().for_each(Waker::wake);
@@ -55,7 +55,7 @@ pub fn attach() {
     }));
 }
 
-/// Sends items to an [`Inbox`] from any thread. Those of one thread arrive in order.
+/// Sends items to an [`Inbox`] from any thread. Items from the same thread arrive in order.
 pub struct Handoff<T>(Arc<Queue<T>>);
 
 impl<T> Clone for Handoff<T> {
@@ -94,7 +94,7 @@ impl<T: Send + 'static> Handoff<T> {
 pub struct Inbox<T> {
     queue: Arc<Queue<T>>,
     pace: Pace,
-    /// Ends that wait.
+    /// Limits the wait for a larger batch.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -141,7 +141,7 @@ struct Queue<T> {
 
 struct Queued<T> {
     items: Vec<T>,
-    /// The receiver is woken for this many items, which is at least one.
+    /// The number of items at which the receiver is woken. At least 1.
     wanted: usize,
     receiver: Option<Waker>,
     is_closed: bool,
@@ -156,7 +156,7 @@ impl<T> Queue<T> {
     fn deliver(&self, items: impl IntoIterator<Item = T>, may_wait: bool) {
         let mut state = self.lock();
         if state.is_closed {
-            // The items are dropped after the lock, as parameters are.
+            // Parameters are dropped after locals, so the items are dropped outside the lock.
             return;
         }
         state.items.extend(items);
@@ -170,12 +170,12 @@ impl<T> Queue<T> {
     }
 }
 
-/// What an attached thread has collected during this turn.
+/// The items that an attached thread has collected during this turn of its event loop.
 struct Turn {
     outboxes: Vec<Box<dyn Deliver>>,
-    /// The task that delivers it, unless that has been woken already.
+    /// The task that delivers the outboxes, or `None` if it has already been woken.
     flusher: Option<Waker>,
-    /// Where other threads send the wakers of this one's tasks.
+    /// The queue to which other threads send the wakers of this thread's tasks.
     wakers: Handoff<Waker>,
 }
 
@@ -195,7 +195,7 @@ impl Turn {
     }
 }
 
-/// `None` on a thread that is not attached, or is exiting.
+/// Runs `work` on this thread's turn. Returns `None` if the thread is not attached or is exiting.
 fn with_turn<R>(work: impl FnOnce(&mut Turn) -> R) -> Option<R> {
     TURN.try_with(|turn| turn.borrow_mut().as_mut().map(work)).ok().flatten()
 }

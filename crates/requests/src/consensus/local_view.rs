@@ -1,22 +1,22 @@
-//! What the client APIs can read from this node's replica without a message.
+//! Direct reads of this node's replica, for the client APIs.
 
 use identity::FeatureLevel;
 use kv::v2::Node;
 use kv::{Answer, Key, Listed, Record, Refusal, Scope};
 use raft::ReplicaId;
 
-/// What a replica knows by itself: no other node is asked, so it may be old.
+/// A view of the local replica. It contacts no other node, so its results may be stale.
 pub trait LocalView: Send + Sync {
-    /// Reads a key, as [`Command::Get`](kv::Command::Get) would. Runs on a thread that serves HTTP: it
-    /// must not wait for anything but the store.
+    /// Reads a key, as [`Command::Get`](kv::Command::Get) would. Runs on a thread that serves HTTP,
+    /// so it must not block on anything but the store.
     fn get(&self, key: &Key) -> Result<Answer, Refusal>;
 
     /// Lists the live records under a prefix. [`Scope::All`] runs on a thread
     /// that may block, [`Scope::Any`] on one that serves HTTP.
     fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal>;
 
-    /// Gives all live records of one moment to `take`, part by part, until that says false.
-    /// Tells the entry up to which they are applied. Runs on a thread that may block.
+    /// Passes a consistent snapshot of all live records to `take` in chunks, until it returns
+    /// false. Returns the last applied Raft log index. Runs on a thread that may block.
     fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal>;
 
     /// Like [`LocalView::export`], with TTLs and stored directories.
@@ -28,27 +28,27 @@ pub trait LocalView: Send + Sync {
     /// The members of the cluster, in the order of their ids.
     fn members(&self) -> Vec<MemberView>;
 
-    /// Whether they show this node with its name and its client URL.
+    /// Whether the member list shows this node with its name and its client URL.
     fn show_this_node(&self) -> bool;
 
-    /// The state of the protocol, for people. Must not wait.
+    /// The protocol's state, for diagnostics. Must not block.
     fn describe(&self) -> serde_json::Value;
 
-    /// A hash over all keys, to compare nodes by. It may take its time: it
-    /// runs on a thread that may block.
+    /// A hash of all keys, for comparing nodes. It may be slow, and runs on a thread that may
+    /// block.
     fn hash(&self) -> Result<serde_json::Value, Refusal>;
 
-    /// False while its state may not be that of the cluster. Reads then go through a quorum.
+    /// False while the replica's state may differ from the cluster's. Reads then use a quorum.
     fn serves_stale_reads(&self) -> bool {
         true
     }
 
-    /// The level of a new cluster, until it has applied that.
+    /// The initial feature level of a new cluster, until this replica has applied it.
     fn level_due(&self) -> Option<FeatureLevel> {
         None
     }
 
-    /// The feature level that it has applied.
+    /// The feature level that this replica has applied.
     fn feature_level(&self) -> FeatureLevel {
         FeatureLevel::BASE
     }
@@ -57,16 +57,16 @@ pub trait LocalView: Send + Sync {
 /// A member of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MemberView {
-    /// Its id.
+    /// The member's ID.
     pub id: ReplicaId,
-    /// The name of its node; empty until it has started once.
+    /// The node's name, which is empty until the node has started once.
     pub name: String,
     /// The base URL of its peer listener.
     pub peer_url: String,
     /// The base URL of its client listener, once it is known.
     pub client_url: Option<String>,
-    /// False while it only learns.
+    /// False for a learner.
     pub is_voter: bool,
-    /// True for at most one.
+    /// True for at most one member.
     pub is_leader: bool,
 }

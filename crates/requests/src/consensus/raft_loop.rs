@@ -1,4 +1,4 @@
-//! The way from any thread to the replica actor, on whose event loop all of Raft's futures run.
+//! Sends requests from any thread to the replica actor, whose event loop runs all Raft futures.
 //!
 //! The requests of one turn arrive as one message. A request carries its permit and gets it back
 //! with the reply, so a client that leaves frees nothing early.
@@ -34,17 +34,17 @@ pub struct RaftLoop {
     reads: Handoff<Request>,
 }
 
-/// What the replica actor receives, in batches.
+/// A request to the replica actor, which receives them in batches.
 pub enum Request {
     Execute(MachineCommand, Duration, Client<Indexed<MachineOutput>>),
     CatchUp(Duration, Client<()>),
-    /// Their senders bound how many there are.
+    /// A task and its deadline. The senders limit the number of tasks.
     Task(Box<Task>, Instant),
 }
 
 /// A request that shares no work with others. Each has a deadline.
 pub enum Task {
-    /// Like [`Request::CatchUp`], without a permit. It ends with its client.
+    /// Like [`Request::CatchUp`], without a permit. It is canceled when its client leaves.
     CatchUp(oneshot::Sender<Result<(), Refusal>>),
     ChangeMembers(MemberRequest, oneshot::Sender<Result<(), ChangeError>>),
     /// Starts a comparison of the members' states.
@@ -124,7 +124,7 @@ pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) 
 }
 
 impl Request {
-    /// The request for a command on one key, and its result. A read is served by whoever awaits it.
+    /// Returns the request for a command on one key, and its result. The awaiting task does a read.
     pub fn submit(
         replica: &Replica,
         key: Key,
@@ -148,14 +148,14 @@ impl Request {
     }
 }
 
-/// The way back for a request.
+/// A request's reply channel and admission permit.
 pub struct Client<T> {
     permit: Permit,
     reply: oneshot::Sender<Result<(T, Permit), Refusal>>,
 }
 
 impl<T> Client<T> {
-    /// Also returns the reply, which is `stopped` if the node stops first.
+    /// Returns a client and the future of its reply, which is `stopped` if the node stops first.
     fn new(
         permit: Permit,
         stopped: fn(String) -> Refusal,
@@ -171,7 +171,7 @@ impl<T> Client<T> {
 }
 
 impl RaftLoop {
-    /// A handle, and the inboxes for the actor, which must run on the current thread.
+    /// Returns a handle and the inboxes for the actor, which must run on the current thread.
     pub fn new(replica: Replica) -> (Self, [Inbox<Request>; 2]) {
         LazyLock::force(&FAILED_PROPOSALS);
         let ((requests, inbox), (reads, read_inbox)) = (handoff::channel(), handoff::channel());
@@ -183,7 +183,7 @@ impl RaftLoop {
         &self.replica
     }
 
-    /// Runs a command. It is handed over at once, whatever becomes of the future.
+    /// Runs a command. The command is sent immediately, even if the future is never polled.
     pub fn execute(
         &self,
         command: MachineCommand,
@@ -216,7 +216,7 @@ impl RaftLoop {
         handoff.wait(pin!(answered)).await
     }
 
-    /// Applies a batch of a restore, whatever becomes of the future after its first poll.
+    /// Applies a batch of a restore. After the first poll, dropping the future does not cancel it.
     pub async fn restore(
         &self,
         run: RestoreMark,
@@ -241,7 +241,7 @@ impl RaftLoop {
     }
 }
 
-/// Says which of the others do not answer, where that may be why there is no outcome.
+/// Adds the names of unresponsive replicas to an error that they may have caused.
 pub fn name_silent(replica: &Replica, refusal: Refusal) -> Refusal {
     let contacts = replica.contacts().into_iter();
     refusal.naming_silent("replica", contacts.map(|(id, contact)| (id, contact.silence)))

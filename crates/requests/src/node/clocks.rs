@@ -1,4 +1,4 @@
-//! The wall clocks of the other members, as their batches and responses show them.
+//! Tracks the other members' wall clocks, using timestamps in their batches and responses.
 //!
 //! Consensus and TTLs need no wall clock. But tokens carry a date, Redis keys may have an absolute
 //! deadline, and an operator wants to know when the times in the members' logs disagree.
@@ -13,7 +13,7 @@ use util::lock;
 
 use crate::node::environment::Environment;
 
-/// The sender's wall clock in milliseconds since 1970. A response has it if the request had it.
+/// The header for the sender's Unix time in milliseconds. A response has it if its request did.
 pub const HEADER: &str = "gryadka-clock";
 /// A link sends the header at most this often.
 pub const INTERVAL: Duration = Duration::from_secs(1);
@@ -31,13 +31,13 @@ const KEPT_FOR: Duration = Duration::from_secs(3600);
 const MAX_CLOCKS: usize = 64;
 const REPLICA: &str = "replica ";
 
-/// The clocks that a node has read, by the names of their members.
+/// The clocks that a node has read, by member name.
 pub struct Clocks {
     environment: Arc<dyn Environment>,
     others: Mutex<BTreeMap<String, Clock>>,
 }
 
-/// What another member's clock showed.
+/// One reading of another member's clock.
 #[derive(Clone, Copy)]
 pub struct Reading {
     unix_ms: i64,
@@ -63,12 +63,12 @@ impl Reading {
         (unix_ms >> 48 == 0).then(|| Reading { unix_ms, received: Instant::now(), requested })
     }
 
-    /// The least that the clock shows now, since the reading took time to arrive.
+    /// A lower bound on the clock's current time, since the reading took time to arrive.
     fn at_least(&self, now: Instant) -> i64 {
         self.unix_ms + now.saturating_duration_since(self.received).as_millis() as i64
     }
 
-    /// The time since 1970 that the clock has reached, unless the reading is too old to count.
+    /// The Unix time that the clock has certainly reached, or `None` if the reading is too old.
     fn reached(&self, now: Instant) -> Option<Duration> {
         let age = now.saturating_duration_since(self.received);
         let shown = Duration::from_millis(self.unix_ms as u64);
@@ -84,7 +84,7 @@ impl Reading {
 }
 
 impl Clock {
-    /// A delay makes a clock seem late, so the later of two readings is the better one.
+    /// The estimated Unix time. A delay makes a clock seem slow, so the higher estimate is better.
     fn unix_ms(&self, now: Instant) -> i64 {
         self.readings[0].at_least(now).max(self.readings[1].at_least(now))
     }
@@ -121,7 +121,7 @@ impl Clocks {
         lock(&self.others).remove(&acceptor_name(id));
     }
 
-    /// Records a reading of a member's clock, and warns if it differs from this one.
+    /// Records a reading of a member's clock, and warns if it differs from this node's clock.
     pub fn note(&self, member: String, reading: Reading) {
         let (mut clocks, now) = (lock(&self.others), Instant::now());
         clocks.retain(|_, clock| clock.age(now) < KEPT_FOR);
@@ -145,7 +145,7 @@ impl Clocks {
         }
     }
 
-    /// What the known clocks of replicas show now. The first is this one's.
+    /// The current Unix time in milliseconds on each known replica's clock, this replica's first.
     pub fn of_replicas(&self, own_id: ReplicaId) -> Vec<(ReplicaId, i64)> {
         let (clocks, now) = (lock(&self.others), Instant::now());
         let others = clocks

@@ -1,7 +1,7 @@
-//! What belongs to one node: its limits, its clients, its environment and what it knows of its peers.
+//! Per-node state: the node's limits, clients and environment, and its knowledge of its peers.
 //!
-//! This crate passes the context along. The code around the sockets has released signatures without
-//! one, so it asks for that of its thread with [`context`].
+//! This crate passes the context explicitly. The networking code has released signatures that take
+//! no context, so it gets the current thread's from [`context`].
 
 use std::cell::RefCell;
 use std::sync::atomic::AtomicBool;
@@ -19,16 +19,16 @@ use crate::node::clocks::Clocks;
 use crate::node::distances::Distances;
 use crate::node::environment::{Environment, System};
 
-/// How long a command may take by default, and at most.
+/// The default timeout of a command, followed by the maximum.
 pub const TIMEOUT: Duration = Duration::from_secs(3);
 pub const MAX_TIMEOUT: Duration = Duration::from_secs(60);
-/// What each byte of a value adds to that, because a busy disk takes long for many of them.
+/// Each byte of a value extends the timeout by this, because large writes are slow on a busy disk.
 const TIME_PER_BYTE: Duration = Duration::from_micros(3);
 /// A value of this size or more gets this much time per byte if a link is slow or distant. That is
 /// enough to reach the leader and then a follower at 1 Mbit/s.
 const LARGE_BYTES: usize = 32 << 10;
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(24);
-/// The most gRPC streams of one kind.
+/// The maximum number of gRPC streams of one kind.
 pub(crate) const MAX_STREAMS: usize = 65_536;
 
 thread_local! {
@@ -51,7 +51,7 @@ pub struct Context {
     memory: OnceLock<Memory>,
     pub accountant: Accountant,
     pub calls: Calls,
-    /// The renewals that other members have forwarded. Those may have far more memory.
+    /// Lease renewals forwarded by other members, which may have far more memory than this one.
     pub forwarded_renewals: Limit,
     /// The watchers of all APIs.
     pub watchers: Limit,
@@ -61,27 +61,27 @@ pub struct Context {
     pub streams: Limit,
     /// The threads that encode and decode large messages.
     pub codec_threads: Limit,
-    /// Each backup and each rescan reads all keys.
+    /// Limits concurrent backups. Like rescans, they read all keys.
     pub backups: Limit,
     pub rescans: Limit,
     pub scrub: Mutex<node_status::Scrub>,
     pub keeps_safety_copy: AtomicBool,
-    /// Whether another replica has called this one since the start.
+    /// Whether another replica has called this one since the process started.
     pub is_called: AtomicBool,
     /// Replaces the advice to restore, once a peer has responded with an earlier cluster's data.
     pub survivor_advice: OnceLock<String>,
-    /// On a learner that has been current once, the moment before which it has every write.
+    /// On a learner that has caught up at least once, the time up to which it has every write.
     pub complete_until: Mutex<Option<SystemTime>>,
 }
 
-/// What a program may set once, before its node starts.
+/// Settings that a binary may set once, before its node starts.
 #[derive(Default)]
 pub struct Settings {
     /// Replaces [`TIMEOUT`].
     pub request_timeout: OnceLock<Duration>,
-    /// The least time for connecting to another node, and for calling it.
+    /// The minimum timeout for connecting to another node, and for calling it.
     pub least_peer_timeout: OnceLock<Duration>,
-    /// The least time for a heartbeat or a vote.
+    /// The minimum timeout for a heartbeat or a vote.
     pub least_control_timeout: OnceLock<Duration>,
     pub grpc_keepalive_interval: OnceLock<Duration>,
     pub reported_version: OnceLock<ReportedVersion>,
@@ -115,7 +115,7 @@ impl Context {
         })
     }
 
-    /// Makes the current thread work for this node.
+    /// Makes this the current thread's context.
     pub fn enter(self: Arc<Self>) {
         CURRENT.set(self);
     }
@@ -124,7 +124,7 @@ impl Context {
         self.memory_within(None)
     }
 
-    /// Sets the memory budget, unless the memory has been used already.
+    /// Returns the node's memory budgets. `setting` applies only if they are not yet initialized.
     pub fn memory_within(&self, setting: Option<MemoryBudget>) -> &Memory {
         self.memory.get_or_init(|| Memory::new(setting, &self.clients))
     }

@@ -1,6 +1,6 @@
-//! How far away the other nodes are, and whether a link to one is slow, as the links have measured.
+//! Measures the round-trip time ("distance") to each other node, and detects slow links.
 //!
-//! Timeouts that must be short nearby grow with these figures, so that distance needs no setting.
+//! Timeouts that are short on a local network grow with the distance, so it needs no setting.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,9 +11,9 @@ use std::time::Duration;
 use raft::DISTANT;
 use util::lock;
 
-/// The distance is the shortest of this many round trips, so that load hardly shows in it.
+/// The distance is the shortest of this many round trips, so that load hardly affects it.
 const SAMPLES: usize = 8;
-/// It is unknown until there are this many.
+/// The distance is unknown until there are this many samples.
 const MIN_SAMPLES: usize = 3;
 /// Longer round trips come from a busy node, not from its distance.
 const MAX_DISTANCE: Duration = Duration::from_secs(1);
@@ -25,16 +25,16 @@ const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(3);
 #[derive(Default)]
 pub struct Distances(Mutex<Vec<Weak<Published>>>);
 
-/// What other threads see of a link.
+/// A link's measurements, as shared with other threads.
 struct Published {
     url: String,
-    /// Zero while it is unknown.
+    /// Zero while the distance is unknown.
     distance_micros: AtomicU32,
     is_slow: AtomicBool,
     extends_deadlines: bool,
 }
 
-/// The measurements of one link. They count until it is dropped.
+/// Measures one link. Its results are used until it is dropped.
 pub struct Meter {
     round_trips: [Duration; SAMPLES],
     count: usize,
@@ -42,7 +42,7 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Records that a batch of this size was answered after this time.
+    /// Records the size and the round-trip time of a batch.
     pub fn note_answer(&mut self, bytes: usize, took: Duration) {
         if bytes >= LARGE_BYTES {
             self.published.is_slow.store(took > SLOW_TIME_PER_BYTE * bytes as u32, Relaxed);
@@ -52,7 +52,7 @@ impl Meter {
         self.published.distance_micros.store(self.distance().as_micros() as u32, Relaxed);
     }
 
-    /// Zero while it is unknown.
+    /// The shortest recent round trip, or zero while there are too few samples.
     pub fn distance(&self) -> Duration {
         let shortest = self.round_trips.into_iter().min();
         shortest.filter(|_| self.count >= MIN_SAMPLES).unwrap_or_default()
@@ -60,7 +60,7 @@ impl Meter {
 }
 
 impl Distances {
-    /// With `extends_deadlines`, the link counts for [`Self::has_slow_link`].
+    /// Registers a link. With `extends_deadlines`, it counts for [`Self::has_slow_link`].
     pub fn meter(&self, url: &str, extends_deadlines: bool) -> Meter {
         let (distance_micros, is_slow) = Default::default();
         let published =
@@ -107,8 +107,8 @@ impl Distances {
     }
 }
 
-/// How long a node has owed an answer, or zero while its distance explains that. A call may need
-/// three round trips, because it may have to connect first.
+/// Returns `silence`, the time that a response is outstanding, or zero while the distance explains
+/// the delay. A call may need three round trips, because it may have to connect first.
 pub fn unexplained(silence: Duration, distance: Duration) -> Duration {
     if silence < 3 * distance.min(MAX_DISTANCE) { Duration::ZERO } else { silence }
 }

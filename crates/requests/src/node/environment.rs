@@ -1,4 +1,4 @@
-//! The clocks, the randomness, the memory and the blocking threads of a node. A simulator supplies its own.
+//! A node's clocks, randomness, memory usage and blocking threads. A simulator supplies its own.
 //!
 //! Timeouts use tokio's clock instead, which a simulator pauses.
 
@@ -28,7 +28,7 @@ pub trait Environment: Send + Sync {
 
     fn fill_random(&self, bytes: &mut [u8]);
 
-    /// The limit of the memory and its use, if they are known.
+    /// The memory limit and the current usage, if they are known.
     fn memory(&self) -> Option<Measurement>;
 
     /// Starts work that may wait for a disk, or take long.

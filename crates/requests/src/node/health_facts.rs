@@ -10,7 +10,7 @@ use room::{Resource, Stage};
 use crate::node::context::Context;
 
 impl Context {
-    /// The facts that both protocols have.
+    /// The health facts common to both protocols.
     pub fn health_facts(&self, disk: Option<&Disk>) -> Facts {
         let account = disk.map_or_else(|| self.accountant.account(), Disk::account);
         let space = |disk: &Disk| {

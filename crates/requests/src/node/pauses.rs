@@ -30,12 +30,12 @@ impl Moment {
         Moment(now().as_millis() as u64)
     }
 
-    /// Whether the process has been paused since.
+    /// Whether the process has been paused since this moment.
     pub fn precedes_pause(self) -> bool {
         resumed_ms(now_ms()) > self.0
     }
 
-    /// Whether it has been paused since, or within `margin` before.
+    /// Whether the process has been paused since this moment, or within `margin` before it.
     pub fn is_near_pause(self, margin: Duration) -> bool {
         let resumed = resumed_ms(now_ms());
         resumed > 0 && resumed + margin.as_millis() as u64 > self.0
@@ -64,7 +64,7 @@ pub async fn settled() {
     SETTLED.notified().await;
 }
 
-/// The ticks have a thread of their own, so that a busy event loop is not taken for a pause.
+/// Starts the ticks on a dedicated thread, so that a busy event loop is not mistaken for a pause.
 static HAS_TICKS: LazyLock<bool> = LazyLock::new(|| {
     TICKED_MS.store(now_ms(), SeqCst);
     let ticks = || loop {

@@ -2,8 +2,8 @@
 //!
 //! To a watcher or an idle connection, a node without a quorum looks like a key that does not
 //! change. So one probe at a time checks the node on behalf of all of them. A probe that is overdue
-//! stops the node from naming itself to Sentinel clients. Probes that keep failing begin an outage,
-//! which ends watches and closes idle Redis connections.
+//! stops the node from advertising itself as master to Sentinel clients. Probes that keep failing
+//! begin an outage, which ends watches and closes idle Redis connections.
 //!
 //! Safety never depends on any of this, since every command goes through a quorum.
 
@@ -25,12 +25,12 @@ const SHORT_INTERVAL: Duration = Duration::from_millis(50);
 /// network or a busy machine does not look like a partition.
 const MIN_PATIENCE: Duration = Duration::from_millis(200);
 const MAX_PATIENCE: Duration = Duration::from_secs(1);
-/// How long probes may fail, so that clients outlast an election.
+/// How long probes may fail before an outage begins, so that clients outlast an election.
 const GRACE: Duration = Duration::from_secs(3);
 
-/// What the monitor observes.
+/// The node that the monitor probes.
 pub(crate) trait Monitored {
-    /// Whether anybody depends on the probes.
+    /// Whether any client depends on the probes.
     fn is_in_use(&self) -> bool;
 
     /// Fails unless a quorum responds and this node keeps up with it.
@@ -44,7 +44,7 @@ pub(crate) trait Monitored {
 #[derive(Default)]
 struct Outages {
     count: u64,
-    /// The cause of the ongoing one.
+    /// The cause of the ongoing outage, if any.
     cause: Option<Lag>,
 }
 
@@ -80,7 +80,8 @@ impl QuorumMonitor {
         }
     }
 
-    /// Runs a probe and publishes what it shows. Returns its latency if it passes.
+    /// Runs a probe, which is overdue after the timeout `patience`, and publishes the result.
+    /// Returns the probe's latency if it passes.
     async fn check(&self, node: &impl Monitored, patience: Duration) -> Option<Duration> {
         let (began, mut probe) = (Instant::now(), pin!(node.probe()));
         let result = match timeout(patience, &mut probe).await {
@@ -147,8 +148,8 @@ impl QuorumMonitor {
         self.passed_at().is_some() && self.outages.borrow().cause.is_none()
     }
 
-    /// Whether the node should name itself to a Sentinel client. Only a probe that ends after
-    /// the call can say yes.
+    /// Whether the node should advertise itself as master to a Sentinel client. Only a probe that
+    /// ends after this call can confirm that.
     pub async fn confirm(&self) -> bool {
         let mut is_late = self.is_late.subscribe();
         if *is_late.borrow_and_update() {
@@ -160,7 +161,7 @@ impl QuorumMonitor {
         is_confirmed
     }
 
-    /// Resolves when the node next stops naming itself.
+    /// Resolves when the node next stops advertising itself as master.
     pub async fn lost(&self) {
         let mut is_late = self.is_late.subscribe();
         for awaited in [false, true] {
@@ -187,7 +188,7 @@ impl QuorumMonitor {
 /// its commands fails.
 pub struct OutageWatch {
     outages: watch::Receiver<Outages>,
-    /// The number of outages that had begun when it connected.
+    /// The number of outages that had begun when the client connected.
     known: u64,
     has_failed: bool,
 }

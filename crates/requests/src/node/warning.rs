@@ -7,7 +7,7 @@ use util::Throttle;
 /// Operators select these lines by this name in `RUST_LOG`.
 const LOG_TARGET: &str = "gryadka::rpc::warning";
 
-/// A recurring warning. The same text is logged every 10 s at most, and another one after 1 s.
+/// A rate-limited warning. The same text is logged at most every 10 s, a different text after 1 s.
 #[derive(Default)]
 pub struct RepeatedWarning {
     throttle: Throttle,
@@ -15,7 +15,7 @@ pub struct RepeatedWarning {
 }
 
 impl RepeatedWarning {
-    /// `who` gave no answer, and why.
+    /// Warns that the peer `who` did not respond, for the reason `why`.
     pub fn note(&mut self, who: &str, why: &dyn Display) {
         if self.say(&format_args!("{who} does not answer: {why}")) {
             self.is_away = true;
@@ -31,7 +31,7 @@ impl RepeatedWarning {
         is_due
     }
 
-    /// `who` answered.
+    /// Logs that the peer `who` responds again, if it was reported as unreachable.
     pub fn end(&mut self, who: &str) {
         if std::mem::take(&mut self.is_away) {
             log::info!(target: LOG_TARGET, "{who} answers again");

@@ -1,7 +1,7 @@
-//! The states that keys had a moment ago.
+//! A cache of the recent states of keys, called guesses.
 //!
-//! They tell a node that a `SET NX` will probably fail, so that a read suffices and the lock's
-//! holder keeps its ballot. They also save a script its first read. No reply rests on one unchecked.
+//! A guess predicts that a `SET NX` will fail, so that a read suffices and the lock's holder keeps
+//! its ballot. It also saves a script its first read. No reply depends on an unvalidated guess.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 const CACHE_BYTES: usize = 4 << 20;
 /// Locks and counters are small.
 const MAX_VALUE_BYTES: usize = 4 << 10;
-/// A script takes a countdown that began after its guess to be new, so `PTTL` may overstate by this.
+/// A script treats a TTL that began after its guess as new, so `PTTL` may be too high by this much.
 const MAX_AGE: Duration = Duration::from_secs(1);
 
 struct Guess(State, Instant);

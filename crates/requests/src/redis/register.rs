@@ -1,4 +1,4 @@
-//! A CASPaxos register, as `resp` commits to it.
+//! Implements `resp`'s `Register` trait for a CASPaxos register.
 
 use kv::{Key, Refusal};
 use resp::{Batch, Evaluation, Register, State, Swap, Write};

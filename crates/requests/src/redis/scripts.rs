@@ -19,7 +19,7 @@ const MAX_WAITING_JOBS: usize = 128;
 const STACK_BYTES: usize = 8 << 20;
 
 thread_local! {
-    /// With the cache that it fills, since a process can run several nodes.
+    /// This thread's interpreter, with the cache that it fills: a process can run several nodes.
     static QUICK: RefCell<Option<(Arc<ScriptCache>, Interpreter)>> = const { RefCell::new(None) };
 }
 
@@ -32,7 +32,7 @@ struct Job {
 
 pub(super) struct Scripts {
     pub quick: Quick,
-    /// Leads to the thread for long scripts, which starts with the first of them and ends with this.
+    /// The queue of the thread for long scripts, which starts on first use and exits on drop.
     jobs: OnceLock<Sender<Job>>,
     /// One job runs at a time, and clients take turns.
     turns: Limit,

@@ -1,4 +1,4 @@
-//! The v3 keys of a restore.
+//! Imports the v3 keys of a restore.
 
 use etcd_proto::compare::{CompareTarget, TargetUnion};
 use etcd_proto::request_op::Request;
@@ -20,16 +20,16 @@ const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;
 /// What a restore must leave intact.
 #[derive(Clone, Copy)]
 pub struct ImportMode {
-    /// Whether keys that have a TTL or a lease now are left alone.
+    /// Whether keys that currently have a TTL or a lease are left unchanged.
     pub keeps_expiring: bool,
-    /// Whether v3 keys are ordinary writes even while clients are held off.
+    /// Whether v3 keys are ordinary writes even while the cluster rejects clients for a restore.
     pub keeps_history: bool,
 }
 
 impl Service {
-    /// Returns the number of written keys. While clients are held off, the keys normally retain
-    /// their revisions, which compacts. Otherwise they are ordinary writes. The caller has checked
-    /// that the feature level has v3.
+    /// Imports keys, and returns how many were written. While the cluster rejects clients, keys
+    /// normally retain their revisions, which compacts the history. Otherwise they are ordinary
+    /// writes. The caller has checked that the feature level supports v3.
     #[doc(hidden)]
     pub async fn import(
         &self,
@@ -51,7 +51,7 @@ impl Service {
         if revision_floor > 0 && state.feature_level() >= LEVEL_6 {
             self.restore_v3(run, proposal(&Command::Floor(revision_floor))?).await?;
         }
-        // No lease expires while clients are held off.
+        // No lease expires while the cluster rejects clients.
         if run.admits(None) {
             let reader = state.try_v3()?;
             kvs.retain(|kv| kv.lease == 0 || reader.lease(kv.lease).is_some());
@@ -117,7 +117,7 @@ fn proposal(command: &Command) -> Result<Proposal, Refusal> {
 #[derive(Clone, Copy)]
 enum Condition {
     IsAbsent,
-    /// An absent key has none either.
+    /// Also holds for an absent key.
     HasNoLease,
 }
 

@@ -10,7 +10,7 @@ use super::Service;
 use crate::limits::admission::Admission;
 use crate::node::quorum_monitor::Monitored;
 
-/// How long a request waits for an outage to turn out to be over.
+/// The timeout of the read with which a request checks whether an outage is over.
 const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// How much longer than its read a probe waits, so that the read's own error is shown if it has one.
@@ -32,7 +32,7 @@ impl Service {
         (self.quorum.is_serving() && registers.check().is_ok()) || probe().await == Ok(Ok(()))
     }
 
-    /// Whether the node should name itself to a Sentinel client.
+    /// Whether the node should advertise itself as master to a Sentinel client.
     pub async fn confirm_registers(&self) -> bool {
         self.quorum.confirm().await && self.serves_registers().await
     }

@@ -22,7 +22,7 @@ pub struct TtlCounts {
 
 /// The keys of a cluster, with TTLs, directories and watches.
 pub trait Keyspace: Send + Sync {
-    /// Whether this node knows that the cluster's feature level permits all this. Until then
+    /// Whether this node knows that the cluster's feature level permits this interface. Until then,
     /// plain requests run as commands on single keys. Called for every request.
     fn is_enabled(&self) -> bool;
 
@@ -39,7 +39,7 @@ pub trait Keyspace: Send + Sync {
         admission: Admission,
     ) -> Reply<'_, Vec<Error>>;
 
-    /// Likewise for an import or a merge into the v3 keyspace. Returns the number of written keys.
+    /// Like `load`, for an import or a merge into the v3 keyspace. Returns the written key count.
     fn import(
         &self,
         run: RestoreMark,
@@ -79,6 +79,6 @@ pub trait Keyspace: Send + Sync {
     /// Starts a watch, and resolves once no later change can be missed.
     fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()>;
 
-    /// Counts for the metrics. Must not wait.
+    /// Counts for the metrics. Must not block.
     fn ttl_counts(&self) -> TtlCounts;
 }

@@ -21,8 +21,8 @@ use crate::v2::keyspace::{Keyspace, Reply, TtlCounts};
 use crate::v2::subscription::Sink;
 use crate::v2::watch_hub::WatchHub;
 
-/// How long events keep their previous node after the last watcher left: a long-polling
-/// client returns for what it missed.
+/// How long events keep their previous node after the last watcher has left, because a
+/// long-polling client returns for the events that it missed.
 const WATCHED_FOR: Duration = Duration::from_secs(60);
 
 /// A recursive delete is one atomic step without visible progress, and may remove every row.
@@ -49,8 +49,8 @@ impl Feed {
         feed
     }
 
-    /// A leader delays entries to followers that no client waits for. So a follower tells it
-    /// while it has watchers and keys are changing.
+    /// Asks the leader for prompt replication while this follower has watchers and keys are
+    /// changing. A leader otherwise delays entries to followers that no client waits for.
     pub async fn keep_prompt(self, replica: raft::Replica) {
         loop {
             self.activity.notified().await;
@@ -88,7 +88,7 @@ pub struct ReplicaKeyspace {
     pub context: Arc<Context>,
     pub raft: RaftLoop,
     pub feed: Feed,
-    /// Whether its writes leave their parents implicit.
+    /// Whether writes leave their parent directories implicit, instead of storing them.
     pub implicit_directories: bool,
 }
 

@@ -19,7 +19,7 @@ use crate::limits::clients::Grant;
 use crate::limits::memory::Budget;
 use crate::node::context::Context;
 
-/// The most watchers on a node.
+/// The maximum number of watchers on a node.
 pub const MAX_WATCHERS: usize = 65_536;
 /// How many events a watcher may be behind.
 const MAX_QUEUED_EVENTS: usize = 4096;
@@ -52,7 +52,7 @@ impl Notification {
         Arc::new(Notification { event, cursor, time, rendered: OnceLock::new(), budget })
     }
 
-    /// Its wire form, which the first watcher renders for all.
+    /// The event's wire form, which the first watcher renders for all watchers.
     fn rendered(&self, render: impl FnOnce(&Self) -> Bytes) -> &Bytes {
         self.rendered.get_or_init(|| {
             let bytes = render(self);
@@ -73,7 +73,7 @@ impl Drop for Notification {
 struct Queue {
     events: VecDeque<Arc<Notification>>,
     bytes: usize,
-    /// How much of the first event has been taken.
+    /// How many bytes of the first event have been sent.
     sent_bytes: usize,
     /// When the queue last became non-empty.
     behind_since: Option<Instant>,
@@ -194,12 +194,12 @@ pub struct Sink {
 }
 
 impl Sink {
-    /// Unique on this node.
+    /// The watcher's ID, which is unique on this node.
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Queues an event. Returns false if the watcher takes no further ones.
+    /// Queues an event. Returns false if the watcher accepts no more events.
     pub fn send(&self, notification: &Arc<Notification>) -> bool {
         let (mut queue, bytes) = (lock(&self.queue), notification.event.size_bytes());
         if queue.is_closed {
@@ -230,7 +230,7 @@ impl Sink {
         queue.events.len() < MAX_QUEUED_EVENTS / 2 && queue.bytes < MAX_QUEUED_BYTES / 2
     }
 
-    /// True if the watcher takes no further events.
+    /// True if the watcher accepts no more events.
     pub fn is_closed(&self) -> bool {
         lock(&self.queue).is_closed
     }
@@ -263,7 +263,7 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// True unless an event has been taken in part.
+    /// True unless an event has been partly sent.
     pub fn is_between_events(&self) -> bool {
         lock(&self.queue).sent_bytes == 0
     }

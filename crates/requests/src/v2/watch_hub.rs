@@ -36,7 +36,7 @@ struct Shared {
     actors: HashMap<ThreadId, (Addr<Hub>, Arc<Status>)>,
 }
 
-/// What the publisher knows of an actor.
+/// An actor's status, shared with the publisher.
 #[derive(Default)]
 struct Status {
     /// Becomes true only while the history is locked.
@@ -86,7 +86,7 @@ impl WatchHub {
         shared.actors.values().for_each(|(actor, _)| actor.do_send(EndWatchers));
     }
 
-    /// Continues above an index floor. Watchers miss nothing, so they go on.
+    /// Advances the history to a new index floor. Watchers miss no event, so they stay open.
     pub fn skip_to(&self, index: u64) {
         lock(&self.0).history.skip_to(index);
     }
@@ -116,7 +116,7 @@ struct Published {
 }
 
 impl Published {
-    /// Threads share it if they need it at the same time, and then render it only once.
+    /// Returns the event's notification. Threads that need it concurrently share one rendering.
     fn notification(&self, context: &Context) -> Arc<Notification> {
         let mut shared = lock(&self.notification);
         let notification = shared.upgrade().unwrap_or_else(|| {
@@ -173,7 +173,7 @@ struct Hub {
     context: Arc<Context>,
     shared: Arc<Mutex<Shared>>,
     status: Arc<Status>,
-    /// By name and id. Boxed, because most names have one watcher and a map allocates for 11.
+    /// Watchers by name and ID. Boxed, because most names have one and a map node has 11 slots.
     watchers: BTreeMap<String, BTreeMap<u64, Box<Watcher>>>,
 }
 
@@ -273,7 +273,7 @@ impl Handler<EndWatchers> for Hub {
 
     fn handle(&mut self, _: EndWatchers, _: &mut actix::Context<Self>) {
         self.watchers.clear();
-        // Under the publisher's lock, so that it never sees only one of the two changes.
+        // Holds the publisher's lock, so that the publisher sees both flags change together.
         let _shared = lock(&self.shared);
         self.status.has_watchers.store(false, Relaxed);
         self.status.has_gap.store(false, Relaxed);

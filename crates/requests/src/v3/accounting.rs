@@ -1,4 +1,4 @@
-//! What the keyspaces of a Raft member and their commands mean for its account of room.
+//! Accounts for the memory, disk and quota used by a Raft member's data and commands.
 
 use etcd_proto::Error;
 use mvcc::{Command, Proposal, Status};
@@ -10,7 +10,7 @@ use super::{V3, v3_error};
 const MAX_LOOKUPS: usize = 256;
 
 impl V3 {
-    /// Records in the node's account what the data takes now.
+    /// Records the data's current size in the node's account.
     #[doc(hidden)]
     pub fn count_data(&self) -> Account {
         let state = self.replica().state();
@@ -18,7 +18,7 @@ impl V3 {
         let (_, data_bytes) = self.replica().state_sizes();
         let disk = state.disk().occupancy(data_bytes, status.history_bytes);
         let mut holdings = state.holdings();
-        // The metrics keep the ID and the stamp of each lease once more.
+        // The metrics keep another copy of each lease's ID and stamp.
         holdings.lease_bytes += self.leases().timers.memory_bytes() / 4 * 5;
         self.context().count_data(holdings, |account| {
             account.disk = disk;
@@ -34,12 +34,12 @@ impl V3 {
         Usage { limit_bytes, others_bytes: 0, live_bytes, history_bytes }
     }
 
-    /// Puts a command of the current client to the account.
+    /// Checks the cost of the current client's command against the node's account.
     pub(super) fn admit_cost(&self, command: &Command) -> Result<(), Error> {
         self.context().accountant.admit(self.cost_of(command)).map_err(v3_error)
     }
 
-    /// What a command needs of the memory. An overwrite must never count as a new key, because its
+    /// A command's memory cost. An overwrite must never count as a new key, because its
     /// client would then rank among those that add the most.
     fn cost_of(&self, command: &Command) -> Cost {
         let moment = self.replica().state().pin_v3();
@@ -50,7 +50,7 @@ impl V3 {
         })
     }
 
-    /// Whether the quota rejects a proposal, by its use at this moment.
+    /// Whether the quota rejects a proposal, given the current usage.
     pub(super) fn exceeds_quota(&self, proposal: &Proposal) -> bool {
         if self.quota_bytes().is_none() {
             return false;

@@ -1,7 +1,7 @@
 //! Acting for a client while the Auth service is enabled.
 //!
 //! The state machine checks writes, and reads are checked against the state that they read. This
-//! member's own state only turns strangers away early, after it has tried to catch up.
+//! member's own state only rejects unauthorized clients early, after it has tried to catch up.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ impl V3 {
         V3 { member: self.member.clone(), caller, encoding: self.encoding }
     }
 
-    /// A handle that may do everything.
+    /// A handle with all permissions.
     pub(super) fn as_member(&self) -> V3 {
         V3 { member: self.member.clone(), caller: Caller::Member, encoding: self.encoding }
     }
@@ -48,7 +48,7 @@ impl V3 {
         self.member.etcd.root_password_file.is_some() || self.auth().is_enabled()
     }
 
-    /// What `--root-password-file` holds now.
+    /// Reads the current contents of `--root-password-file`.
     pub fn root_password(&self) -> Result<PasswordFile, String> {
         let path = self.member.etcd.root_password_file.as_ref();
         PasswordFile::read(path.ok_or("there is no password file")?)
@@ -128,7 +128,7 @@ impl V3 {
             .await
     }
 
-    /// Names the principal only while that matters, so other clusters send and store nothing new.
+    /// Adds the principal only if auth is enabled, so other clusters send and store nothing extra.
     pub(crate) fn signed(&self, proposal: &Proposal) -> Proposal {
         match self.auth().is_enabled() {
             true => proposal.signed(self.principal()),
@@ -151,8 +151,8 @@ impl V3 {
         self.issue_token(Principal { name, epoch: account.epoch, is_member: false }).await
     }
 
-    /// A token with which this member asks the others in the name of an admitted client. They
-    /// check that user's permissions themselves.
+    /// Issues a token with which this member calls other members on behalf of an admitted client.
+    /// Those members check the user's permissions themselves.
     pub async fn delegated_token(&self) -> Result<String, Error> {
         let name = self.principal().name.clone();
         let epoch = self.auth().account(&name)?.epoch;
@@ -172,7 +172,7 @@ impl V3 {
         Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, now))
     }
 
-    /// Whether a user has this hash now, or one of this password in plain text.
+    /// Whether a user's stored hash matches `plain`, or equals `hash` if `plain` is empty.
     pub async fn has_password(&self, name: &str, plain: &str, hash: &[u8]) -> Result<bool, Error> {
         self.catch_up().await?;
         let auth = self.auth();
@@ -188,7 +188,7 @@ impl V3 {
         })
     }
 
-    /// What is stored for a password that a client gave in plain text or, without that, hashed.
+    /// Returns the hash to store for a password that the client gave as either `plain` or `hash`.
     pub async fn password_hash(&self, plain: String, hash: Vec<u8>) -> Result<Bytes, Error> {
         match (plain.is_empty(), hash.is_empty()) {
             (_, true) => self.member.passwords.hash(plain).await,

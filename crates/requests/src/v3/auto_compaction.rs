@@ -16,7 +16,7 @@ const RESUME_INTERVAL: Duration = Duration::from_millis(500);
 
 #[doc(hidden)]
 impl V3 {
-    /// Compacts whenever that is due.
+    /// Runs automatic compaction in the mode that `setting` selects.
     pub async fn compact_automatically(self, setting: AutoCompaction) {
         match setting {
             AutoCompaction::Periodic(time) => {
@@ -83,7 +83,7 @@ impl V3 {
         }
     }
 
-    /// Compacts unless that has been done, and returns whether it did.
+    /// Compacts up to `revision` unless that is already done. Returns whether this call compacted.
     pub(super) async fn discard_before(&self, revision: i64, why: &str) -> bool {
         if revision <= self.status().compacted {
             return false;
@@ -91,7 +91,7 @@ impl V3 {
         let result = self.execute(Command::Compact(revision)).await;
         match &result {
             Ok(_) => log::info!("compacted the v3 history before revision {revision}: {why}"),
-            // Another member or a client was first.
+            // Another member or a client compacted first.
             Err(Error::Compacted) => {}
             Err(error) => log::warn!("automatic compaction at revision {revision}: {error}"),
         }
@@ -107,7 +107,7 @@ impl V3 {
         self.replica().leader() == Some(self.member.id)
     }
 
-    /// There are none while a snapshot replaces the state.
+    /// Returns the times of revisions, or an empty response while a snapshot replaces the state.
     fn times_from(&self, revision: i64, time_ms: Option<i64>) -> TimesResponse {
         let reader = self.replica().state().try_v3();
         reader.map(|reader| reader.times(TimesRequest { revision, time_ms })).unwrap_or_default()

@@ -10,11 +10,11 @@ use util::lock;
 
 use crate::limits::clients::{self, Grant, Limit};
 
-/// How many contenders there may be. One counts once more for each KiB of its key.
+/// The maximum number of contenders. Each KiB of a contender's key counts as one more.
 const MAX_CONTENDERS: usize = 1 << 17;
 /// How many failed puts are remembered per key.
 const MAX_FAILURES: usize = 256;
-/// How many withdrawals are in flight.
+/// The maximum number of withdrawals in flight.
 const MAX_WITHDRAWALS: usize = 1024;
 
 pub(crate) struct Contenders {
@@ -25,7 +25,7 @@ pub(crate) struct Contenders {
 
 #[derive(Default)]
 struct State {
-    /// Who waits for the revision of the put with this tag.
+    /// The channels that await the revision of a put, by the put's tag.
     puts: HashMap<u64, oneshot::Sender<i64>>,
     keys: HashMap<Bytes, Calls>,
 }
@@ -74,19 +74,19 @@ impl Contenders {
     }
 }
 
-/// One call's share of [`Contenders`].
+/// One call's entry in [`Contenders`].
 pub(super) struct Registration {
     contenders: Arc<Contenders>,
     place: Arc<Grant>,
     pub key: Bytes,
-    /// For the call's put.
+    /// Identifies the call's put.
     pub tag: u64,
     /// Receives the revision of that put when this member applies it.
     pub applied: oneshot::Receiver<i64>,
 }
 
 impl Registration {
-    /// For another put of the same call, which needs no further place.
+    /// Registers another put of the same call, which does not count against the limit again.
     pub fn again(&self, tag: u64) -> Registration {
         self.contenders.enter(self.key.clone(), tag, self.place.clone())
     }

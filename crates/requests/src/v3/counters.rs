@@ -63,12 +63,12 @@ pub struct Counters {
     ttls: Histogram,
 }
 
-/// Tells a grant from a renewal by the stamps of the leases that exist.
+/// Counts lease events, using the stamps of existing leases to distinguish grants from renewals.
 #[derive(Clone, Default)]
 pub(super) struct LeaseCounter(packed::Table<1, 2>);
 
 impl LeaseCounter {
-    /// Notes a lease that was granted earlier.
+    /// Records a lease that was granted earlier.
     pub fn add(&mut self, lease: &Lease) {
         self.0.insert([lease.id as u64, lease.stamp]);
     }

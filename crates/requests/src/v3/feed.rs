@@ -23,7 +23,7 @@ const GRACE: Duration = Duration::from_secs(2);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// As in etcd. Each round visits every watcher.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
-/// Above the fair limits on clients' watchers and on waiting calls together, which apply first.
+/// Exceeds the sum of the fair-share limits on watchers and waiting calls, so those apply first.
 const MAX_WATCHERS: usize = 200_000;
 
 /// The parameters of a member's watches and leases.

@@ -17,7 +17,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// How long a write waits for a compaction to make room in the quota.
 const QUOTA_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Withdraws a write's demand for room when its wait ends. Other writes renew theirs at once.
+/// Clears a write's demand for room when its wait ends. Other waiting writes then renew theirs.
 struct Awaited<'a>(&'a AtomicU64);
 
 impl Drop for Awaited<'_> {
@@ -51,10 +51,10 @@ impl V3 {
         }
     }
 
-    /// What must go, given the voters' budgets. A write that waits for the quota counts too.
+    /// How much history to discard, given the voters' budgets and any write awaiting the quota.
     fn excess(&self, budgets: &[Option<Budget>]) -> Option<Excess> {
         let status = self.status();
-        // Until then, the counts include history that is discarded already.
+        // Until reclamation finishes, the counts include history that is already discarded.
         if status.reclaimed < status.compacted || status.versions <= status.keys {
             return None;
         }
@@ -70,7 +70,7 @@ impl V3 {
         }
     }
 
-    /// Compacts as far as the excess needs. Returns whether it did.
+    /// Compacts enough history to remove the excess. Returns whether it compacted.
     async fn trim(&self, budgets: &[Option<Budget>]) -> bool {
         let compacted = self.status().compacted;
         let Some(excess) = self.excess(budgets) else { return false };

@@ -9,7 +9,7 @@ use super::V3;
 
 #[doc(hidden)]
 impl V3 {
-    /// What the member knows without asking anybody. A caller that has tried a read replaces
+    /// The health facts that are known locally. A caller that has tried a read replaces
     /// [`Facts::read_error`] with its result.
     pub fn health_facts(&self) -> Facts {
         let (replica, status, alarms) = (self.replica(), self.status(), self.alarms());

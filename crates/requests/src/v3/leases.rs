@@ -8,7 +8,7 @@ use crate::limits::memory::Calls;
 /// How many renewals a member has in flight at most. Other requests do not count.
 const MAX_RENEWALS: usize = 16_384;
 
-/// A handle for any thread.
+/// A member's lease timers and renewal limits. Any thread may use this handle.
 #[derive(Clone)]
 pub struct Leases {
     pub timers: LeaseTimers,

@@ -1,4 +1,4 @@
-//! The credentials of one call, and the user that they have proved.
+//! The credentials of one call, and the user that they authenticate.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -27,8 +27,8 @@ pub enum Requirement {
     Root,
 }
 
-/// Credentials are examined only once authentication is seen to be enabled. What they have proved
-/// then holds for the whole call, so a stream outlasts the TTL of its token.
+/// A call's credentials, which are checked only once authentication is seen to be enabled. The
+/// result then holds for the whole call, so a stream outlasts the TTL of its token.
 pub struct Login {
     requirement: Requirement,
     credentials: Option<Vec<u8>>,
@@ -59,7 +59,7 @@ impl Login {
         self.requirement == Requirement::Anyone
     }
 
-    /// Whether the user that was proved meets the requirement.
+    /// Checks that the authenticated user meets the requirement.
     pub(super) fn check(&self, auth: &Auth) -> Result<(), Error> {
         match self.requirement {
             Requirement::Anyone => Ok(()),
@@ -68,7 +68,7 @@ impl Login {
         }
     }
 
-    /// The same while there are no users yet, and only root's first password counts.
+    /// Like `check` while there are no users yet. Only root's initial password is accepted.
     pub(super) fn check_first_root(
         &self,
         file: impl FnOnce() -> Option<PasswordFile>,
@@ -78,7 +78,7 @@ impl Login {
         }
         let given = self.credentials.as_deref().and_then(without_scheme).ok_or(Error::UserEmpty)?;
         let file = file().ok_or(Error::AuthFailed)?;
-        // Hashes are compared, so that the time tells nothing about the password.
+        // Hashes are compared, so that timing reveals nothing about the password.
         let expected = file.readings().map(|password| Token::of(&format!("root:{password}")));
         if expected.contains(&Token::of(&given)) { Ok(()) } else { Err(Error::AuthFailed) }
     }
@@ -105,7 +105,7 @@ impl Login {
                 let account = account.ok_or(Error::AuthFailed)?;
                 let mut verified =
                     Box::pin(passwords.verify(password, &account.user.password)).await;
-                // A tool may have been given the contents of the file from which it was set.
+                // A tool may have been given the raw contents of the password file.
                 let cleaned = config::secret_text(password);
                 if verified == Err(Error::AuthFailed) && cleaned != password {
                     verified = Box::pin(passwords.verify(cleaned, &account.user.password)).await;

@@ -1,4 +1,4 @@
-//! The file that holds root's first password.
+//! The file that holds root's initial password.
 
 use std::fs::File;
 use std::io::Read;
@@ -7,7 +7,7 @@ use std::path::Path;
 /// Far more than a password with its line ends.
 const MAX_FILE_BYTES: u64 = 4096;
 
-/// The contents of such a file.
+/// The contents of `--root-password-file`.
 pub struct PasswordFile(String);
 
 impl PasswordFile {
@@ -32,7 +32,7 @@ impl PasswordFile {
         config::secret_text(&self.0)
     }
 
-    /// The password, and what release 0.6.0 took for it: that kept a carriage return and the mark.
+    /// The password, and its form in release 0.6.0, which kept a carriage return and the BOM.
     pub fn readings(&self) -> [&str; 2] {
         [self.password(), self.0.trim_end_matches('\n')]
     }

@@ -24,9 +24,9 @@ const MAX_PASSWORD_BYTES: usize = 72;
 const MAX_THREADS: usize = 4;
 /// How many passwords may wait for a thread.
 const MAX_WAITING: usize = 256;
-/// How many right passwords are remembered, and how many wrong ones.
+/// The capacity of each cache: correct passwords and wrong passwords.
 const MAX_KNOWN: usize = 16_384;
-/// How long a password that is known to be wrong takes, so that its clients do not spin.
+/// Delays the rejection of a password that is known to be wrong, so that its clients do not spin.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) struct Passwords {
@@ -38,8 +38,8 @@ pub(super) struct Passwords {
     hasher: RandomState,
 }
 
-/// Digests of hashes with passwords. HTTP clients send theirs with every request, and clients with
-/// an old password keep trying it.
+/// Cached results, keyed by a digest of hash and password. HTTP clients send their password with
+/// every request, and clients with an old password keep trying it.
 #[derive(Default)]
 struct Known {
     right: HashSet<Vec<u8>>,
@@ -86,7 +86,7 @@ impl Passwords {
         Ok(hash.format_for_version(Version::TwoA).into())
     }
 
-    /// Fails with [`Error::AuthFailed`] unless the password is that of the hash.
+    /// Fails with [`Error::AuthFailed`] unless the password matches the hash.
     pub async fn verify(&self, password: &str, hash: &[u8]) -> Result<(), Error> {
         let password = &password.as_bytes()[..password.len().min(MAX_PASSWORD_BYTES)];
         let digest = hmac::sign(&self.digest_key, &[hash, password].concat()).as_ref().to_vec();
@@ -116,8 +116,8 @@ impl Passwords {
         self.context.blocking(thread, verify).await.map_err(v3_error)?
     }
 
-    /// Nobody has proved to be a user yet. So the users that are tried take turns, known by their
-    /// salted hashes, and the addresses that try the same user do too.
+    /// Waits for a hashing thread. No client is authenticated yet, so turns are shared among
+    /// the attempted users, identified by salted hash, and then among the addresses for each user.
     async fn thread(&self, hash: &[u8]) -> Result<Grant, Error> {
         let address = clients::current_session().map(|session| session.peer.ip());
         let (client, connection) = (self.hasher.hash_one(hash), self.hasher.hash_one(address));

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 use super::V3;
 use super::watches::WatchStream;
 
-/// The TTL of the lease that a contender without one is given, as in etcd. Nobody renews it.
+/// The TTL of the lease granted to a contender that has none, as in etcd. It is never renewed.
 const DEFAULT_TTL_SECONDS: i64 = 60;
 
 /// The key of a contender.
@@ -89,8 +89,8 @@ pub async fn acquire(
                 first = wait(&v3, &queue, &put.key, revision, &authorize) => first,
             }?;
             let KeyValue { key, create_revision, mod_revision, .. } = own;
-            // Another call has put the key since. If that failed, its withdrawal must miss. Its
-            // value is newer, and stays.
+            // Another call has put the key since. Put it again, so that if that call failed,
+            // its withdrawal does not match. That call's value is newer, and is kept.
             if mod_revision != revision {
                 let put = PutRequest { value: Bytes::new(), ignore_value: true, ..put };
                 let again = if_created_at(key.clone(), create_revision, Request::RequestPut(put));

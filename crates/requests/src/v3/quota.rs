@@ -24,12 +24,12 @@ impl V3 {
         self.member.etcd.quota_bytes
     }
 
-    /// The quota. Without one, the disk is the limit, given how much of it is free.
+    /// The quota, or without one, the data's allocated size plus the disk's `free_bytes`.
     pub fn size_limit(&self, free_bytes: Option<u64>) -> Option<u64> {
         self.quota_bytes().or_else(|| Some(free_bytes?.saturating_add(self.sizes().0)))
     }
 
-    /// The bytes that the data takes with its garbage, and without. A quota limits the second.
+    /// The data's size in bytes with and without garbage. A quota limits the latter.
     pub fn sizes(&self) -> (u64, u64) {
         let (allocated_bytes, used_bytes) = self.replica().state_sizes();
         (allocated_bytes, self.quota_bytes().map_or(used_bytes, |_| self.status().size_bytes))
@@ -56,7 +56,7 @@ impl V3 {
         }
     }
 
-    /// Remembers whether the latest write that needs room in the quota has got it.
+    /// Records whether the latest write that needs room in the quota was admitted.
     pub(super) fn note_admission(&self, proposal: &Proposal, is_admitted: bool) {
         let rejected_bytes = &self.member.rejected_bytes;
         if !is_admitted {

@@ -7,7 +7,7 @@ use super::V3;
 use crate::limits::memory::Reserved;
 
 impl V3 {
-    /// The next part of a range, and the rest unless it is the last.
+    /// Returns the next part of a range, and a cursor for the rest unless this is the last part.
     #[doc(hidden)]
     pub async fn range_part(
         &self,

@@ -14,14 +14,14 @@ use crate::limits::clients::{self, Holder};
 
 /// How long one attempt may wait for a quorum at most.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// The second attempt may take this many times as long while the member hears a leader.
+/// The timeout multiplier for the second attempt, while the member is in contact with a leader.
 const PATIENCE: u32 = 3;
-/// How often a batch checks for a leader, and after how long without one it is set aside.
+/// How often a batch checks for a leader, and how long without one until its attempt is dropped.
 const LEADER_POLL: Duration = Duration::from_millis(100);
 const LEADERLESS: Duration = Duration::from_millis(300);
 
-/// The TTLs of the first leases, where 0 means that one does not exist, and why the next one was
-/// not renewed.
+/// The TTLs of the leases up to the first failure, and that failure's error. A TTL of 0 means that
+/// the lease does not exist.
 type Renewed = (Vec<i64>, Option<Error>);
 
 impl Renew {
@@ -56,8 +56,8 @@ impl V3 {
         (ttls, error)
     }
 
-    /// Like [`V3::catch_up`], but for authorizing renewals, so it needs no permit. It ends with its
-    /// caller, because nothing else bounds how many there are.
+    /// Like [`V3::catch_up`], but for authorizing renewals, so it needs no permit. It is canceled
+    /// with its caller, because nothing else limits the number of these calls.
     #[doc(hidden)]
     pub async fn catch_up_to_renew(&self) -> Result<(), Error> {
         let caught_up =
@@ -86,7 +86,7 @@ impl V3 {
                 () = self.until_leaderless() => {}
             }
         }
-        // One that was set aside may still take effect.
+        // A dropped attempt may still take effect.
         vec![Err(Error::Timeout)]
     }
 
@@ -111,7 +111,7 @@ impl V3 {
         };
         let mut renewed = attempt(timeout).await;
         if renewed == Err(Error::UserEmpty) {
-            // This member may not have known that it needed a user.
+            // This member may not have known that auth is enabled.
             self.catch_up_to_renew().await?;
             self.readmit_login().await?;
             renewed = attempt(timeout).await;

@@ -14,7 +14,7 @@ use super::counters::COUNTERS;
 use super::{V3, v3_error};
 use crate::limits::memory::Reserved;
 
-/// How long a physical compaction waits for its versions to be removed, and how often it looks.
+/// How long a physical compaction waits for its versions to be removed, and how often it polls.
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
 const RECLAIM_POLL: Duration = Duration::from_millis(10);
 

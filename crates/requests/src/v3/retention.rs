@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_proto::times::TimesResponse;
 
-/// A clock that shows at most this, or two retentions, since the newest revision is believed.
+/// The clock is trusted if it is at most this, or two retention periods, past the newest revision.
 const PLAUSIBLE_GAP: Duration = Duration::from_secs(600);
 
 /// The time of a member's start, for judging the age of revisions. A clock that is far ahead of

@@ -3,9 +3,9 @@
 //! So any member can verify one, and a login is not a write. As in etcd, using a token restarts
 //! its TTL on that member: many clients never log in a second time.
 //!
-//! The members' clocks may differ, so a token is dated by the leader's clock, which all of them
-//! know, and its age is measured on the same clock. The date's lowest byte says whose clock that is.
-//! Earlier releases read it as milliseconds.
+//! Clocks may differ, so a token is dated by the leader's clock, which all members track, and its
+//! age is measured on the same clock. The date's lowest byte identifies that clock. Earlier
+//! releases read the byte as milliseconds.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -52,8 +52,8 @@ impl Tokens {
         URL_SAFE_NO_PAD.encode([signature.as_ref(), &claims].concat())
     }
 
-    /// Whom a token was issued to, unless it is forged or has expired. `clocks` returns the known
-    /// clocks, including this member's.
+    /// Returns the token's user, or `None` if the token is forged or expired. `clocks` returns the
+    /// known clocks, including this member's.
     pub fn verify(
         &self,
         key: &[u8],
@@ -89,7 +89,7 @@ impl Tokens {
         true
     }
 
-    /// By this member's own clock, if it does not know the one that set the date.
+    /// A token's age on the clock that dated it, or on this member's clock if that one is unknown.
     fn age(&self, date: i64, clocks: &[Clock]) -> Duration {
         let tagged = clocks.iter().filter(|(member, _)| tag(*member) == date as u8);
         let own = || clocks.iter().find(|(member, _)| *member == self.member);

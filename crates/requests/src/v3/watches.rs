@@ -35,7 +35,7 @@ pub struct Watches {
 #[derive(Default)]
 struct Hubs {
     all: Vec<Entry>,
-    /// Those of the latest changes, at which a hub without streams resumes.
+    /// The revisions after the latest changes, at which a hub without streams resumes.
     revision: i64,
     compacted: i64,
     next_stream: StreamId,
@@ -135,7 +135,7 @@ pub struct WatchStream {
 }
 
 impl WatchStream {
-    /// Waits until the hub has the request, so that a client cannot fill the mailbox.
+    /// Sends a request and waits until the hub has it, so that a client cannot fill the mailbox.
     pub async fn request(&self, request: RequestUnion) -> Result<(), Error> {
         self.actor.send(Input::Request(self.id, request)).await.map_err(|_| Error::Stopped)
     }

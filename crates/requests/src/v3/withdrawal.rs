@@ -23,7 +23,7 @@ use super::contenders::Registration;
 use super::{V3, explain};
 use crate::limits::clients::{self, Holder};
 
-/// How long a put of unknown outcome may be delayed in the network, generously.
+/// A generous bound on how long the network may delay a put whose outcome is unknown.
 const MAX_DELAY: Duration = Duration::from_secs(300);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
@@ -33,7 +33,7 @@ pub(crate) struct Contender {
     v3: V3,
     registration: Registration,
     put: Put,
-    /// Its withdrawal outlasts the request.
+    /// The client, kept because the withdrawal outlasts the request.
     holder: Holder,
 }
 
@@ -56,7 +56,7 @@ impl V3 {
 }
 
 impl Contender {
-    /// For another put of the same call.
+    /// Returns a contender for another put of the same call.
     pub fn again(&self) -> Contender {
         let registration = self.registration.again(u64::from_le_bytes(self.v3.context().random()));
         Contender { v3: self.v3.clone(), registration, put: Put::NotApplied, holder: self.holder }
@@ -78,8 +78,8 @@ impl Contender {
         revision
     }
 
-    /// Removes the key from `queue`, however long the cluster is away. It ends with the lease at
-    /// the latest, since that deletes the key.
+    /// Removes the key from `queue`, retrying for as long as the cluster is unavailable. The key is
+    /// gone at the latest when its lease expires.
     pub async fn withdraw(mut self, queue: &RangeRequest) {
         // The client may have lost its permission.
         self.v3 = self.v3.as_member();
@@ -91,7 +91,7 @@ impl Contender {
         }
     }
 
-    /// The revision of the put, unless it never takes effect.
+    /// Waits for the put's revision. Returns `None` if the put never takes effect.
     async fn revision(&mut self) -> Option<i64> {
         match self.put {
             Put::NotApplied => return None,

@@ -2,7 +2,7 @@
 //!
 //! A loop that serves no connections is mostly idle, so it would start a round for every few
 //! requests, and each round costs wake-ups, messages and a sync on every node. Instead it waits
-//! for three quarters of the requests that were lately in flight. With half, clients settle into
+//! for three quarters of the requests that were recently in flight. With half, clients settle into
 //! alternating groups and little is gained. With more, one busy thread of four would stall all.
 
 use std::sync::Arc;
@@ -15,10 +15,10 @@ pub(super) const MAX_WAIT: Duration = Duration::from_millis(2);
 const MIN_IN_FLIGHT: usize = 16;
 /// A batch of this size makes the cost of its round negligible.
 const MAX_SIZE: usize = 64;
-/// The peak loses this fraction with each batch.
+/// With each batch, the peak decreases by `peak / DECAY_DIVISOR`.
 const DECAY_DIVISOR: usize = 16;
 
-/// Counts the requests that wait for a reply. The upper half numbers the period of the count.
+/// Counts the requests that await a reply. The upper 32 bits hold the period, raised by `restart`.
 #[derive(Clone, Default)]
 pub(super) struct InFlight(Arc<AtomicU64>);
 
@@ -36,7 +36,7 @@ impl InFlight {
     }
 }
 
-/// One request of an [`InFlight`].
+/// A guard that counts one request in an [`InFlight`] until it is dropped.
 pub(super) struct Counted {
     in_flight: InFlight,
     period: u64,
@@ -45,12 +45,12 @@ pub(super) struct Counted {
 impl Drop for Counted {
     fn drop(&mut self) {
         let leave = |value: u64| (value >> 32 == self.period).then(|| value - 1);
-        // It fails if the count has been restarted without this request.
+        // The update fails if the count was restarted after this request entered.
         let _ = self.in_flight.0.fetch_update(Relaxed, Relaxed, leave);
     }
 }
 
-/// The size of an inbox's batches.
+/// Chooses the size of an inbox's batches.
 pub(super) struct Pace {
     in_flight: InFlight,
     peak: usize,
@@ -61,14 +61,14 @@ impl Pace {
         Pace { in_flight, peak: 0 }
     }
 
-    /// Notes that a batch is taken, and returns how many requests the next one waits for.
+    /// Records that a batch is taken, and returns how many requests the next batch waits for.
     pub fn next_size(&mut self) -> usize {
         self.peak = self.in_flight.count().max(self.peak - self.peak.div_ceil(DECAY_DIVISOR));
         if self.peak < MIN_IN_FLIGHT { 1 } else { MAX_SIZE.min(self.peak * 3 / 4) }
     }
 
-    /// A batch did not fill in time. The requests in flight are slow or their clients have left,
-    /// so they must not delay another one.
+    /// Resets the pace after a batch did not fill in time. The requests in flight are slow or their
+    /// clients have left, so they must not delay another batch.
     pub fn forget(&mut self) {
         self.peak = 0;
         self.in_flight.restart();

@@ -7,7 +7,7 @@ use caspaxos::Lifetime;
 use kv::{Command, Compare};
 use resp::{Bug, Write};
 
-/// What a translation knows of its node.
+/// The node state that a translation needs.
 #[derive(Clone, Copy)]
 pub(super) struct Translation {
     /// The time in milliseconds since 1970, from which an absolute deadline is counted down.
@@ -42,7 +42,7 @@ impl Translation {
             }
             (Write::Renew(_), Some(_)) => Command::CompareAndSwap(compare, Bytes::new()),
             (Write::Delete, Some(_)) => Command::CompareAndDelete(compare),
-            // Neither changes an absent key.
+            // Neither a renewal nor a delete changes an absent key.
             (Write::Renew(_) | Write::Delete, None) => return (Command::Get, Lifetime::Permanent),
         };
         (command, lifetime)

@@ -28,24 +28,24 @@ const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 const TURN_BYTES: usize = 512 << 10;
 /// Waking a stream costs about as much as sending this many bytes.
 const WAKEUP_BYTES: usize = 16 << 10;
-/// How long changes are taken before other tasks run. Other threads may write so fast that the
-/// mailbox is never empty.
+/// How long the actor processes changes before other tasks run. Other threads may write so fast
+/// that the mailbox is never empty.
 const TURN_TIME: Duration = Duration::from_millis(10);
 
 pub(super) type Batch = Result<Vec<Response>, Error>;
 
-/// What all hubs of a member use.
+/// The state shared by all hubs of a member.
 pub(crate) struct Shared {
     pub common: Common,
     pub pages: Pages,
     pub limits: Limits,
     pub bug: Option<mvcc::Bug>,
     pub progress_interval: Duration,
-    /// Whether the member cannot show that it is current.
+    /// Whether the member cannot confirm that it is up to date.
     pub is_stale: AtomicBool,
 }
 
-/// What a hub needs of the next changes. If they lack it, its watchers read the store.
+/// The data that a hub needs in the next changes. If they lack it, its watchers read the store.
 #[derive(Default)]
 pub(super) struct Hints {
     pub has_watchers: AtomicBool,
@@ -74,11 +74,11 @@ pub(super) struct FanOut {
     shared: Arc<Shared>,
     hints: Arc<Hints>,
     streams: HashMap<StreamId, (mpsc::UnboundedSender<Batch>, Requester)>,
-    /// Spent since the actor last yielded.
+    /// Bytes delivered since the actor last yielded.
     turn_bytes: usize,
-    /// Spent on changes since the actor last paused.
+    /// Time spent on changes since the actor last paused.
     turn_time: Duration,
-    /// Its part of the metrics.
+    /// The counts that this hub last added to the metrics.
     reported: Counts,
 }
 
@@ -146,7 +146,7 @@ impl FanOut {
         (actor.start(), hints)
     }
 
-    /// Takes a batch, and pauses the mailbox for one turn of the event loop if it is time to.
+    /// Processes a batch, and pauses the mailbox for one event loop turn after `TURN_TIME`.
     fn advance(&mut self, context: &mut Context<Self>, take: impl FnOnce(&mut Hub)) {
         let began = Instant::now();
         take(&mut self.hub);
