@@ -5,7 +5,7 @@
 //! not to. So such a value is overwritten in place before h2 reads it. A valid one is kept for the
 //! HTTP APIs, which compare it with `Origin`, unless it is split between two reads.
 //!
-//! This keeps HPACK (RFC 7541) in step. Huffman coding does not lengthen an address, so the
+//! This keeps HPACK (RFC 7541) in sync. Huffman coding does not lengthen an address, so the
 //! replacement is no longer than the decoded value, and our table evicts nothing that the client's
 //! still holds.
 
@@ -13,7 +13,7 @@ mod huffman;
 
 use http::uri::Authority;
 
-/// What an invalid value is overwritten with.
+/// The byte with which an invalid value is overwritten.
 const MASK: u8 = b'x';
 const PREFACE_BYTES: usize = 24;
 const FRAME_HEADER_BYTES: usize = 9;
@@ -43,7 +43,7 @@ pub struct Frames {
     next: Part,
 }
 
-/// What the next byte of a header block belongs to.
+/// The parser's state: the part of a header block to which the next byte belongs.
 #[derive(Clone, Copy, Default)]
 enum Part {
     #[default]
@@ -116,7 +116,7 @@ impl Frames {
         }
     }
 
-    /// Returns how many of the bytes it has handled, which is at least one.
+    /// Processes payload bytes, and returns how many it consumed, which is at least one.
     fn take_payload(&mut self, bytes: &mut [u8]) -> usize {
         if std::mem::take(&mut self.awaits_pad_length) {
             self.padding = bytes[0].into();
@@ -164,7 +164,7 @@ pub fn authority_of(uri: &http::Uri) -> Option<&str> {
 }
 
 impl Text {
-    /// What comes next while this many of its bytes are left.
+    /// The parser's next state, given that `length` bytes of this string remain.
     fn with(self, length: usize) -> Part {
         match self {
             _ if length > 0 => Part::Text(self, length),

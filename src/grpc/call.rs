@@ -1,4 +1,4 @@
-//! The context of a handler.
+//! `Call`, the context of a handler: the node, the caller and the caller's permissions.
 
 use std::cell::{Ref, RefCell};
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ pub enum Requests {
     Stream(Messages<Bytes>),
 }
 
-/// What all calls on one thread of a Raft node share.
+/// The state shared by all calls on one thread of a Raft node.
 pub struct Node {
     pub state: ClientState,
     pub v3: V3,
@@ -35,7 +35,7 @@ pub struct Node {
     pub users: Option<Rc<RefCell<Users>>>,
 }
 
-/// One call: who makes it, and on which node. Clones are cheap.
+/// One call, with its caller and its node. Clones are cheap.
 #[derive(Clone)]
 pub struct Call {
     pub(super) node: Rc<Node>,
@@ -127,7 +127,7 @@ impl Call {
         permit(self.first_foreign_lease(directory, ids).await?.is_none())
     }
 
-    /// Like [`Call::authorize_leases`], but after an error `ids` keeps those that come before it.
+    /// Like [`Call::authorize_leases`], but on an error truncates `ids` to the authorized prefix.
     pub async fn authorize_renewals(&self, ids: &mut Vec<i64>) -> Result<(), Error> {
         let Some(directory) = self.directory().inspect_err(|_| ids.clear())? else { return Ok(()) };
         let foreign = async {
@@ -161,7 +161,7 @@ impl Call {
         grant.require(&users, role, sufficient)
     }
 
-    /// The directory that the user is restricted to now.
+    /// The directory to which the user is currently restricted, if any.
     fn directory(&self) -> Result<Option<String>, Error> {
         let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(None) };
         Ok(grant.check(&users)?.keys.clone())

@@ -1,4 +1,4 @@
-//! Messages to bytes and back. Large ones are converted off the event loop, which also sends
+//! Encodes and decodes messages. Large ones are converted off the event loop, which also sends
 //! Raft's heartbeats.
 
 use std::collections::VecDeque;
@@ -46,12 +46,12 @@ pub trait Response: Send + 'static {
         false
     }
 
-    /// Whether writing protobuf of this length on the event loop is cheaper than handing it over.
+    /// Whether encoding this many bytes on the event loop is cheaper than using another thread.
     fn is_quick(&self, _length: usize) -> bool {
         self.is_encoded()
     }
 
-    /// Takes the memory that was reserved for it, which then covers its encoding.
+    /// Takes the memory reserved for the response, which then covers its encoding.
     fn take_memory(&mut self) -> Option<Reservation> {
         None
     }
@@ -186,7 +186,7 @@ pub async fn decode<T: Request>(format: Format, bytes: Bytes) -> Result<T, Error
     if is_small { decode() } else { offload(decode).await }
 }
 
-/// The error is cut short because it may quote the request.
+/// The error for a malformed request. The text is truncated because it may quote the request.
 pub fn malformed(error: impl ToString) -> Error {
     Error::new(Code::InvalidArgument, format!("malformed request: {:.200}", error.to_string()))
 }

@@ -8,7 +8,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::codec::malformed;
 
-/// A longer timeout is no deadline in practice, and the timer could not hold every one.
+/// A longer timeout is treated as no deadline, because the timer cannot represent every value.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// When a call ends at the latest. The default is never.

@@ -77,7 +77,7 @@ async fn read(
         ApiError::TooLarge(_) => too_large(max_bytes),
         error => api_error(error),
     })?;
-    // These protect writes on the other APIs, so a client may count on them.
+    // These headers protect writes on the other APIs, so they must not be silently ignored.
     let options = ["idempotency-key", "if-match", "if-none-match"];
     match options.into_iter().find(|name| request.headers().contains_key(*name)) {
         Some(name) => Err(malformed(format!("v3 does not support {name}; use a transaction"))),

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use flate2::bufread::GzDecoder;
 
-/// The message, or `None` if it is longer than `max_bytes`. No more than that is ever inflated.
+/// Decompresses a message, or stops and returns `None` as soon as it exceeds `max_bytes`.
 pub fn inflate(mut compressed: &[u8], max_bytes: usize) -> Result<Option<Bytes>, Error> {
     let invalid = |why: &dyn std::fmt::Display| {
         Error::new(

@@ -40,7 +40,7 @@ const MAX_STREAMS: u32 = MAX_LONG_CALLS + 1000;
 /// Calls in flight on a connection. More are rejected. A canceled call briefly outlives its stream,
 /// and a client may replace all its calls at once.
 const MAX_CALLS: u32 = 2 * MAX_STREAMS;
-/// What a call that waits for memory holds at most.
+/// Bounds the data buffered for a call that is waiting for memory.
 const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// Practically unlimited, so that streams whose requests wait cannot block the others, such as
 /// renewals. The memory budgets bound what they hold instead.
@@ -51,9 +51,9 @@ const MAX_RELAYED_HEADER_BYTES: u32 = 128 << 10;
 const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// How long calls in flight may take after GOAWAY.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a call that has crossed the GOAWAY to an idle connection may take to arrive.
+/// How long to wait for a call that the client sent before it saw an idle connection's GOAWAY.
 const DISMISS_TIME: Duration = Duration::from_millis(700);
-/// How long a connection beyond the cap stays open to report that.
+/// How long a connection beyond the cap stays open, so that it can report the rejection.
 const REJECT_TIME: Duration = Duration::from_secs(1);
 
 /// Serves a request that is not gRPC.
@@ -96,7 +96,7 @@ pub async fn serve(
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}
     }
     should_close.set(true);
-    // A client that ignores GOAWAY must not keep the place of the connection that displaces it.
+    // A client that ignores GOAWAY must not keep the slot of the connection that displaces it.
     let displaced = async {
         client.connection.dismissed().await;
         sleep(DISMISS_TIME).await;
@@ -152,7 +152,7 @@ async fn accept_calls(
     .await
 }
 
-/// What the calls of a connection share.
+/// The state shared by the calls of a connection.
 struct Client {
     server: Rc<Server>,
     connection: Connection,
@@ -164,7 +164,7 @@ struct Client {
     calls: Cell<u32>,
 }
 
-/// What the headers of a call ask for.
+/// A call's endpoint and options, parsed from its headers.
 struct Route {
     endpoint: Rc<Endpoint>,
     credentials: Option<HeaderValue>,
@@ -238,7 +238,7 @@ impl Drop for InFlight {
     }
 }
 
-/// Rejects a call, or starts its task. The headers stay behind, which keeps the task small.
+/// Rejects a call, or starts its task. The task does not keep the headers, so it stays small.
 fn begin(
     client: &Rc<Client>,
     request: Request<RecvStream>,

@@ -18,18 +18,18 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The user's present rights. Fails once a reload has removed it, or the token that it used.
+    /// The user's current rights. Fails once a reload has removed the user or the token it used.
     fn current<'a>(&self, users: &'a Users) -> Result<&'a User, Error> {
         let is_valid = |user: &&User| self.credentials.is_none() || user.token == self.user.token;
         users.0.get(&self.name).filter(is_valid).ok_or(Error::InvalidAuthToken)
     }
 }
 
-/// The rights that one call has relied on. It may continue for as long as its user has them.
+/// The rights that one call has relied on. The call may continue while its user has them.
 pub struct Grant {
     identity: Rc<Identity>,
     role: Cell<Role>,
-    /// The user's `keys` when the call was last permitted something.
+    /// The user's `keys` at the call's last successful permission check.
     keys: RefCell<Option<String>>,
 }
 
@@ -73,7 +73,7 @@ impl Grant {
 pub struct IdentityCache(RefCell<Option<Rc<Identity>>>);
 
 impl IdentityCache {
-    /// The user that the credentials name or, without any, the certificate.
+    /// Returns the user named by the credentials or, if there are none, by the certificate.
     pub fn authenticate(
         &self,
         users: &Users,

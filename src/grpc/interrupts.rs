@@ -25,12 +25,12 @@ use crate::config::{Role, Users};
 use crate::raft::Lag;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How soon a new watch looks for a leader again. Later pauses are longer.
+/// The initial delay before a new watch checks for a leader again. Later delays are longer.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// Streams outlast this many election timeouts without a leader, as in etcd.
 const GRACE_ELECTIONS: u32 = 3;
 const MIN_GRACE: Duration = Duration::from_secs(2);
-/// After this long, a leader that is heard but confirms nothing is no election.
+/// If a reachable leader confirms no progress for this long, the member counts as behind.
 const MAX_UNCONFIRMED: Duration = Duration::from_secs(5);
 const BEHIND: &str = "this member has fallen behind the cluster; use another one";
 
@@ -57,7 +57,7 @@ impl Interrupts {
         interrupts
     }
 
-    /// Has the calls check their users again whenever this thread's copy changes.
+    /// Makes calls recheck their users whenever this thread's copy of the users changes.
     pub fn follow_users(&self, users: Rc<RefCell<Users>>, stopping: CancellationToken) {
         let (sender, mut known) = (self.0.clone(), users.borrow().clone());
         spawn_background(async move {
@@ -74,7 +74,7 @@ impl Interrupts {
         self.0.borrow().is_none()
     }
 
-    /// Has a new watch wait for a leader for as long as an open one would. A stopping leader hands
+    /// Makes a new watch wait for a leader as long as an open one would. A stopping leader hands
     /// over just when its clients open their watches on the other members.
     pub async fn outlast_election(&self, method: &Method, hears_leader: impl Fn() -> bool) {
         let may_wait = || self.0.borrow().as_ref().is_some_and(|it| !it.is_leaderless);

@@ -3,10 +3,10 @@
 use serde::Serializer;
 use serde_json::Value;
 
-/// From here on, a floating-point number may differ from the integer that was written.
+/// From this magnitude on, a floating-point number may differ from the integer that was written.
 const INEXACT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 
-/// Removes `null`, which stands for a field's default, and makes integers of `30.0` and `3e1`.
+/// Removes `null`, which stands for a field's default, and converts `30.0` and `3e1` to integers.
 pub fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => fields.retain(|name, field| {

@@ -24,7 +24,7 @@ pub struct Keepalive {
 }
 
 impl Keepalive {
-    /// `None` if the pings are off.
+    /// Returns `None` if pings are disabled.
     pub fn new(options: &EtcdOptions) -> Option<Keepalive> {
         let replaced = context().settings.grpc_keepalive_interval.get().copied();
         let interval = replaced.filter(|_| !options.is_etcd).unwrap_or(options.keepalive_interval);
@@ -33,7 +33,7 @@ impl Keepalive {
         is_on.then(|| Keepalive { interval: interval.max(MIN_INTERVAL), timeout })
     }
 
-    /// Pings whenever the client has sent nothing for the interval. Resolves when it is gone.
+    /// Pings whenever the client has been idle for the interval. Resolves when the client is gone.
     pub async fn run(self, mut pings: PingPong, socket: Socket) {
         loop {
             while let Some(rest) = self.interval.checked_sub(socket.silence()) {

@@ -110,7 +110,7 @@ pub fn all() -> Vec<Method> {
     ]
 }
 
-/// The methods that need the right to write, or root, and yet change nothing worth a line.
+/// Methods that need write access or root, but change nothing worth an audit log entry.
 const UNAUDITED: [&str; 5] = ["/LeaseKeepAlive", "/UserList", "/RoleList", "/Hash", "/HashKV"];
 
 /// Whether each call gets a line in the audit log, even one that is denied before it is read.

@@ -61,16 +61,16 @@ pub struct MethodMetrics {
     labels: [&'static str; 3],
     /// The histogram's `api` label; `None` if the client decides how long a call lasts.
     api: Option<&'static str>,
-    /// Both exist from the start: etcd's dashboard subtracts them to count open streams.
+    /// This and `succeeded` always exist: etcd's dashboard subtracts them to count open streams.
     started: IntCounter,
     succeeded: IntCounter,
-    /// Both count messages, of which a stream may have many.
+    /// This and `sent` count messages, of which a stream may have many.
     received: IntCounter,
     sent: IntCounter,
     /// Only with extensive metrics.
     handling: Option<Histogram>,
     latency: OnceCell<Histogram>,
-    /// Of the calls that failed, and of those that succeeded.
+    /// The latencies of failed calls and of successful calls, in that order.
     etcd_latencies: [OnceCell<Histogram>; 2],
 }
 
@@ -153,7 +153,7 @@ pub struct Measurement {
 }
 
 impl Measurement {
-    /// Zero if the client decides how long the call lasts.
+    /// The call's latency, or zero if the client decides how long the call lasts.
     fn took(&self) -> Duration {
         self.method.api.map_or(Duration::ZERO, |_| self.began.elapsed())
     }

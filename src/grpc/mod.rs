@@ -1,4 +1,5 @@
 //! The etcd v3 API: gRPC and its JSON gateway, on the threads that serve the client listener.
+//! Read `methods.rs` first, then `server.rs`.
 //!
 //! ```text
 //!  http2 (protobuf) ─┐

@@ -77,7 +77,7 @@ fn status(error: &Error) -> Status {
     Status::new((error.code() as i32).into(), error.to_string())
 }
 
-/// The last chunk always waits, so that the call stays in flight until little is left to send.
+/// Sends a large message. The last chunk waits for room, so the call stays in flight until then.
 async fn send_large(
     stream: &mut SendStream<Bytes>,
     mut outgoing: Outgoing,

@@ -44,7 +44,7 @@ pub struct Api {
 }
 
 impl Api {
-    /// Call it on the consensus loop.
+    /// Starts the API. Must be called on the consensus loop.
     pub fn start(state: ClientState) -> Api {
         let stopping = CancellationToken::new();
         let start = |v3| Interrupts::start(v3, state.service.quorum.clone(), stopping.clone());
@@ -100,7 +100,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// False on CASPaxos, where it only explains that.
+    /// False on CASPaxos, where every call gets an error that says that v3 needs Raft.
     pub fn has_methods(&self) -> bool {
         !self.endpoints.is_empty()
     }
@@ -122,7 +122,7 @@ impl Server {
     }
 }
 
-/// How long a call waits at a member that is alone. etcd's client tries a call 100 times.
+/// How long a call waits for a restarted member to catch up. etcd's client tries a call 100 times.
 const JOIN_WAIT: Duration = Duration::from_millis(100);
 
 /// What a transport knows about a call, apart from its messages.
@@ -137,7 +137,7 @@ pub(super) struct Metadata<'a> {
 
 /// The encoded result of a call.
 pub(super) enum Reply {
-    /// With a reservation if it is large.
+    /// One message, with a memory reservation if it is large.
     Message(Bytes, Option<Reservation>),
     Stream(Messages<Bytes>),
 }
@@ -151,7 +151,7 @@ pub(super) struct Endpoint {
     /// Acts for all gRPC callers without credentials.
     anonymous: Rc<V3>,
     is_audited: bool,
-    /// Whether its gRPC calls are turned away until the member has caught up with a leader.
+    /// Whether gRPC calls to this method are rejected until the member has caught up with a leader.
     awaits_joining: Cell<bool>,
 }
 
@@ -258,7 +258,7 @@ impl Endpoint {
             Box::pin(self.interrupts.outlast_election(&self.method, hears_leader)).await;
         }
         if requires_leader && !hears_leader() {
-            // etcd's clients give a watch up when they hear of no leader.
+            // etcd's clients abandon a watch when they get the "no leader" error.
             let is_stopping = self.interrupts.is_stopping();
             return Err(if is_stopping { Error::Stopped } else { Error::NoLeader });
         }
@@ -302,7 +302,7 @@ impl Endpoint {
     }
 
     /// A restore must read the history of a store without keys, to save the deleted ones, even
-    /// while clients are held off. Such a watch sees no more than one that was already open.
+    /// while clients are rejected. Such a watch sees no more than a watch that was already open.
     fn watches_emptied_store(&self) -> bool {
         let status = self.node.v3.status();
         let has_history = status.revision > status.compacted.max(1);

@@ -1,4 +1,4 @@
-//! What each v3 request is about, for the accounting of its client and for the audit log.
+//! Extracts the keys or other target of each v3 request, for client accounting and the audit log.
 
 use std::any::Any;
 
@@ -12,7 +12,7 @@ use requests::clients::{note_key, note_login_attempt, update_audit};
 
 use super::call::Call;
 
-/// Stands for a name that no user has, which may be a secret in the wrong place.
+/// Logged instead of an unknown user name, which may be a secret typed into the wrong field.
 const UNKNOWN_USER: &str = "unknown user";
 
 /// Records the keys of a request, or whatever else it changes.
@@ -46,7 +46,7 @@ pub fn note(call: &Call, request: &dyn Any) {
     } else if let Some(pb::ResignRequest { leader: Some(leader) }) = request.downcast_ref() {
         change(Delete, &leader.key, &[]);
     } else if let Some(pb::AuthenticateRequest { name, .. }) = request.downcast_ref() {
-        // The line is dropped if the login succeeds.
+        // The audit entry is dropped if the login succeeds.
         let is_known = is_user(call, name);
         if is_known {
             note_login_attempt(name);

@@ -13,10 +13,10 @@ use tokio::time::timeout;
 use super::deadline::Deadline;
 use super::method::Shape;
 
-/// Calls that may never end, such as watches, that a connection runs at a time.
+/// The per-connection limit on concurrent calls that may never end, such as watches.
 pub const MAX_LONG_CALLS: u32 = 10_000;
 
-/// The turns of one connection.
+/// One connection's limits on concurrent calls.
 pub struct Turns {
     /// No more than the member admits, so that a burst does not overload it.
     unary: Semaphore,
@@ -30,7 +30,7 @@ impl Default for Turns {
 }
 
 impl Turns {
-    /// The call runs until the result is dropped.
+    /// Waits for a turn. The call counts as running until the returned permit is dropped.
     pub async fn take(
         &self,
         shape: Shape,
@@ -45,7 +45,7 @@ impl Turns {
     }
 }
 
-/// Every unary call ends in time, so the next one gets its turn. A long call might wait for ever.
+/// Only long calls time out here: they might wait forever, whereas unary calls always end.
 async fn wait(turns: &Semaphore, shape: Shape) -> Result<SemaphorePermit<'_>, Error> {
     let turn = async { turns.acquire().await.expect("it is never closed") };
     if shape == Shape::Unary {

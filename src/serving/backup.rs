@@ -1,7 +1,7 @@
 //! Streams all keys, as lines of a [backup] or as a snapshot in etcd's format.
 //!
-//! On Raft they are of one moment. On CASPaxos each is read by itself, and shows what was
-//! acknowledged before the backup began.
+//! On Raft the keys are a consistent snapshot. On CASPaxos each key is read separately, and
+//! reflects all writes that were acknowledged before the backup began.
 
 use std::io::{self, BufWriter, Write};
 use std::time::Duration;
@@ -27,7 +27,7 @@ use crate::operations::AcceptorAdmin;
 use crate::raft::{LogId, Member, Members, Replica, State, V3Reader};
 use crate::serving::{ApiError, ClientState, Configurations, Protocol};
 
-/// How many parts wait at most for a client that reads slowly.
+/// The maximum number of chunks buffered for a slow client.
 const MAX_PARTS: usize = 2;
 const LEASES_PER_PART: usize = 2048;
 const ETCD_PART_BYTES: usize = 128 << 10;
@@ -40,12 +40,12 @@ type Parts = mpsc::Receiver<io::Result<Bytes>>;
 pub(crate) struct Local {
     replica: Replica,
     cluster: Option<ClusterId>,
-    /// Whether it has all writes that were acknowledged before the request.
+    /// Whether the replica has all writes that were acknowledged before the request.
     is_current: bool,
 }
 
 impl Local {
-    /// Catches up with the leader. With `accepts_stale`, it goes on if that fails: the survivor of a
+    /// Catches up with the leader. With `accepts_stale`, a failure is ignored: the survivor of a
     /// lost quorum may have the only copy.
     pub(crate) async fn of(state: &ClientState, accepts_stale: bool) -> Result<Local, ApiError> {
         let Some(v3) = state.service.v3() else {
@@ -97,7 +97,7 @@ pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), Ap
         let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
         let _ = announce.send(EtcdHeading { size_bytes, revision, is_current, has_v2_keys });
         let written = snapshot.write(&mut out).and_then(|()| out.flush());
-        // Dropping it would try to send again.
+        // Dropping the `BufWriter` would try to flush it again.
         drop(out.into_parts());
         written
     };
@@ -190,7 +190,7 @@ pub(crate) async fn stream(state: ClientState, local: Option<Local>) -> Result<P
     Ok(body)
 }
 
-/// Sends all keys, and the last line. Nobody hears why it ended who has hung up.
+/// Sends all keys and the closing line. A client that has disconnected is sent no error.
 async fn write(state: &ClientState, writer: Writer, lines: Lines) -> Result<(), String> {
     match &state.configuration {
         Configurations::Acceptors { acceptors, .. } => of_acceptors(acceptors, writer, lines).await,
@@ -232,7 +232,7 @@ async fn of_local(replica: Replica, writer: Writer, lines: Lines) -> Result<(), 
     exported.map(drop).map_err(|why| why.to_string())
 }
 
-/// Writes the lines of a replica on a thread that may block.
+/// Writes a replica's backup lines, on a thread that may block.
 struct Export {
     writer: Writer,
     lines: Lines,

@@ -5,12 +5,12 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::config::{User, Users};
 
-/// Why a node with a users file serves nobody while the Auth service is enabled.
+/// The error with which a node that has a users file rejects clients while Auth is enabled.
 pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but the cluster has \
     enabled etcd's authentication; a cluster uses only one of them. Start the node without the \
     file; to use the file, then run `etcdctl auth disable`";
 
-/// Credentials that name their user, so that they never stand for another with the same token.
+/// Builds credentials that name their user, so they cannot match another with the same token.
 /// Nodes of every release accept them.
 pub fn with_name(name: &str, token: &str) -> String {
     format!("Basic {}", STANDARD.encode(format!("{name}:{token}")))

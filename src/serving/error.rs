@@ -1,4 +1,4 @@
-//! What a failure means in HTTP: the one map from errors to status codes.
+//! `ApiError`, and the only mapping from errors to HTTP status codes.
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::{ALLOW, CONNECTION, WWW_AUTHENTICATE};
@@ -9,66 +9,66 @@ use crate::kv::v2::Failure;
 use crate::kv::{BadConsistency, BadKey, BadRequestId, Refusal};
 use crate::raft::ChangeError;
 
-/// Why a request has no other answer.
+/// The reason that a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApiError {
-    /// The request does not make sense.
+    /// The request is malformed.
     #[error("{0}")]
     Malformed(String),
-    /// Not here, or not for who asks.
+    /// The request is not permitted on this listener, or for this client.
     #[error("{0}")]
     Forbidden(String),
-    /// Who asks is not known.
+    /// The client is not authenticated.
     #[error(
         "{0} Send Authorization: Bearer TOKEN, or use Basic authentication with the token as the \
          password; the command-line tools read GRYADKA_TOKEN"
     )]
     Unauthorized(&'static str),
-    /// The host under which the node was reached is not one that it has.
+    /// The request's `Host` is not a trusted name for this node.
     #[error(
         "untrusted Host {0:?}: a loopback listener accepts only an IP address or a name without a \
          dot (DNS rebinding protection); use http://127.0.0.1:PORT, or make the proxy set that Host"
     )]
     Misdirected(String),
-    /// The body is not said to be what the resource takes.
+    /// The body's `Content-Type` is not the one that the resource accepts.
     #[error("send the body as {0} (curl -H 'Content-Type: {0}')")]
     MediaType(&'static str),
     /// There is no such resource.
     #[error("{0}")]
     NotFound(String),
-    /// The request contradicts what is there.
+    /// The request conflicts with the current state.
     #[error("{0}")]
     Conflict(String),
-    /// The resource does not know the method.
+    /// The resource does not support the method.
     #[error("use {0} here")]
     MethodNotAllowed(&'static str),
-    /// A key, a value or a body beyond its bound.
+    /// A key, a value or a body exceeds its size limit.
     #[error("{0}")]
     TooLarge(String),
-    /// A body that costs more to read than it holds.
+    /// The body arrived in so many small chunks that it is too costly to read.
     #[error(
         "the body came in {pieces} chunks for {length} bytes; send larger chunks, of at least a \
          few hundred bytes"
     )]
     TooFragmented {
-        /// How many pieces.
+        /// The number of chunks.
         pieces: usize,
-        /// How many bytes.
+        /// Their total length in bytes.
         length: usize,
     },
-    /// The body did not come in time.
+    /// The body did not arrive within this many seconds.
     #[error("the body did not arrive within {0} s")]
     TooSlow(u64),
-    /// The node has all the connections it serves.
+    /// The node has reached this connection limit.
     #[error("the node serves {0} connections already; close some or use another node")]
     TooManyConnections(usize),
-    /// The protocol gave no outcome.
+    /// The consensus protocol did not complete the request.
     #[error(transparent)]
     Refused(#[from] Refusal),
 }
 
 impl ApiError {
-    /// Whether the command took effect, where the client may wonder.
+    /// `unknown` or `failed`, for errors that leave in doubt whether the command took effect.
     pub fn outcome(&self) -> Option<&'static str> {
         match self {
             ApiError::Refused(Refusal::Unknown(_)) => Some("unknown"),
@@ -103,12 +103,12 @@ impl ApiError {
                 response.insert_header((WWW_AUTHENTICATE, "Basic realm=\"gryadka\""));
                 response.append_header((WWW_AUTHENTICATE, "Bearer"));
             }
-            // What is left of the body is not read: the connection must end.
+            // The rest of the body is not read, so the connection must close.
             ApiError::TooLarge(_)
             | ApiError::TooFragmented { .. }
             | ApiError::TooSlow(_)
             | ApiError::TooManyConnections(_)
-            // Nor should a client ask again on a connection that ends.
+            // A stopping node closes it too, so that the client does not reuse it.
             | ApiError::Refused(Refusal::Stopping) => {
                 response.insert_header((CONNECTION, "close")).force_close();
             }

@@ -1,25 +1,22 @@
-//! What a browser may not do: the check that every request passes, on every
-//! listener, before its route.
+//! Protection against cross-site requests from browsers. Every request on every listener passes
+//! this check before it is routed.
 //!
-//! A web page that somebody visits can have the browser send requests to any
-//! address, 127.0.0.1 and the hosts behind a firewall included. It cannot read
-//! the answers, since no answer permits it (there are no `Access-Control-*`
-//! headers), but a request that changes something has done so by then. What
-//! tells such a request from one of a client:
+//! Any web page can make its visitor's browser send requests to any address, including 127.0.0.1
+//! and hosts behind a firewall. The page cannot read the responses, since they have no
+//! `Access-Control-*` headers, but a write has taken effect by then. Three headers distinguish
+//! such a request from a real client's:
 //!
-//! - **`Origin`** is what the page is from (RFC 6454 §7). Browsers send it with
-//!   everything but GET and HEAD.
-//! - **`Sec-Fetch-Site`** is how the page's site and the node's are related (W3C
-//!   Fetch Metadata §2.3). Another port of one machine is the same *site* but
-//!   another origin, so only `same-origin`, and `none` (a person typed the
-//!   address), pass. The one exception is a link to the dashboard.
-//! - **`Host`** is under which name the node was reached. A page can have its own
-//!   name lead to 127.0.0.1 (DNS rebinding), and is of the node's origin then;
-//!   but the name is the page's. So a listener on a loopback address is reached by
-//!   an IP address, as localhost, or by a name without a dot, such as /etc/hosts
-//!   gives and nobody can register. Other listeners may well have names: there only
-//!   requests of browsers that change something, which have an `Origin`, must use
-//!   one of these.
+//! - **`Origin`** is the page's origin (RFC 6454 §7). Browsers send it with every method except GET
+//!   and HEAD.
+//! - **`Sec-Fetch-Site`** says how the page's site relates to the node's (W3C Fetch Metadata §2.3).
+//!   Another port on the same machine is the same *site* but a different origin, so only
+//!   `same-origin` and `none` (the user typed the address) pass. The one exception is a link to the
+//!   dashboard.
+//! - **`Host`** is the name under which the node was reached. A page can point its own name at
+//!   127.0.0.1 (DNS rebinding) and then shares the node's origin, but `Host` shows the page's name.
+//!   So a loopback listener accepts only an IP address, localhost, or a name without a dot, which
+//!   may come from /etc/hosts and cannot be registered. Other listeners may have DNS names, so
+//!   there the rule applies only to browsers' writes, which have an `Origin`.
 //!
 //! Clients that are not browsers send neither of the first two.
 
@@ -41,10 +38,10 @@ pub const JSON: &str = "application/json";
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// What tells nothing that a page could use, and may be linked to.
+/// Paths that reveal nothing useful to a web page, and that other sites may link to.
 const OPEN_PATHS: [&str; 4] = ["/health", "/readyz", "/livez", "/version"];
 
-/// The check of a listener.
+/// The cross-site request check for one listener.
 #[derive(Clone, Copy, Debug)]
 pub struct Guard {
     is_loopback: bool,
@@ -52,12 +49,12 @@ pub struct Guard {
 }
 
 impl Guard {
-    /// That of a listener at this address.
+    /// Creates the guard for a listener at this address.
     pub fn new(listener: SocketAddr, is_tls: bool) -> Self {
         Guard { is_loopback: listener.ip().is_loopback(), is_tls }
     }
 
-    /// An error for a request that a browser must not send.
+    /// Rejects a request that a browser must not send.
     pub fn check(&self, head: &RequestHead) -> Result<(), ApiError> {
         self.check_as(head, false)
     }
@@ -65,7 +62,7 @@ impl Guard {
     /// Like [`Guard::check`]. With `any_name`, the request may use any name that a GET may.
     pub(crate) fn check_as(&self, head: &RequestHead, any_name: bool) -> Result<(), ApiError> {
         let host = host(head);
-        // HTTP/1.0 knows no Host, and browsers no HTTP/1.0.
+        // HTTP/1.0 requests may lack a Host, but browsers do not use HTTP/1.0.
         if self.is_loopback && host.is_some_and(|host| !is_an_address(host)) {
             return Err(ApiError::Misdirected(host.unwrap_or_default().to_owned()));
         }
@@ -95,7 +92,7 @@ impl Guard {
         }
     }
 
-    /// Whether an origin is the node, reached at this address.
+    /// Whether `origin` is this node's own origin when it is reached as `host`.
     fn is_of(&self, origin: &str, host: &str) -> bool {
         let authority = origin.strip_prefix(if self.is_tls { "https://" } else { "http://" });
         authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host))
@@ -110,20 +107,20 @@ fn is_link_to_dashboard(head: &RequestHead) -> bool {
     head.uri.path() == "/" && has("sec-fetch-mode", "navigate") && has("sec-fetch-dest", "document")
 }
 
-/// The values of a header; what is no text is not empty either.
+/// The values of a header. A value that is not text becomes `?`, so that it is not ignored.
 fn texts(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
     headers.get_all(name).map(|value| value.to_str().unwrap_or("?"))
 }
 
-/// Under which name the node was reached: what the target says goes before what
-/// the header says (RFC 9112 §3.2.2).
+/// The name under which the node was reached. The request target's authority takes precedence
+/// over the `Host` header (RFC 9112 §3.2.2).
 fn host(head: &RequestHead) -> Option<&str> {
     let authority = head.uri.authority().map(|authority| authority.as_str());
     authority.or_else(|| texts(head.headers(), HOST).next())
 }
 
-/// Whether it is an IP address, localhost or a name without a dot, with a port or
-/// without one: nothing that somebody else can have lead here.
+/// Whether `host` is an IP address, localhost or a name without a dot, with an optional port.
+/// An attacker cannot point such a name at this node.
 fn is_an_address(host: &str) -> bool {
     let Ok(authority) = host.parse::<Authority>() else { return false };
     let name = authority.host();
@@ -166,7 +163,7 @@ fn is_from_browser(headers: &HeaderMap) -> bool {
             .any(|agent| agent.starts_with("Mozilla/") || agent.starts_with("Opera/"))
 }
 
-/// Whether a body is said to be a batch of calls from another node.
+/// Whether the `Content-Type` declares a batch of calls from another node.
 pub fn is_batch(context: &GuardContext<'_>) -> bool {
     is_said_to_be(BATCH_CONTENT_TYPE, context.head().headers())
 }

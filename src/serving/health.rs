@@ -9,11 +9,11 @@ use requests::context::context;
 use super::{ClientState, Configurations};
 use crate::kv::Refusal;
 
-/// How long a nearby quorum may take to answer a health check.
+/// How long a nearby quorum may take to respond to a health check.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a distant one may take at most, which is less than `gryadkactl status` waits.
+/// The limit for a distant quorum, which is below the timeout of `gryadkactl status`.
 const MAX_TIMEOUT: Duration = Duration::from_millis(2500);
-/// How long a check waits for a store that has just been opened to count.
+/// How long a check waits for a newly opened store to be confirmed as ready.
 const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
 
 /// How long a quick check waits for a quorum.
@@ -22,7 +22,7 @@ pub(crate) fn quorum_timeout() -> Duration {
 }
 
 impl ClientState {
-    /// The health as a linearizable read finds it.
+    /// Assesses the node's health with a linearizable read.
     pub(crate) async fn probe_health(&self, timeout: Duration) -> Health {
         let read_error = self.service.check_quorum(timeout).await.err().map(|it| it.to_string());
         Facts { read_error, is_probed: true, ..self.health_facts().await }.assess()
@@ -53,7 +53,7 @@ impl ClientState {
         Facts { closure: self.check_open().err().map(|why| why.to_string()), ..facts }
     }
 
-    /// Fails while clients are turned away, or do not find this node among the members.
+    /// Fails while the node rejects clients, or is not yet shown in the member list.
     fn check_open(&self) -> Result<(), Refusal> {
         self.check_no_restore_began(true)?;
         if self.service.v3().is_some_and(|v3| v3.awaits_users()) {

@@ -1,4 +1,4 @@
-//! The header that names a request, so that a retry takes effect once.
+//! The header that carries a request ID, so that a retried request takes effect only once.
 
 use actix_web::HttpRequest;
 
@@ -9,7 +9,7 @@ use crate::serving::ApiError;
 /// taken as it is, quotes included.
 pub const HEADER: &str = "Idempotency-Key";
 
-/// The name that a client gave its request.
+/// The request ID that the client sent, if any.
 pub fn request_id(request: &HttpRequest) -> Result<Option<RequestId>, ApiError> {
     let mut values = request.headers().get_all(HEADER);
     let Some(value) = values.next() else { return Ok(None) };

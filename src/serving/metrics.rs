@@ -1,5 +1,4 @@
-//! What a node measures while it serves: requests, connections, the syncs of its disk,
-//! and its process.
+//! A node's Prometheus metrics for requests, connections, disk syncs and its process.
 
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
@@ -23,7 +22,7 @@ use crate::store::{Disk, Work};
 const APIS: [&str; 4] = ["gryadka", "admin", "v2", "raw"];
 const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "other"];
 
-/// What a node measures while it serves. Clones share it.
+/// A node's metrics. Clones share them.
 #[derive(Clone)]
 pub struct Metrics {
     registry: Registry,
@@ -31,7 +30,7 @@ pub struct Metrics {
     etcd_requests: HistogramVec,
     connections: IntGauge,
     since: Instant,
-    /// A request that takes longer is written to the log, one a second at most.
+    /// A request that takes longer than this is logged, at most once per second.
     slow: Duration,
     slow_ones: Arc<Mutex<RepeatedWarning>>,
     operations: Arc<Operations>,
@@ -39,19 +38,19 @@ pub struct Metrics {
     directory: Option<PathBuf>,
 }
 
-/// A request that is being answered.
+/// A request whose latency is being measured.
 pub struct Measured {
     metrics: Metrics,
     began: Instant,
     method: Method,
     uri: Uri,
-    /// The name that the client gave the request.
+    /// The request's idempotency key.
     id: Option<HeaderValue>,
 }
 
 impl Metrics {
-    /// Nothing yet, but how long a disk works from now on. The log names requests that take
-    /// longer than `slow`.
+    /// Creates the metrics, and starts observing the latencies of `disk`. Requests that take longer
+    /// than `slow` are logged.
     pub fn new(disk: Option<&Disk>, slow: Duration) -> Self {
         LazyLock::force(&TRAFFIC);
         let (registry, sound) = (Registry::new(), "the names are sound, and none comes twice");
@@ -132,7 +131,7 @@ impl Metrics {
         self.requests.with_label_values(&labels)
     }
 
-    /// All of these histograms.
+    /// All request latency histograms.
     pub(crate) fn latencies(&self) -> Vec<MetricFamily> {
         self.requests.collect()
     }
@@ -154,12 +153,12 @@ impl Metrics {
         }
     }
 
-    /// For how long it has measured: since the node started.
+    /// The time since these metrics were created, which is the node's uptime.
     pub fn age(&self) -> Duration {
         self.since.elapsed()
     }
 
-    /// All of it, as of now, with what the whole process counts.
+    /// Collects the current values of this node's metrics and of the process-wide ones.
     pub fn gather(&self) -> Vec<MetricFamily> {
         [self.registry.gather(), prometheus::gather()].concat()
     }
@@ -170,12 +169,12 @@ impl Metrics {
         Some(family.get_metric().first()?.get_gauge().get_value())
     }
 
-    /// How many connections of clients are open.
+    /// The gauge of open client connections.
     pub fn connections(&self) -> IntGauge {
         self.connections.clone()
     }
 
-    /// A request has come.
+    /// Starts measuring a request.
     pub fn begin(&self, request: &RequestHead) -> Measured {
         let (method, uri) = (request.method.clone(), request.uri.clone());
         let id = request.headers.get(idempotency::HEADER).cloned();
@@ -194,7 +193,7 @@ impl Metrics {
         status: StatusCode,
         took: Duration,
     ) {
-        // Who asks how a node is may have to wait for that.
+        // Admin requests such as health checks may have to wait, so they are not logged.
         if took >= self.slow && APIS[api_of(path)] != "admin" {
             let method = METHODS[method_of(method)];
             let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
@@ -208,7 +207,7 @@ impl Metrics {
 }
 
 impl Measured {
-    /// It was answered.
+    /// Records the request's latency and outcome.
     pub fn end(self, status: StatusCode) {
         let (path, took) = (self.uri.path(), self.began.elapsed());
         let outcome = Outcome::from(status).label();

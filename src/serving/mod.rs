@@ -1,5 +1,6 @@
-//! What the HTTP, gRPC and Redis APIs share: their connections, credentials, errors and metrics,
-//! and what their handlers know of the node. The JSON gateway also shares HTTP/1's bodies and guards.
+//! Code shared by the HTTP, gRPC and Redis APIs: connections, credentials, errors and metrics. The
+//! JSON gateway also shares HTTP/1's bodies and guards. Read `state.rs` first: its `ClientState` is
+//! the handlers' view of the node.
 
 pub mod backup;
 pub mod body;
@@ -22,5 +23,5 @@ pub use guard::Guard;
 pub use metrics::Metrics;
 pub use state::{ClientState, Configurations, Protocol};
 
-/// How long a client may take nothing of an answer before its connection ends.
+/// How long a client may read nothing of a response before its connection is closed.
 pub const SEND_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);

@@ -1,4 +1,4 @@
-//! What became of a request, for the metrics.
+//! The outcome of a request, as a label for the metrics.
 //!
 //! The status code does not always say: `/change` returns 400 for a write that may have
 //! succeeded and 200 for a failed comparison. Such responses carry an [`Outcome`] as an extension.
@@ -9,13 +9,13 @@ use actix_web::http::StatusCode;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Outcome {
     Done,
-    /// The state of the key did not permit it.
+    /// The state of the key did not permit the request.
     Precondition,
     /// The request was invalid or not authorized.
     Refused,
-    /// The cluster could not run it; it had no effect.
+    /// The cluster could not run the request, so it had no effect.
     Failed,
-    /// It may have taken effect.
+    /// The request may have taken effect.
     Unknown,
 }
 

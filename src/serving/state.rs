@@ -1,4 +1,4 @@
-//! What the handlers of clients and operators know of their node.
+//! The node state available to the client and admin handlers.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use crate::operations::{AcceptorAdmin, CollectorView, Upgrader};
 use crate::store::Disk;
 use crate::tls::Caller;
 
-/// What the client APIs know of their node.
+/// The node state available to the client APIs.
 #[derive(Clone)]
 pub struct ClientState {
-    /// The protocol.
+    /// The handle to the consensus protocol.
     pub service: Service,
     /// The node's name.
     pub node: String,
@@ -25,21 +25,21 @@ pub struct ClientState {
     pub cluster: String,
     /// The cluster's id, once it is known.
     pub cluster_id: OwnCluster,
-    /// Where clients reach the nodes, unless the members of the cluster tell it.
+    /// The nodes' client URLs, used unless the cluster's member list provides them.
     pub machines: BTreeMap<String, HttpUrl>,
     /// What `GET /configuration` shows.
     pub configuration: Configurations,
-    /// What stands behind the APIs.
+    /// The consensus protocol that the cluster runs.
     pub protocol: Protocol,
-    /// What a read of the v2 API promises that does not say.
+    /// The default consistency of v2 reads.
     pub v2_reads: Consistency,
-    /// What becomes of its messages and connections.
+    /// The faults injected into this node's messages and connections.
     pub chaos: Chaos,
-    /// The nodes that its page may upset.
+    /// The nodes into which this node's dashboard may inject faults.
     pub chaos_nodes: Vec<ChaosNode>,
     /// The node's disk, if it stores anything.
     pub disk: Option<Disk>,
-    /// What it measures.
+    /// The node's metrics.
     pub metrics: Metrics,
 }
 
@@ -52,8 +52,8 @@ impl ClientState {
     /// The ID of a member that is added without one.
     ///
     /// etcd hashes the peer URLs and the time. Scripts rely only on an ID being long and unique to
-    /// its cluster, so a random one does as well. The other servers take the lowest, because their
-    /// operators type it into flags and files.
+    /// its cluster, so a random one works too. The other servers take the lowest free ID, because
+    /// their operators type it into flags and files.
     pub(crate) fn new_member_id(&self, is_used: impl Fn(ReplicaId) -> bool) -> ReplicaId {
         /// The lowest ID with 16 hexadecimal digits.
         const FIRST_LONG_ID: ReplicaId = 1 << 60;
@@ -80,12 +80,12 @@ impl ClientState {
         Ok(())
     }
 
-    /// Whether this node knows of a restore that holds clients off.
+    /// Whether this node knows of a restore during which clients are rejected.
     pub(crate) fn is_restoring(&self) -> bool {
         self.check_mark(self.service.restore_mark()).is_err()
     }
 
-    /// The restore mark, confirmed by a quorum. No write under a lower mark can be done any more.
+    /// The restore mark, confirmed by a quorum. No write under a lower mark can commit any more.
     pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
         loop {
             // A proposer may learn of a mark from one acceptor. Only a read that begins after
@@ -111,8 +111,8 @@ impl ClientState {
         }
     }
 
-    /// Call it after a request that had a result, through which a lagging node may have learned of
-    /// a restore. That covers reads, and writes that a leader of an older release let through.
+    /// Call this after a request completes, because a lagging node may have learned of a restore
+    /// through it. That covers reads, and writes that a leader of an older release let through.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
         let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
         self.check_mark(self.service.restore_mark()).map_err(refusal)
@@ -145,18 +145,18 @@ impl ClientState {
 #[derive(Clone)]
 #[allow(clippy::large_enum_variant, reason = "a node has one, and its fields are public")]
 pub enum Configurations {
-    /// It is what the deployment says.
+    /// A fixed configuration, taken from the deployment.
     Fixed(serde_json::Value),
-    /// It is of acceptors, which an operator can change.
+    /// A configuration of acceptors, which an operator can change.
     Acceptors {
-        /// They.
+        /// The handle for administering the acceptors.
         acceptors: AcceptorAdmin,
-        /// Collects their deleted keys.
+        /// The garbage collector for their deleted keys.
         collector: CollectorView,
     },
 }
 
-/// How a node replicates.
+/// The consensus protocol that a node runs.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {

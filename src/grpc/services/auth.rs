@@ -1,4 +1,4 @@
-//! The Auth service. A node with a users file only lets its users log in.
+//! The Auth service. On a node with a users file, it offers only login.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub async fn authenticate(
         Some(false) => return Err(Error::AuthFailed),
         None => call.v3().log_in(name.clone(), &password).await?,
     };
-    // As at the start of the user's next request, which also drops the line for a failed login.
+    // Starts a new request for this user, which also drops the audit entry for a failed login.
     clients::begin_request();
     clients::identify(&name);
     Ok(pb::AuthenticateResponse { header: Some(call.header()), token })
@@ -72,7 +72,7 @@ pub async fn add_user(
     Ok(pb::AuthUserAddResponse { header: change(&call, AuthChange::AddUser(user)).await? })
 }
 
-/// As in etcd, an empty password ends all logins with a password. The same one again ends none.
+/// As in etcd, an empty password ends all password logins. An unchanged password ends none.
 pub async fn change_password(
     call: Call,
     request: pb::AuthUserChangePasswordRequest,

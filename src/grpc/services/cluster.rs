@@ -1,8 +1,8 @@
 //! The Cluster service.
 //!
-//! The leader explains a refusal in its own words, but Go clients match etcd's errors by text. So
+//! The leader explains a rejection in its own words, but Go clients match etcd's errors by text. So
 //! each change has a check that returns etcd's error. It runs before the change, and again after a
-//! refusal, because another change may have come in between.
+//! rejection, because another change may have come in between.
 
 use std::sync::Arc;
 
@@ -140,7 +140,7 @@ async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> 
     call.v3().raft().ask(context().timeout(), |reply| Task::ChangeMembers(request, reply)).await?
 }
 
-/// Translates the leader's result. `otherwise` stands for a refusal that `check` does not explain.
+/// Translates the leader's result. `otherwise` is the error if `check` cannot explain a rejection.
 async fn conclude(
     call: &Call,
     result: Result<(), ChangeError>,
@@ -149,7 +149,7 @@ async fn conclude(
 ) -> Result<(), Error> {
     match result {
         Ok(()) => {
-            // Only so that this member's next list shows the change, which is done either way.
+            // Best effort, so that this member's next list shows the committed change.
             let _ = call.v3().catch_up().await;
             Ok(())
         }
@@ -198,7 +198,7 @@ fn was_used(members: &Members, id: ReplicaId) -> bool {
     members.url(id).is_some() || members.retired.contains(&id)
 }
 
-/// The URLs of a request, at least one. The members call the first, and list only that.
+/// Validates a request's peer URLs. There must be at least one; members use and list the first.
 fn checked_urls(urls: &[String]) -> Result<Vec<String>, Error> {
     if !(1..=MAX_PEER_URLS).contains(&urls.len()) {
         return Err(Error::MemberBadUrls);

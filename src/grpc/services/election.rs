@@ -1,4 +1,4 @@
-//! The Election service. Errors have etcd's texts, and like etcd's the code `Unknown`.
+//! The Election service. As in etcd, errors have the code `Unknown`, and their texts are etcd's.
 
 use bytes::Bytes;
 use etcd_proto::event::EventType;

@@ -1,4 +1,4 @@
-//! What the dashboard asks about the history. Unlike a watch, each call reads a bounded part of it,
+//! The dashboard's queries on the history. Unlike a watch, each call reads a bounded part of it,
 //! and counts the keys of a large revision instead of sending them.
 
 mod changes;
@@ -15,7 +15,7 @@ use crate::config::Role::Read;
 use crate::grpc::call::Call;
 use crate::grpc::codec::offload;
 
-/// What a read may hold besides the largest write.
+/// The memory that a read may use in addition to the size of the largest write.
 const SPARE_BYTES: usize = 1 << 20;
 
 /// The changes of a range from `max_mod_revision` back to `min_mod_revision`, with up to `limit`

@@ -79,7 +79,7 @@ pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> 
     Ok(txn_reserved(call, request).await?.0.value)
 }
 
-/// It needs no quorum, because the caller has had the revisions that it asks about from this member.
+/// Looks up revision times. It needs no quorum: the caller got those revisions from this member.
 pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse, Error> {
     call.v3().times(request)
 }

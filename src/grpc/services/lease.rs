@@ -103,7 +103,7 @@ pub async fn leases(
     call: Call,
     _: LeaseLeasesRequest,
 ) -> Result<WithMemory<LeaseLeasesResponse>, Error> {
-    /// Half of what a lease takes while it is sorted. The room for the encoding holds the rest.
+    /// Half of a lease's size during sorting. The memory reserved for encoding covers the rest.
     const LISTED_LEASE_BYTES: usize = 20;
     let read = |v3: &V3, reader: &Reader| {
         let rights = v3.rights(reader.auth())?;

@@ -1,4 +1,4 @@
-//! The handlers, one file per service.
+//! The v3 handlers, one file per service. Each takes a `Call` and a request. Read `kv.rs` first.
 
 pub mod auth;
 pub mod cluster;

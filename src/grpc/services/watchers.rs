@@ -1,4 +1,4 @@
-//! The ranges of a stream's watchers, so that one whose permission is revoked can be canceled.
+//! Tracks the ranges of a stream's watchers, to cancel any watcher whose permission is revoked.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,17 +15,17 @@ const TOO_MANY: &str = "too many watchers on this member; cancel some or use ano
 
 #[derive(Default)]
 pub struct Watchers {
-    /// One for each create request that has no response yet; `None` if it was rejected.
+    /// The range of each create request that has no response yet; `None` if it was rejected.
     requested: VecDeque<Option<KeyRange>>,
-    /// `None` once its permission is revoked.
+    /// Each watcher's range by watch ID; `None` once its permission is revoked.
     active: BTreeMap<i64, Option<KeyRange>>,
-    /// Those that the caller has yet to cancel.
+    /// The revoked watchers that the caller has yet to cancel.
     revoked: Vec<i64>,
-    /// How many of the active ones are revoked.
+    /// How many entries in `active` are revoked.
     revoked_count: usize,
-    /// What all others were checked against.
+    /// The permissions against which the unrevoked watchers were last checked.
     checked: Arc<Auth>,
-    /// Covers those that are requested or active. The first request has shown whose they are.
+    /// This stream's share of the watcher limit. The first request determines its owner.
     grant: Option<Grant>,
     /// Whether the client waits for the next fragment of a response.
     is_split: bool,
@@ -34,7 +34,7 @@ pub struct Watchers {
 impl Watchers {
     /// Records a create request, or the error that denies it. Fails with the reason for rejecting it.
     pub fn request(&mut self, create: Result<&WatchCreateRequest, Error>) -> Result<(), String> {
-        // Copied, so that they keep no buffer of the connection alive.
+        // Keys are copied, so that they do not keep a connection buffer alive.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         let range = create.map_err(|error| reason(&error)).and_then(|it| {
             let grant = self.grant.get_or_insert_with(|| context().watchers.nothing());
@@ -85,7 +85,7 @@ impl Watchers {
         self.is_split
     }
 
-    /// Follows a response of the hub, and returns whether the client may have it.
+    /// Updates the state for a response from the hub, and returns whether the client may see it.
     pub fn admit(
         &mut self,
         head: &mut WatchResponse,

@@ -1,5 +1,5 @@
-//! What the connection of a client is about: who answers its requests says so, and
-//! [`Portions`](super::portions::Portions) reads accordingly.
+//! The state of a client connection. Request handlers update it, and
+//! [`Portions`](super::portions::Portions) uses it to decide when to read from the socket.
 
 use std::cell::{Cell, LazyCell, RefCell};
 use std::panic::UnwindSafe;
@@ -22,14 +22,14 @@ use super::idleness::Idleness;
 use super::presence::Since;
 use crate::kv::Refusal;
 
-/// How long a connection may go without a request that is answered. It is longer
-/// than an idle connection is kept.
+/// How long a connection may go without a request being handled. It is longer than the
+/// keep-alive timeout of an idle connection.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(80);
 
 /// A response header that tells nginx and similar proxies to pass each line on at once.
 pub(crate) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
 
-/// What a connection is about, as those who answer its requests say.
+/// A connection's current state, as reported by its request handlers.
 pub struct Activity {
     pub(super) stage: Cell<Stage>,
     /// Whether the request has a body that was not read to its end.
@@ -41,10 +41,10 @@ pub struct Activity {
     pub(super) since: Cell<Since>,
     /// Whether the request could delete a key or shorten its life, once its handler knows.
     is_harmful: RefCell<Option<Harm>>,
-    /// Who reads, or was not let read.
+    /// The waker of the task that reads the socket, or that is waiting for permission to read.
     reader: RefCell<Option<Waker>>,
     pub(super) idleness: Arc<Idleness>,
-    /// The waker that `idleness` has, to spare its lock.
+    /// A copy of the waker registered with `idleness`, which avoids taking its lock.
     registered: RefCell<Option<Waker>>,
 }
 
@@ -53,8 +53,8 @@ type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool + Send + UnwindSafe>>;
 
 pub(crate) const ABANDONED: &str = "the client closed its connection before the write was done";
 
-/// Has a write withdrawn once its client has gone, if it `is_harmful`: a late delete or a short TTL
-/// could free the lock of the next holder. Fails if that is the case already.
+/// Withdraws a write if its client disconnects and it `is_harmful`: a late delete or a short TTL
+/// could free the lock of the next holder. Fails if the write is already withdrawn.
 pub(crate) fn withdraw_if_abandoned(
     request: &HttpRequest,
     is_harmful: impl FnOnce() -> bool + Send + UnwindSafe + 'static,
@@ -66,14 +66,14 @@ pub(crate) fn withdraw_if_abandoned(
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// A request is to come until then. Once its head was read, what comes is its body.
+    /// Waiting for a request until `until`. Once `has_head` is set, further input is its body.
     Waiting { until: Instant, has_head: bool },
-    /// A request is being answered.
+    /// A request is being handled.
     Answering,
-    /// A request is being answered, for which more of its body must come: so many
-    /// bytes, if that is known.
+    /// A request is being handled and needs more of its body. `bytes` is the remaining length,
+    /// if known.
     ReadingBody { bytes: Option<usize> },
-    /// All were answered.
+    /// The last request on this connection has been handled.
     Ended,
 }
 
@@ -100,7 +100,7 @@ impl Activity {
         activity
     }
 
-    /// A request is being answered.
+    /// Records that handling of a request begins, and wraps its body to track reads.
     pub fn begin(self: &Rc<Self>, request: &mut ServiceRequest) {
         self.enter(Stage::Answering);
         let payload = request.take_payload();
@@ -113,13 +113,13 @@ impl Activity {
         }
     }
 
-    /// Whether the answer leaves a part of the request behind. Then it must be the
-    /// last one on the connection.
+    /// Whether part of the request's body is unread. If so, the response must be the last one on
+    /// the connection.
     pub fn leaves_body(&self) -> bool {
         self.has_more.get()
     }
 
-    /// The request was answered, for the last time on this connection or not.
+    /// Records that the request has a response. `is_last` means that the connection closes next.
     pub fn end(&self, is_last: bool) {
         self.since.set(Since::now());
         self.is_harmful.take();
@@ -135,20 +135,20 @@ impl Activity {
         self.has_closed.get() && self.since.get().is_old() && is_harmful()
     }
 
-    /// Whom the next stage, or a dismissal, wakes.
+    /// Registers the task to wake when the stage changes or the connection is evicted.
     pub(super) fn wakes(&self, waker: &Waker) {
         remember(&self.reader, waker);
         self.wakes_when_dismissed(waker);
     }
 
-    /// Whom a dismissal wakes.
+    /// Registers the task to wake when the connection is evicted.
     pub(super) fn wakes_when_dismissed(&self, waker: &Waker) {
         if remember(&self.registered, waker) {
             self.idleness.register(waker);
         }
     }
 
-    /// Whether it was idle, and has to make room.
+    /// Whether the connection was evicted while idle, to make room for another.
     pub(super) fn is_dismissed(&self) -> bool {
         self.idleness.is_dismissed()
     }
@@ -197,10 +197,10 @@ impl Drop for Streaming {
     }
 }
 
-/// A body, whose bytes come when they are waited for.
+/// A request body that lets the connection read more input only when the handler waits for it.
 struct Body {
     payload: Payload,
-    /// What must come still, where the length was told.
+    /// The number of bytes still expected, if the request has a `Content-Length`.
     missing_bytes: Option<usize>,
     activity: Rc<Activity>,
 }
@@ -211,7 +211,7 @@ impl Stream for Body {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let polled = Pin::new(&mut self.payload).poll_next(cx);
         match &polled {
-            // All that the HTTP server has taken of the body was handed over.
+            // The handler has received all of the body that the HTTP server has read so far.
             Poll::Pending => {
                 self.activity.enter(Stage::ReadingBody { bytes: self.missing_bytes });
             }

@@ -1,8 +1,8 @@
-//! The cap on connections of a listener.
+//! Limits the number of connections on a listener.
 //!
 //! A connection that watches moves to a separate pool, so that watchers cannot crowd out other
 //! clients. It stays there between watches and returns with its next ordinary request. Other
-//! connections may borrow the places that watchers do not use.
+//! connections may borrow the slots that watchers do not use.
 //!
 //! All threads share the pools. An ordinary request takes none of their locks.
 
@@ -43,10 +43,10 @@ struct Listed {
     watching: Arc<Pool>,
     /// How many of the watching connections belong to this listener.
     own_watching: AtomicUsize,
-    /// How many places of the watchers it may borrow, and how many it has.
+    /// How many watcher slots this listener may borrow, and how many it has borrowed.
     borrowable: usize,
     borrowed: AtomicUsize,
-    /// How many are served, where somebody wants to know.
+    /// An optional gauge of the open connections.
     gauge: Option<IntGauge>,
 }
 
@@ -57,21 +57,21 @@ enum Slot {
     Watching(u64),
 }
 
-/// Lives as long as its connection.
+/// A connection's entry in the pools, which lives as long as the connection.
 pub(crate) struct Connection {
     listed: Arc<Listed>,
     activity: Rc<Activity>,
-    /// `None` when it is beyond the cap.
+    /// `None` if the connection is beyond the cap.
     slot: Cell<Option<Slot>>,
 }
 
 impl Connection {
-    /// Fails if it is beyond the cap.
+    /// Fails if the connection is beyond the cap.
     pub fn check(&self) -> Result<(), ApiError> {
         self.slot.get().map(drop).ok_or(ApiError::TooManyConnections(self.listed.cap))
     }
 
-    /// Moves it to the watchers, unless it is there already.
+    /// Moves the connection to the watcher pool, unless it is there already.
     pub fn join_watchers(&self) -> Result<(), Refusal> {
         if !self.is_watching() {
             let number = self.listed.watching.join(&self.activity.idleness, self.watch_cap());
@@ -80,20 +80,20 @@ impl Connection {
         Ok(())
     }
 
-    /// The same, but only if nobody has to make room.
+    /// Like `join_watchers`, but only if no other connection has to be evicted.
     pub fn join_watchers_if_free(&self) {
         if !self.is_watching() && self.listed.watching.len() < self.watch_cap() {
             let _ = self.join_watchers();
         }
     }
 
-    /// It brings a place with it if its listener has borrowed any.
+    /// The watcher pool's cap, plus the slot that this move frees if the listener has borrowed any.
     fn watch_cap(&self) -> usize {
         let Listed { watching, watch_cap, borrowed, .. } = &*self.listed;
         (watch_cap + borrowed.load(Relaxed).min(1)).saturating_sub(watching.lent.load(Relaxed))
     }
 
-    /// A busy connection is never dismissed.
+    /// Marks the connection as busy or idle. A busy connection is never evicted as idle.
     pub fn set_busy(&self, is_busy: bool) {
         match is_busy {
             _ if self.activity.is_dismissed() => {}
@@ -102,7 +102,7 @@ impl Connection {
         }
     }
 
-    /// Resolves when it must close to make room for another.
+    /// Resolves when the connection is evicted to make room for another.
     pub fn dismissed(&self) -> impl Future<Output = ()> {
         std::future::poll_fn(|context| {
             self.activity.wakes_when_dismissed(context.waker());
@@ -145,10 +145,10 @@ impl Connection {
 }
 
 impl Connections {
-    /// The most connections that a listener has to itself, whatever the system allows.
+    /// The maximum number of connections per listener, whatever the system allows.
     pub const MOST: usize = 2048;
 
-    /// Serves so many connections, and shows in a gauge how many there are; those beyond
+    /// Serves up to `cap` connections, and reports their number in `gauge`. Further connections
     /// get 503 and are closed.
     pub fn new(cap: usize, gauge: Option<IntGauge>) -> Self {
         Self::with_watch_cap(cap, cap, 0, gauge)
@@ -175,7 +175,7 @@ impl Connections {
         }))
     }
 
-    /// The connections that are served.
+    /// The maximum number of connections that are served.
     pub fn cap(&self) -> usize {
         self.0.cap
     }
@@ -185,12 +185,12 @@ impl Connections {
         self.0.own_watching.load(Relaxed)
     }
 
-    /// The connections of this listener that watch, or have borrowed a watcher's place.
+    /// The connections of this listener that watch, or have borrowed a watcher's slot.
     pub(crate) fn beyond_cap_here(&self) -> usize {
         self.watching_here() + self.0.borrowed.load(Relaxed)
     }
 
-    /// The same for all listeners.
+    /// Like `beyond_cap_here`, for all listeners.
     pub(crate) fn beyond_cap_anywhere(&self) -> usize {
         self.0.watching.len() + self.0.watching.lent.load(Relaxed)
     }
@@ -200,8 +200,8 @@ impl Connections {
         self.0.served.timing_out_before(Instant::now() + TIMEOUT - duration)
     }
 
-    /// Notes a new connection in its extensions. When all are in use, the one that has
-    /// waited longest for a request ends in favour of it.
+    /// Admits a new connection and records it in its extensions. If all slots are in use, a
+    /// connection that is idle is evicted to make room.
     pub fn note(&self, extensions: &mut Extensions, activity: Rc<Activity>) {
         extensions.insert(self.admit(activity));
     }
@@ -217,7 +217,7 @@ impl Connections {
         connection
     }
 
-    /// An error for a request on a connection beyond the cap.
+    /// Fails if the request's connection is beyond the cap.
     pub fn check(request: &HttpRequest) -> Result<(), ApiError> {
         let Some(connection) = request.conn_data::<Connection>() else { return Ok(()) };
         if connection.activity.is_dismissed() {
@@ -286,7 +286,7 @@ mod tests {
             tokio::time::sleep(Duration::from_secs(1)).await;
             open.push(noted(&connections, activity));
         }
-        // One that was used since has not waited longest any more.
+        // A connection that has been used again is no longer the longest idle.
         tokio::time::sleep(Duration::from_secs(1)).await;
         activities[1].begin(&mut request);
         activities[1].end(false);
@@ -294,7 +294,7 @@ mod tests {
         let dismissed: Vec<bool> = activities.iter().map(|it| it.is_dismissed()).collect();
         assert_eq!(dismissed, [false, false, true, false, false]);
         assert!(open.iter().all(is_served));
-        // All are busy: the new one is told so.
+        // All connections are busy, so the new one is rejected.
         activities.iter().for_each(|it| it.begin(&mut request));
         let beyond = noted(&connections, &activities[4]);
         assert!(!is_served(&beyond));

@@ -1,7 +1,7 @@
 //! The part of a connection's state that other threads use to close it while it is idle.
 //!
-//! Beginning a request and being dismissed change the same atomic, so only one of them succeeds,
-//! and a request that was admitted is never cut off.
+//! Beginning a request and being evicted ("dismissed") change the same atomic, so only one of them
+//! succeeds, and an admitted request is never interrupted.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,9 +18,9 @@ static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 pub(super) struct Idleness {
     /// [`BUSY`], [`DISMISSED`], or the idle timeout in nanoseconds after [`EPOCH`].
     state: AtomicU64,
-    /// How often it has become idle, which includes once before its first request.
+    /// How many times the connection has become idle, including once before its first request.
     pauses: AtomicU64,
-    /// Its lock orders a dismissal before the woken task's next look at the state.
+    /// The task to wake. The lock orders an eviction before the woken task's next read of `state`.
     task: Mutex<Option<Waker>>,
 }
 
@@ -30,8 +30,8 @@ impl Idleness {
         Idleness { state: AtomicU64::new(BUSY), pauses: AtomicU64::new(0), task: Mutex::new(None) }
     }
 
-    /// Marks it idle until its timeout, or busy, unless it was dismissed. Only its own thread may
-    /// call this.
+    /// Marks the connection as idle until a timeout, or as busy for `None`, unless it was evicted.
+    /// Only the connection's own thread may call this.
     pub fn set(&self, idle_until: Option<Instant>) {
         let new = idle_until.map_or(BUSY, |until| (until - *EPOCH).as_nanos() as u64);
         match self.state.load(Relaxed) {
@@ -45,22 +45,22 @@ impl Idleness {
         }
     }
 
-    /// `None` unless it is idle. The lower the rank, the longer it has been idle.
+    /// The eviction order, or `None` unless idle. A lower rank means a longer idle time.
     pub fn rank(&self) -> Option<u64> {
         Some(self.state.load(Relaxed)).filter(|state| *state < BUSY)
     }
 
-    /// Whether it is idle, with a timeout before this moment.
+    /// Whether the connection is idle and times out before `moment`.
     pub fn times_out_before(&self, moment: Instant) -> bool {
         self.rank().is_some_and(|rank| u128::from(rank) < (moment - *EPOCH).as_nanos())
     }
 
-    /// How many requests it has served, counting those that overlapped as one.
+    /// How many requests the connection has served. Overlapping requests count as one.
     pub fn uses(&self) -> u64 {
         self.pauses.load(Relaxed).saturating_sub(1)
     }
 
-    /// Tells it to close. Fails if it has been used since it had this rank.
+    /// Evicts the connection. Returns false if it has been used since it had this rank.
     pub fn dismiss(&self, rank: u64) -> bool {
         let is_dismissed = self.state.compare_exchange(rank, DISMISSED, Relaxed, Relaxed).is_ok();
         if is_dismissed && let Some(task) = self.task().take() {
@@ -73,7 +73,7 @@ impl Idleness {
         self.state.load(Relaxed) == DISMISSED
     }
 
-    /// Sets the task that a dismissal wakes. Check [`Self::is_dismissed`] afterwards.
+    /// Sets the task that an eviction wakes. Check [`Self::is_dismissed`] afterwards.
     pub fn register(&self, waker: &Waker) {
         *self.task() = Some(waker.clone());
     }

@@ -5,7 +5,7 @@ use actix_web::body::{BodySize, MessageBody};
 use actix_web::dev::RequestHead;
 use actix_web::http::{ConnectionType, Version};
 
-/// What a request says about its connection.
+/// A request's HTTP version and keep-alive preference.
 #[derive(Clone, Copy)]
 pub(crate) struct Persistence {
     is_http_10: bool,

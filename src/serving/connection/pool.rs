@@ -1,4 +1,4 @@
-//! Connections that share a cap, and which of them makes room for another.
+//! A pool of connections that share a cap, and the policy for evicting one to admit another.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,19 +14,19 @@ use util::lock;
 use super::activity::TIMEOUT;
 use super::idleness::Idleness;
 
-/// For this long after a request, a connection that is used again and again is likely to have another.
+/// A connection that has been reused counts as active for this long after each request.
 const ACTIVE_TIME: Duration = Duration::from_secs(5);
-/// The same for the first request of a new connection.
+/// A new connection counts as active for this long while its first request has not arrived.
 const NEW_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Default)]
 pub(super) struct Pool {
     members: Mutex<Members>,
-    /// How many of its places other pools use.
+    /// How many of this pool's slots other pools have borrowed.
     pub lent: AtomicUsize,
 }
 
-/// In order of arrival.
+/// The pool's connections, numbered in order of arrival.
 #[derive(Default)]
 struct Members {
     by_number: BTreeMap<u64, Member>,
@@ -66,7 +66,7 @@ impl Pool {
         self.with_len(|len| len)
     }
 
-    /// No connection joins or leaves meanwhile.
+    /// Calls `action` with the pool's size. No connection joins or leaves during the call.
     pub fn with_len<T>(&self, action: impl FnOnce(usize) -> T) -> T {
         action(lock(&self.members).by_number.len())
     }
@@ -78,8 +78,8 @@ impl Pool {
 }
 
 impl Members {
-    /// Closes the longest idle connection of those that are most like the [`Crowd`]. If none of those
-    /// that may go is idle, the crowd gives up its newest one to a newcomer that has far fewer.
+    /// Evicts the longest idle connection among those most like the dominant [`Crowd`]. If no
+    /// candidate is idle, the crowd loses its newest connection to a newcomer that has far fewer.
     fn make_room(&mut self, newcomer: Traits) -> Option<()> {
         let now = Instant::now();
         let members = Vec::from_iter(self.by_number.iter().map(|(n, it)| (*n, it, it.traits(now))));
@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(greedy.map(|it| it.unwrap().0.has_ended()), [false, false, true]);
     }
 
-    /// Joins from one address with a user and a key. It is busy, or idle after so many requests.
+    /// Joins from one address with a user and a key. It is busy, or idle after `requests` requests.
     async fn join(
         pool: &Pool,
         (user, key): (&str, &str),

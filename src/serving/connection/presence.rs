@@ -1,10 +1,10 @@
 //! Whether the client of a write is still waiting for it.
 //!
 //! A client that times out closes its connection. A write that could delete a key or shorten its
-//! life must not begin or be tried again after that, or it could free the lock of the next holder.
-//! But tools such as `nc -N` close
-//! their sending side as soon as they have sent a request, which looks the same. So a closed
-//! connection counts as abandoned only once its request may be older than [`GRACE`].
+//! life must not begin or be retried after that, or it could free the lock of the next holder. But
+//! tools such as `nc -N` close their sending side as soon as they have sent a request, which looks
+//! the same. So a closed connection counts as abandoned only once its request may be older than
+//! [`GRACE`].
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -41,13 +41,13 @@ impl Since {
         Since(Instant::now().checked_sub(GRACE).unwrap_or_else(Instant::now), Moment::now())
     }
 
-    /// Whether that request is abandoned if the client has closed the connection.
+    /// Whether the request is old enough to count as abandoned if the connection is closed.
     pub fn is_old(self) -> bool {
         self.0.elapsed() >= GRACE || self.1.is_near_pause(ACCEPT_TIME)
     }
 }
 
-/// A timer for many requests in a row. Moving it takes no lock, unlike starting another one.
+/// A timer reused for consecutive requests. Resetting it takes no lock, unlike creating a timer.
 #[derive(Default)]
 pub(crate) struct Ticks(Option<Pin<Box<Sleep>>>);
 

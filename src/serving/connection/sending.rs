@@ -12,7 +12,7 @@ use crate::kv::Refusal;
 
 /// Runs a read, and reserves memory for its response.
 ///
-/// Only the read can tell how large that is. So a response that does not fit is dropped, and the
+/// The size is known only after the read. So a response that does not fit is dropped, and the
 /// read is repeated once the memory is reserved. Waiting requests therefore hold nothing.
 pub async fn read<E: From<Refusal>>(
     respond: impl AsyncFn() -> Result<HttpResponse, E>,

@@ -1,9 +1,9 @@
-//! Turns of the event loop for connections that have more to give than a portion.
+//! Fair scheduling of connections that have more input than one turn may read.
 //!
-//! A command is handed on from task to task, and waits at each for all that are in
-//! the queue before it. Some hundred connections that are always in the queue would
-//! make it wait for all of them each time; so they wait here, and one of them goes
-//! on each time that the event loop comes round. Each thread has its own event loop, and so its own queue.
+//! A command passes through several tasks, and at each step waits behind all runnable tasks. A few
+//! hundred connections that are always runnable would delay it at every step. So such connections
+//! wait in a queue here, and one is woken per iteration of the event loop. Each thread has its own
+//! event loop, and so its own queue.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -11,16 +11,16 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-/// How many bytes one turn may take, and some more, as the buffer has room.
+/// The bytes that one turn may read. A read may exceed this if the buffer has room.
 pub const PORTION_BYTES: usize = 16 << 10;
-/// How many lines one turn may take.
+/// The lines that one turn may read.
 pub const PORTION_LINES: usize = 32;
 
 thread_local! {
     static WAITING: RefCell<VecDeque<(Rc<Cell<bool>>, Waker)>> = RefCell::default();
 }
 
-/// Wakes a task when it may go on; `waits` is true until then.
+/// Queues a task, and wakes it when its turn comes. `waits` is true until then.
 pub fn wait_for_turn(waits: &Rc<Cell<bool>>, waker: &Waker) {
     if waits.replace(true) {
         return;
@@ -52,7 +52,7 @@ impl Drop for Emptying {
     }
 }
 
-/// Lets one after the other go on, until none waits.
+/// Wakes one waiting task per iteration of the event loop, until the queue is empty.
 async fn let_on(_emptying: Emptying) {
     loop {
         tokio::task::yield_now().await;
@@ -67,39 +67,39 @@ async fn let_on(_emptying: Emptying) {
     }
 }
 
-/// What a turn has taken.
+/// The input consumed in the current turn.
 #[derive(Default)]
 pub struct Turn {
-    /// How many bytes of a body whose length is known.
+    /// The number of bytes consumed.
     pub bytes: usize,
     lines: usize,
-    /// Whether the line that was not ended yet has nothing in it.
+    /// Whether the current, unfinished line is empty so far.
     is_blank: bool,
 }
 
 impl Turn {
-    /// One that has taken all that it may.
+    /// A turn that has used up its allowance.
     pub fn over() -> Self {
         Turn { lines: PORTION_LINES, ..Turn::default() }
     }
 
-    /// Another one begins.
+    /// Starts a new turn.
     pub fn begin(&mut self) {
         (self.bytes, self.lines) = (0, 0);
     }
 
-    /// Whether it may take nothing more.
+    /// Whether the turn has used up its allowance.
     pub fn is_over(&self) -> bool {
         self.bytes >= PORTION_BYTES || self.lines >= PORTION_LINES
     }
 
-    /// Whether what comes next begins a line.
+    /// Whether the next byte begins a line.
     pub fn begins_line(&self) -> bool {
         self.is_blank
     }
 
-    /// How many bytes it takes of these. A head ends with a blank line: then it takes
-    /// no more than what could be a body without a line in it.
+    /// Returns how many of `bytes` this turn consumes. Request headers (`is_head`) end with a blank
+    /// line, after which the turn consumes at most one more line, which may be the body.
     pub fn take(&mut self, bytes: &[u8], is_head: bool) -> usize {
         let mut length = 0;
         // A line may be a large body.

@@ -19,7 +19,7 @@ pub struct ChangesRequest {
     #[prost(message, required, tag = "1")]
     #[serde(flatten)]
     pub range: RangeRequest,
-    /// From the previous response. It takes the place of `max_mod_revision`.
+    /// The cursor from the previous response. It overrides `max_mod_revision`.
     #[prost(string, tag = "2")]
     #[serde(default)]
     resume: String,
@@ -52,7 +52,7 @@ pub struct ChangesResponse {
     deletes: u64,
 }
 
-/// What one revision did to the range.
+/// One revision's changes to the range.
 #[derive(prost::Message, Serialize)]
 struct Revision {
     #[prost(int64, tag = "1")]
@@ -64,7 +64,7 @@ struct Revision {
     puts: u64,
     #[prost(uint64, tag = "4")]
     deletes: u64,
-    /// Some of its keys, with the start of their values. A deleted one has version 0.
+    /// Some of the changed keys, with the start of their values. A deleted key has version 0.
     #[prost(message, repeated, tag = "5")]
     kvs: Vec<KeyValue>,
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::grpc::json::quoted;
 
 const INTERVALS: i64 = 48;
-/// The lengths of an interval. Longer ones are whole days.
+/// The possible lengths of an interval. Longer intervals are whole days.
 const STEP_SECONDS: [i64; 14] =
     [1, 2, 5, 15, 30, 60, 120, 300, 900, 1800, 3600, 10_800, 21_600, 43_200];
 const DAY_SECONDS: i64 = 86_400;
@@ -88,7 +88,7 @@ impl<'a> Clock<'a> {
     }
 
     /// The first revision from `low` on with this time or a later one. It bisects, because the
-    /// store's own search by time passes over all earlier marks.
+    /// store's own search by time scans all earlier marks.
     fn first_since(&mut self, time_ms: i64, mut low: i64) -> i64 {
         let mut high = self.reader.revision() + 1;
         while low < high {
