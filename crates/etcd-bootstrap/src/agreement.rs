@@ -1,8 +1,8 @@
 //! How a majority of the initial members agrees on a new cluster. No I/O and no clock.
 //!
-//! They choose one [`Charter`] by single-decree Paxos. Each member shows its durable [`Candidate`],
-//! reads those of the others, and takes one [`Step`] at a time. A reading may be outdated, like a
-//! delayed message.
+//! They choose one [`Charter`] by single-decree Paxos. Each member publishes its durable
+//! [`Candidate`], reads the other members' candidates, and takes one [`Step`] at a time. A reading
+//! may be outdated, like a delayed message. The charter's "founders" are the initial voters.
 //!
 //! 1. **No acknowledged write is lost.** Each member has replayed its whole etcd log. One proposes
 //!    only with the promises of a majority whose logs are no more complete than its own, as in a
@@ -30,7 +30,7 @@ use crate::origin::{Data, Origin};
 /// A round, and the member that leads it.
 pub type Ballot = (u64, ReplicaId);
 
-/// What the founders agree on.
+/// The initial state of a new cluster, on which its initial members agree.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Charter {
     pub cluster: ClusterId,
@@ -51,18 +51,18 @@ pub struct Candidate {
     pub accepted: Option<(Ballot, Charter)>,
 }
 
-/// What responds at a peer URL.
+/// The status that a peer URL reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerStatus {
-    /// It is still reading etcd's files.
+    /// The peer is still converting etcd's files.
     Converting,
     Candidate(Box<Candidate>),
-    /// Its replica runs. `nonces` are those of the members that have joined, as far as it knows.
+    /// The peer's replica is running. `nonces` covers the members that it knows to have joined.
     Running {
         cluster: Option<ClusterId>,
         nonces: BTreeMap<ReplicaId, Nonce>,
         charter: Option<Box<Charter>>,
-        /// Releases up to 0.5.0 do not tell it.
+        /// Releases up to 0.5.0 do not report it.
         #[serde(default)]
         roster: Option<Roster>,
     },
@@ -72,10 +72,10 @@ pub enum PeerStatus {
     Foreign,
 }
 
-/// The latest response from each URL, unless that has been silent since.
+/// The latest response from each URL, unless a later request to it has failed.
 pub type Heard = BTreeMap<HttpUrl, PeerStatus>;
 
-/// What a member does next. It makes each step durable before it shows the result.
+/// A member's next action. Each step is made durable before its result is published.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step {
     Wait(String),
@@ -89,9 +89,9 @@ pub enum Step {
 /// Which voters a member needs for a new cluster.
 pub(crate) enum Needs {
     Majority,
-    /// A majority will do once it has waited for the others.
+    /// All voters, until the member has waited long enough for a majority to suffice.
     AllForNow,
-    /// With the reason, and what an operator can do.
+    /// All voters, however long that takes. Holds the reason and the operator's remedy.
     All(String),
 }
 
@@ -100,7 +100,7 @@ impl Candidate {
         Candidate { id, nonce, origin, promise: (0, 0), accepted: None }
     }
 
-    /// Unless it `has_waited` for the other voters, it goes on only together with all of them.
+    /// Returns the next step. Until `has_waited`, it proceeds only together with all other voters.
     pub fn next(&self, heard: &Heard, has_waited: bool) -> Step {
         self.next_with(heard, if has_waited { &Needs::Majority } else { &Needs::AllForNow })
     }
@@ -132,7 +132,7 @@ impl Candidate {
         }
         let highest = peers.iter().map(|it| it.promise).fold(self.promise, Ord::max);
         let voters = peers.iter().filter(|it| it.origin.voters.contains(&it.id));
-        // The leader may need less than this member, but proposes nothing without promises.
+        // The leader may need fewer voters than this member, but cannot propose without promises.
         let may_follow = !matches!(needs, Needs::All(_)) || self.absent(&peers).is_empty();
         match voters.max_by_key(|it| (it.origin.position(), it.id)) {
             Some(best) if best.id == self.id => self.lead(&peers, highest, heard, needs),
@@ -152,7 +152,7 @@ impl Candidate {
         }
     }
 
-    /// The charter of a cluster whose only member this is.
+    /// The charter of a cluster that has this candidate as its only member.
     pub fn alone(&self) -> Charter {
         let mut origin = self.origin.clone();
         origin.members.retain(|id, _| *id == self.id);
@@ -182,12 +182,12 @@ impl Candidate {
         founded.chain(accepted.map(|it| &it.1)).find(|it| self.fits(it) && !knows_another(it))
     }
 
-    /// Whether it is empty, and a running cluster knows it with other data.
+    /// Whether this member is empty, while a running cluster knows it with other data.
     pub fn has_lost_its_data(&self, heard: &Heard) -> bool {
         heard.values().any(|peer| self.is_known_with_other_data(peer))
     }
 
-    /// The same for one peer.
+    /// Like `has_lost_its_data`, for one peer.
     pub fn is_known_with_other_data(&self, peer: &PeerStatus) -> bool {
         self.origin.data.is_none()
             && matches!(peer, PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces))
@@ -197,7 +197,7 @@ impl Candidate {
         nonces.get(&self.id).is_some_and(|nonce| *nonce != self.nonce)
     }
 
-    /// Whether it can enter that cluster without losing anything that was acknowledged.
+    /// Whether this member can enter the charter's cluster without losing an acknowledged write.
     fn fits(&self, charter: &Charter) -> bool {
         let is_included = |own: &Data| {
             charter.origin.data.as_ref().is_some_and(|data| {
@@ -209,7 +209,7 @@ impl Candidate {
             && self.origin.data.as_ref().is_none_or(is_included)
     }
 
-    /// Why the two cannot be in one cluster, if they cannot. An empty member can join any data.
+    /// Why two candidates cannot share a cluster, if so. An empty member can join any data.
     pub fn difference(&self, other: &Candidate) -> Option<&'static str> {
         let excludes = |one: &Candidate, other: &Candidate| {
             one.accepted.as_ref().is_some_and(|(_, charter)| !other.fits(charter))
@@ -224,7 +224,7 @@ impl Candidate {
         of_origins.or(is_excluded.then_some("one of the two took part in an earlier founding"))
     }
 
-    /// Rule 4.
+    /// Applies rule 4: returns `Wait` or `Exit` if a listed member has a different history.
     fn object(&self, heard: &Heard) -> Option<Step> {
         let (mut reasons, mut possible) = (Vec::new(), self.origin.all_voters());
         for (id, urls) in &self.origin.members {
@@ -242,7 +242,7 @@ impl Candidate {
         }
     }
 
-    /// What is wrong with a member, and whether waiting for an operator to change that is futile.
+    /// Why a peer blocks the bootstrap, and whether waiting for an operator to fix that is futile.
     fn objection(&self, status: &PeerStatus) -> Option<(&'static str, bool)> {
         match status {
             PeerStatus::Converting | PeerStatus::Running { cluster: None, .. } => None,
@@ -268,7 +268,7 @@ impl Candidate {
         }
     }
 
-    /// The step of the voter with the most complete log. `peers` includes it.
+    /// The next step of the voter with the most complete log. `peers` includes that voter.
     fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Heard, needs: &Needs) -> Step {
         let (last, commit) = (self.origin.position().1, |it: &Data| it.commit_index);
         if let Some(ahead) =
@@ -305,7 +305,7 @@ impl Candidate {
         let founders = BTreeMap::from_iter(voters.map(|it| (it.id, it.nonce)));
         let mut founding = Founding::new(self.id);
         founders.values().for_each(|nonce| founding.add(*nonce));
-        // A silent member is assumed on the same network as this one.
+        // An unreachable member is assumed to be on the same network as this one.
         let responding = |urls: &Vec<HttpUrl>| urls.iter().position(|url| heard.contains_key(url));
         let own = self.origin.members.get(&self.id).and_then(responding).unwrap_or(0);
         let url = |(id, urls): (&ReplicaId, &Vec<HttpUrl>)| {

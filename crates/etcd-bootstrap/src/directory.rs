@@ -1,4 +1,4 @@
-//! Whose data a directory of `gryadka-etcd` holds, and what must be done before a node starts on it.
+//! Decides who owns the data in a `gryadka-etcd` directory, and how to prepare it for a start.
 //!
 //! The server reads the directory into [`Facts`], executes the actions of [`plan`], and repeats both
 //! until one is [`Action::Run`]. The node then has [its own plan](identity::start) for the store.
@@ -21,7 +21,7 @@ pub const OWN_DIRECTORY: &str = "member/gryadka";
 /// The file in that directory that holds the [`Identity`].
 pub const IDENTITY_FILE: &str = "member.json";
 
-/// Which member this is. The stored membership counts for more than `members`, once there is one.
+/// This member's identity. The store's membership, once it exists, overrides `members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     pub id: ReplicaId,
@@ -29,18 +29,18 @@ pub struct Identity {
     pub join: bool,
 }
 
-/// An initial member's part in founding its cluster.
+/// An initial member's durable state while it bootstraps its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub candidate: Candidate,
-    /// Once it is known to be chosen.
+    /// The charter, once it is known to be chosen.
     pub charter: Option<Charter>,
-    /// Where an empty member has seen members of an existing cluster.
+    /// The URLs at which this member, if empty, has seen members of an existing cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub member_urls: Vec<HttpUrl>,
 }
 
-/// What release 0.3.0 wrote instead, when it left etcd's files in place.
+/// The identity file of release 0.3.0, which left etcd's files in place after a conversion.
 #[derive(Clone, Deserialize)]
 pub struct Converted {
     pub id: ReplicaId,
@@ -48,7 +48,7 @@ pub struct Converted {
     pub etcd_digest: u64,
 }
 
-/// What a directory holds. A file that cannot be read is an error only where it is needed.
+/// The contents of a directory. An unreadable file is an error only if it is needed.
 #[derive(Clone)]
 pub struct Facts {
     /// Whether etcd is locked out, and whether that was interrupted.
@@ -58,20 +58,20 @@ pub struct Facts {
     pub has_etcd_files: bool,
     pub has_unfinished_conversion: bool,
     pub has_own_directory: bool,
-    /// An empty directory is no store: it may be a mount point without its volume.
+    /// An empty directory is not a store: it may be a mount point without its volume.
     pub has_store_directory: bool,
     pub has_store: bool,
     /// Whether a file says that the store has been part of a cluster.
     pub has_joined: bool,
     pub has_repair_record: bool,
     pub identity: Result<Option<Identity>, Error>,
-    /// According to the repair record, which lists the members.
+    /// The identity according to the repair record, which lists the members.
     pub recorded_identity: Option<Identity>,
     pub converted: Result<Option<Converted>, Error>,
     pub record: Result<Option<Record>, Error>,
 }
 
-/// What the operator has set.
+/// The operator's settings.
 #[derive(Clone)]
 pub struct Flags {
     pub self_repair: bool,
@@ -80,44 +80,44 @@ pub struct Flags {
     pub joins: Result<bool, String>,
 }
 
-/// What earlier actions of this start have found out.
+/// The results of earlier actions during this start.
 #[derive(Default)]
 pub struct Responses {
     /// Whether the store has been part of a cluster. Until then it holds no vote and no entry.
     pub has_served: Option<bool>,
     /// Whether etcd's files are still those that release 0.3.0 converted.
     pub are_converted: Option<bool>,
-    /// Who the cluster says that this member is.
+    /// This member's identity according to the cluster.
     pub listed: Option<Result<Identity, String>>,
 }
 
-/// What is too costly to read each time, and may write to the store.
+/// A check that runs only on demand, because it is costly and may write to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Inspection {
     OpenStore,
-    /// With the digest that etcd's database had when it was converted.
+    /// Compares etcd's database with this digest, which it had when it was converted.
     CompareEtcdFiles(u64),
 }
 
 /// Whose data a directory holds.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// It belongs to a cluster, or is joining one.
+    /// A member that belongs to a cluster, or is joining one.
     Member(Identity),
-    /// The same, after a conversion by release 0.3.0. Any files of etcd are from before that.
+    /// A member that release 0.3.0 converted. Any etcd files predate that conversion.
     Converted(Identity),
-    /// It goes on founding a cluster.
+    /// A candidate that resumes bootstrapping a cluster.
     Candidate(Box<Record>),
-    /// etcd's files, and nothing of this server that anybody relies on.
+    /// The directory has etcd's files, and none of this server's data that is relied on.
     Etcd,
     Nobody,
     Unknown(Inspection),
 }
 
-/// What a member brings to the bootstrap of a cluster.
+/// The source of a member's initial state when it bootstraps a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Source {
-    /// etcd's files, which it converts first.
+    /// etcd's files, which the member converts first.
     Etcd,
     Recorded(Box<Candidate>),
     Flags,
@@ -132,7 +132,7 @@ pub enum Action {
     /// Deletes all data of this server.
     Discard,
     DeleteStore,
-    /// Asks the peers in its flags who this member is.
+    /// Asks the peers listed in the flags for this member's identity.
     LookUp,
     /// Records the charter of a new cluster, or the identity of a member that has lost its data.
     Bootstrap {
@@ -140,14 +140,14 @@ pub enum Action {
         is_alone: bool,
         member_urls: Vec<HttpUrl>,
     },
-    /// Makes the store a founder's, with the first state of the cluster if it `keeps_state`.
+    /// Initializes an initial member's store, with the cluster's first state if `keeps_state`.
     Seed {
         record: Box<Record>,
         keeps_state: bool,
     },
     WriteIdentity(Identity),
     DeleteConverted,
-    /// Renames the [`Record`], because founding must never be repeated on a store that has served.
+    /// Renames the [`Record`], because a store that has served must never bootstrap again.
     RetireRecord,
     Run {
         identity: Identity,
@@ -155,7 +155,7 @@ pub enum Action {
     },
 }
 
-/// Why only an operator may decide. The server adds the paths and the remedy.
+/// A state that only an operator may resolve. The server adds the paths and the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
     /// Both this server and etcd may hold writes that the other lacks.
@@ -166,7 +166,7 @@ pub enum Error {
     /// A conversion is unfinished, and etcd's files are gone.
     Unfinished,
     IdentityMissing,
-    /// A file, a setting or the cluster says why.
+    /// An error message from a file, a setting or the cluster.
     Other(String),
 }
 
@@ -174,17 +174,18 @@ pub enum Error {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Undo {
     Allowed,
-    /// This server has nothing in it.
+    /// The directory has none of this server's data, so there is nothing to undo.
     Needless,
     /// The member may have acknowledged writes that etcd's files lack.
     MayHaveServed,
 }
 
-/// `has_served` is what [`Inspection::OpenStore`] has found, or false without a store.
+/// Decides whether a conversion may be undone. `has_served` is the result of
+/// [`Inspection::OpenStore`], or false without a store.
 pub fn undo(facts: &Facts, has_served: bool) -> Undo {
     let has_identity = !matches!((&facts.identity, &facts.converted), (Ok(None), Ok(None)));
     let is_bound = facts.is_guarded || facts.is_half_guarded;
-    // The other founders may be serving under a charter that this member knows to be chosen.
+    // Other initial members may be serving under a charter that this one knows to be chosen.
     let may_be_founded = !matches!(facts.record, Ok(None | Some(Record { charter: None, .. })));
     if has_served
         || may_be_founded
@@ -241,11 +242,11 @@ pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
     }
 }
 
-/// Decides what a start does next.
+/// Returns the next actions of a start.
 pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<Action>, Error> {
     use Action::{DeleteStore, Guard, Inspect, LookUp, WriteIdentity};
     let stored = facts.identity.clone().ok().flatten();
-    // Such a directory is known to be a member's, whatever has become of the store.
+    // Such a directory is known to belong to a member, whatever the state of its store.
     let can_be_repaired = flags.self_repair
         && !flags.forces_new_cluster
         && facts.has_repair_record

@@ -1,7 +1,7 @@
-//! Whether a cluster that calls an empty member is its own. Another cluster may have had its URL.
+//! Decides whether a cluster that calls an empty member is that member's own cluster.
 //!
-//! So the member needs a second sign in its flags. An ID is a hash of a URL and the token, and says
-//! more than the URL only if the operator has chosen a token.
+//! Another cluster may have used the same URL, so something else must match the member's flags. An
+//! ID is a hash of a URL and the token, so it adds evidence only if the operator chose a token.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,30 +9,30 @@ use config::HttpUrl;
 use identity::ReplicaId;
 use serde::{Deserialize, Serialize};
 
-/// What `--initial-cluster` and its token say.
+/// The members according to `--initial-cluster` and its token.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InitialCluster {
     pub own: ReplicaId,
     pub urls: BTreeMap<ReplicaId, Vec<HttpUrl>>,
     pub names: BTreeMap<ReplicaId, String>,
-    /// Whether the token is another one than etcd's default.
+    /// Whether the token differs from etcd's default.
     pub has_token: bool,
 }
 
 /// The members of a running cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
-    /// The name and the peer URL of each. One that has never started has an empty name.
+    /// Each member's name and peer URL. A member that has never started has an empty name.
     pub members: BTreeMap<ReplicaId, (String, String)>,
     pub removed: BTreeSet<ReplicaId>,
 }
 
-/// How much a cluster has in common with a member's flags.
+/// How well a running cluster matches a member's flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kinship {
     Own,
-    /// Only the member's URL and name. It may have been restored with another token, and have had all
-    /// peers replaced since. Or the peers in the flags have not started yet.
+    /// Only the member's URL and name match. The cluster may have been restored with another token
+    /// and had all peers replaced since, or the peers in the flags have not started yet.
     Namesake,
     Foreign,
 }
@@ -43,7 +43,7 @@ impl InitialCluster {
         self.urls.iter().any(|(id, urls)| *id != self.own && urls.contains(url))
     }
 
-    /// Judges the cluster of the member that responds `at` a URL.
+    /// Compares the flags with the roster of the member that responded at the URL `at`.
     pub fn kinship(&self, at: &HttpUrl, Roster { members, removed }: &Roster) -> Kinship {
         let has_id = |id: &ReplicaId| match members.get(id) {
             Some((name, _)) => {

@@ -1,9 +1,10 @@
-//! How the members of `gryadka-etcd` agree on a new cluster, unless one exists. No I/O and no clock.
+//! How `gryadka-etcd` members bootstrap a new cluster, unless one exists. No I/O and no clock.
 //!
-//! A member brings an `origin`: its flags, or the data that it has converted from etcd's files.
-//! Its `lookout` collects what the peers say, and decides whether it may take the next step of the
-//! `agreement`. The server and the simulator both drive these. `kinship` tells a member's own cluster
-//! from another that had its URL, and `directory` decides what a start does with the files it finds.
+//! Each member starts from an `origin`: its flags, or the data that it converted from etcd's files.
+//! Its `lookout` collects the peers' responses, and decides whether it may take the next step of
+//! the `agreement`, which is the file to read first. The server and the simulator both drive these.
+//! `kinship` distinguishes a member's own cluster from another that used its URL, and `directory`
+//! decides what a start does with the files that it finds.
 
 #[doc(hidden)]
 pub mod agreement;

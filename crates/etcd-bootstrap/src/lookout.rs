@@ -1,4 +1,4 @@
-//! What a member without a cluster has seen of its peers, and whether that lets it bootstrap one.
+//! Tracks the peers of a member that has no cluster, and decides whether it may bootstrap one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,9 +15,9 @@ use crate::kinship::{InitialCluster, Kinship};
 const CONVERSION_PATIENCE: Duration = Duration::from_secs(60);
 /// How long an emptied member tries to find itself in a running cluster before it may exit.
 const LOOKUP_PATIENCE: Duration = Duration::from_secs(10);
-/// How long the peers in its flags must be silent before a member follows a [`Kinship::Namesake`].
+/// How long the listed peers must be unreachable before a member joins a [`Kinship::Namesake`].
 const PEERS_PATIENCE: Duration = Duration::from_secs(30);
-/// Bounds the URLs that other members can make this one ask.
+/// Limits the number of URLs that other members can make this member poll.
 pub const MAX_URLS: usize = 300;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
@@ -29,11 +29,11 @@ pub enum Peer {
     Caller(ReplicaId),
 }
 
-/// A call that a member of a cluster has made to one that has no replica yet.
+/// A call from a member of a cluster to a member that has no replica yet.
 pub struct ClusterCall {
     pub cluster: ClusterId,
     pub from: ReplicaId,
-    /// The member that it wants.
+    /// The member to which the call is addressed.
     pub to: ReplicaId,
     /// The peer URLs of its cluster, if the call announces them.
     pub members: BTreeMap<ReplicaId, HttpUrl>,
@@ -42,7 +42,7 @@ pub struct ClusterCall {
 #[derive(Default)]
 pub struct Lookout {
     pub heard: Heard,
-    /// The URLs that have been asked at least once.
+    /// The URLs that have been polled at least once.
     pub tried: BTreeSet<HttpUrl>,
     /// The flags of an empty member. Without them, every cluster that calls counts as its own.
     pub initial: Option<InitialCluster>,
@@ -50,13 +50,13 @@ pub struct Lookout {
     #[doc(hidden)]
     pub awaits_restore: bool,
     signs: Signs<Peer>,
-    /// The cluster in whose name each caller has called.
+    /// The cluster to which each caller claims to belong.
     callers: BTreeMap<Peer, ClusterId>,
     /// The members of clusters that share only this member's URL.
     foreign: BTreeMap<HttpUrl, ClusterId>,
-    /// The latest cluster that has shown a second sign.
+    /// The latest cluster that matches this member's flags in more than its URL.
     own: Option<ClusterId>,
-    /// For how long it had listened when a peer in its flags last responded.
+    /// How long this member had been listening when a peer in its flags last responded.
     met_peer_at: Duration,
     /// Whether such a peer has made a promise, so that a new cluster may count on this member.
     is_bootstrapping: bool,
@@ -67,7 +67,7 @@ pub struct Lookout {
 }
 
 impl Lookout {
-    /// `member_urls` are those that [`Lookout::member_urls`] gave before a restart.
+    /// Creates a lookout from the URLs that [`Lookout::member_urls`] returned before a restart.
     pub fn remembering(member_urls: &[HttpUrl]) -> Lookout {
         let mut lookout = Lookout::default();
         for url in member_urls {
@@ -148,21 +148,21 @@ impl Lookout {
         }
     }
 
-    /// The URLs of an existing cluster that a restart must not forget, because they restrain `me`.
+    /// The URLs of an existing cluster to persist, because they stop `me` from bootstrapping.
     #[doc(hidden)]
     pub fn urls_to_remember(&self, me: &Candidate, flags: Flags) -> Vec<HttpUrl> {
         let is_restrained = !flags.replaces_cluster || self.awaits_restore && flags.self_repair;
         if me.origin.data.is_none() && is_restrained { self.member_urls() } else { Vec::new() }
     }
 
-    /// Records what is seen at a URL while no response comes from it.
+    /// Records an observation about a URL that has not responded.
     pub fn observe(&mut self, url: &HttpUrl, seen: Observation) {
         if !self.foreign.contains_key(url) {
             self.signs.observe(Peer::At(url.clone()), seen);
         }
     }
 
-    /// The cluster of a response, if that shares only this member's URL.
+    /// Returns the responder's cluster if it is foreign: it shares only this member's URL.
     fn judge(
         &mut self,
         url: &HttpUrl,
@@ -181,7 +181,7 @@ impl Lookout {
         };
         let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_PATIENCE;
         match initial.kinship(url, roster) {
-            // One that is being repaired knows no members yet.
+            // A peer that is being repaired knows no members yet.
             _ if roster.members.is_empty() => {
                 return Some(*cluster).filter(|it| self.foreign.values().any(|known| known == it));
             }
@@ -207,7 +207,7 @@ impl Lookout {
         }
         let seen = match &status {
             PeerStatus::Candidate(peer) if peer.origin.data.is_none() => {
-                // Its earlier calls may have been noted under one of its URLs that does not work.
+                // Its earlier calls may have been recorded under another, unreachable URL.
                 let own = peer.origin.members.get(&peer.id).filter(|own| own.contains(url));
                 for silent in own.into_iter().flatten().filter(|it| !self.heard.contains_key(*it)) {
                     self.signs.observe(Peer::At(silent.clone()), Observation::Empty);
@@ -246,7 +246,7 @@ impl Lookout {
         }
     }
 
-    /// Where members of a cluster have been seen.
+    /// The URLs at which members of a cluster have been seen.
     pub fn member_urls(&self) -> Vec<HttpUrl> {
         let url = |peer: &Peer| if let Peer::At(url) = peer { Some(url.clone()) } else { None };
         self.signs.members().filter_map(url).collect()

@@ -1,4 +1,4 @@
-//! What a member brings to a new cluster, and whether two members share one history.
+//! A member's initial state for a new cluster, and whether two members share one history.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,18 +9,18 @@ use serde::{Deserialize, Serialize};
 /// The cluster as one member knows it, from etcd's log or from `--initial-cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
-    /// With their peer URLs. One whose removal may not have been committed is among them.
+    /// The members and their peer URLs, including any whose removal may not have been committed.
     pub members: BTreeMap<ReplicaId, Vec<HttpUrl>>,
     pub voters: BTreeSet<ReplicaId>,
     /// The voters before a change that may not have been committed.
     pub committed_voters: BTreeSet<ReplicaId>,
     pub removed: BTreeSet<ReplicaId>,
-    /// The newest feature level of its release.
+    /// The newest feature level that the member's release supports.
     pub level: u8,
     pub data: Option<Data>,
 }
 
-/// What a member has converted.
+/// A summary of the data that a member has converted from etcd's files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data {
     /// The ID of etcd's cluster. A restore may repeat it.
@@ -48,7 +48,7 @@ impl Origin {
         Origin { members, voters, committed_voters, removed: BTreeSet::new(), level, data: None }
     }
 
-    /// A log with a higher one is more complete.
+    /// The term and index of the last entry. A log with a higher position is more complete.
     pub fn position(&self) -> (u64, u64) {
         self.data.as_ref().map_or((0, 0), |data| data.last)
     }
@@ -57,7 +57,7 @@ impl Origin {
         &self.voters | &self.committed_voters
     }
 
-    /// It takes a majority both before and after an undecided change.
+    /// Whether `ids` is a majority both before and after an undecided membership change.
     pub fn is_quorum(&self, ids: &BTreeSet<ReplicaId>) -> bool {
         let has_majority =
             |voters: &BTreeSet<_>| 2 * voters.intersection(ids).count() > voters.len();
@@ -72,7 +72,7 @@ impl Origin {
 }
 
 impl Data {
-    /// Why the two do not come from one history, if that shows. etcd's pages have no checksums.
+    /// Why the two cannot come from one history, if detectable. etcd's pages have no checksums.
     pub fn difference(&self, other: &Data) -> Option<&'static str> {
         let differs = |(at, digest)| other.recent.get(at).is_some_and(|it| it != digest);
         let is_ahead = |one: &Data, other: &Data| {

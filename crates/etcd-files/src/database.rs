@@ -94,8 +94,8 @@ impl<'a> Database<'a> {
         Ok(database)
     }
 
-    /// The compacted revision; -1 before the first compaction. One that is only scheduled counts,
-    /// because clients have been told of it.
+    /// The compacted revision; -1 before the first compaction. A compaction that is only scheduled
+    /// counts, because it has been acknowledged to clients.
     pub fn compacted(&self) -> io::Result<i64> {
         let mut stored = COMPACTIONS.iter().filter_map(|name| self.meta.get(name.as_bytes()));
         stored.try_fold(-1, |latest, key| Ok(parse_revision_key(key)?.0.max(latest)))
@@ -106,7 +106,7 @@ impl<'a> Database<'a> {
         self.visit_records(&[], visit)
     }
 
-    /// About `bytes` of the records after a revision and sub-revision, and whether more may follow.
+    /// Reads about `bytes` of records after a (sub-)revision, and reports whether more may follow.
     pub(crate) fn records_after(
         &self,
         after: Option<(i64, u32)>,
@@ -211,7 +211,7 @@ impl<'a> Database<'a> {
         self.small_bucket(ALARM)?.into_keys().map(|key| decode(key, "alarm")).collect()
     }
 
-    /// Where gryadka took this snapshot. `None` if it did not, or if etcd has had the data since.
+    /// The cluster where gryadka took this snapshot. `None` if it did not, or etcd has used it.
     #[doc(hidden)]
     pub fn provenance(&self) -> io::Result<Option<Provenance>> {
         let json = self.meta.get(PROVENANCE.as_bytes());
@@ -219,12 +219,12 @@ impl<'a> Database<'a> {
         json.map(|json| serde_json::from_slice(json).map_err(corrupt)).transpose()
     }
 
-    /// The last entry of the Raft log that it reflects. etcd 3.4 may record an earlier one.
+    /// The last Raft entry that the database reflects. etcd 3.4 may record an earlier one.
     pub(crate) fn applied_index(&self) -> io::Result<u64> {
         number(&self.meta, APPLIED_INDEX)
     }
 
-    /// Whether etcd trusts its members. Before 3.6, the v2 store has the valid ones.
+    /// Whether the database's member list is authoritative. Before 3.6, the v2 store's is.
     pub(crate) fn has_valid_members(&self) -> bool {
         self.meta.contains_key(STORAGE_VERSION.as_bytes())
     }

@@ -18,10 +18,10 @@ use crate::wal::Log;
 /// Members take a few hundred bytes each; anything larger holds v2 keys.
 const MAX_SNAP_BYTES: u64 = 1 << 30;
 const BUFFER_BYTES: usize = 256 << 10;
-/// How often a running etcd may change its database during one read.
+/// How many times a read is attempted while a running etcd keeps changing its database.
 const MAX_ATTEMPTS: usize = 1000;
 
-/// etcd cannot start on the directory while this exists.
+/// An open etcd data directory. Its file lock stops etcd from starting until it is dropped.
 pub struct DataDirectory {
     database: File,
     database_path: PathBuf,
@@ -31,7 +31,7 @@ pub struct DataDirectory {
 }
 
 impl DataDirectory {
-    /// `None` if etcd has left nothing there. It fails with [`ErrorKind::ResourceBusy`] while etcd
+    /// Returns `None` if there are no etcd files. Fails with [`ErrorKind::ResourceBusy`] while etcd
     /// runs, and with [`ErrorKind::NotFound`] if only the database is missing.
     pub fn open(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Option<DataDirectory>> {
         match Self::open_live(data_dir, wal_dir)? {
@@ -67,7 +67,7 @@ impl DataDirectory {
         Ok(Some(DataDirectory { database, database_path, snap, wal, is_live }))
     }
 
-    /// Whether etcd was running when it was opened.
+    /// Whether etcd was running when the directory was opened.
     #[doc(hidden)]
     pub fn is_live(&self) -> bool {
         self.is_live
@@ -92,7 +92,7 @@ impl DataDirectory {
         })
     }
 
-    /// As [`DataDirectory::read`], and again if etcd has committed meanwhile: its next transaction
+    /// Like [`DataDirectory::read`], but retries if etcd commits meanwhile: its next transaction
     /// may overwrite the pages that were read.
     #[doc(hidden)]
     pub fn inspect<T>(&self, read: impl Fn(&Database) -> io::Result<T>) -> io::Result<T> {
@@ -168,14 +168,14 @@ impl DataDirectory {
         History::new(log, v2, applied_index, &recorded).map_err(in_file(&self.wal))
     }
 
-    /// The indices of the snapshots that count. A crash may have left files of later ones.
+    /// The indices of the committed snapshots. A crash may have left files of later ones.
     fn snapshots(&self) -> io::Result<BTreeSet<u64>> {
         let mut log = read_log(&self.wal_files()?, Log::new(u64::MAX, u64::MAX))?;
         log.snapshots.retain(|index| *index <= log.commit_index);
         Ok(log.snapshots)
     }
 
-    /// The newest one that can be read. The log must then reach back to it.
+    /// Loads the newest readable v2 snapshot. The log must then reach back to it.
     fn v2_store(&self, snapshots: &BTreeSet<u64>) -> io::Result<V2Store> {
         let read = |file: File| match file.size_bytes()? {
             0 => Err(truncated()),
@@ -199,7 +199,7 @@ impl DataDirectory {
     }
 }
 
-/// The checksums show whether a file in between is missing.
+/// Reads the WAL files in order. The chained checksums reveal a missing file.
 fn read_log(files: &[(u64, u64, PathBuf)], mut log: Log) -> io::Result<Log> {
     for (number, (_, _, path)) in (1..).zip(files) {
         let file = File::open(path).map(|file| BufReader::with_capacity(BUFFER_BYTES, file));

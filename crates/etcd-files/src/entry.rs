@@ -1,4 +1,4 @@
-//! What an entry of etcd's Raft log may change.
+//! Decodes the entries of etcd's Raft log into the changes that they may make.
 
 use std::io;
 
@@ -19,8 +19,8 @@ const CONF_CHANGE: i32 = 1;
 
 /// Fields of `InternalRaftRequest`.
 const V2_FIELD: u32 = 2;
-/// Its ID and header, reads, logins, and state that is not converted: lease checkpoints, members'
-/// names and the cluster version.
+/// The fields that change nothing relevant: the ID and header, reads, logins, and state that is not
+/// converted (lease checkpoints, members' names and the cluster version).
 const HARMLESS_FIELDS: [u32; 14] =
     [1, 3, 11, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900];
 
@@ -127,7 +127,7 @@ pub enum Effect {
 }
 
 impl Entry {
-    /// `None` if it is harmless, or a v3 request that the database is known to reflect.
+    /// Decodes the entry. `None` if it is harmless, or a v3 request already in the database.
     pub fn effect(self, applied_index: u64) -> io::Result<Option<Effect>> {
         match self.kind {
             NORMAL => {}

@@ -1,4 +1,4 @@
-//! What a member's log adds to its database.
+//! The changes in a member's log that its database may lack.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -33,7 +33,7 @@ pub struct History {
     pub members: Members,
     /// The v3 requests after `applied_index`, each with its index.
     pub changes: Vec<(u64, Change)>,
-    /// How many v2 keys and users it may hold.
+    /// An upper bound on the number of v2 keys and users.
     pub v2_keys: usize,
     undecided: BTreeMap<u64, u64>,
 }
@@ -49,7 +49,7 @@ pub struct RaftState {
     pub members: Members,
     /// The last entry that the member knows to be committed.
     pub commit_index: u64,
-    /// The last entry that it holds.
+    /// The index of the last entry in the log.
     pub last_index: u64,
     /// The committed commands after the database's recorded index. It may still reflect them,
     /// because etcd 3.4 does not record those that leave the revision unchanged.
@@ -59,7 +59,7 @@ pub struct RaftState {
     /// By term, the index of the last change after `commit_index`. Such a change may have been
     /// acknowledged, because etcd does not sync its commit index.
     pub undecided: BTreeMap<u64, u64>,
-    /// How many v2 keys and users it may hold.
+    /// An upper bound on the number of v2 keys and users.
     pub v2_keys: usize,
 }
 

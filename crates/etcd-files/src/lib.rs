@@ -1,4 +1,4 @@
-//! etcd's files, as written by releases 3.4 to 3.7.
+//! Reads and writes etcd's files, in the formats of releases 3.4 to 3.7. Read `directory.rs` first.
 //!
 //! | file | contents | module |
 //! |---|---|---|

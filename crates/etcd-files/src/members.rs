@@ -14,21 +14,21 @@ const REMOVE: i32 = 1;
 const UPDATE: i32 = 2;
 const ADD_LEARNER: i32 = 3;
 
-/// What Raft needs to know of a member.
+/// The member attributes that Raft needs.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 pub struct Member {
     /// Never empty.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
-    /// Whether it has no vote.
+    /// Whether the member is a learner, which has no vote.
     #[serde(default, rename = "isLearner")]
     pub is_learner: bool,
 }
 
-/// The present and former members.
+/// The current and the removed members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
-    /// By ID.
+    /// The current members, by ID.
     pub current: BTreeMap<u64, Member>,
     /// IDs that may not be used again.
     pub removed: BTreeSet<u64>,

@@ -1,4 +1,4 @@
-//! What a snapshot says about the gryadka cluster that it was taken from. etcd ignores it.
+//! A snapshot's record of the gryadka cluster that it was taken from. etcd ignores it.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ pub struct Provenance {
     pub cluster: String,
     /// The term and the index of a Raft entry that the snapshot includes.
     pub position: (u64, u64),
-    /// Those of the entry that changed the members last.
+    /// The term and the index of the entry that last changed the members.
     pub members_position: (u64, u64),
     /// The members, by ascending ID.
     pub members: Vec<Listed>,
@@ -18,17 +18,17 @@ pub struct Provenance {
 /// A member, in the JSON that etcd stores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
-    /// Its ID.
+    /// The member's ID.
     pub id: u64,
     /// Never empty.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
-    /// Whether it has no vote.
+    /// Whether the member is a learner, which has no vote.
     #[serde(rename = "isLearner")]
     pub is_learner: bool,
-    /// Empty until it has joined.
+    /// The member's name, which is empty until it has joined.
     pub name: String,
-    /// Where it serves clients.
+    /// The member's client URLs.
     #[serde(rename = "clientURLs")]
     pub client_urls: Vec<String>,
 }

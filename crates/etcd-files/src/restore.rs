@@ -32,13 +32,13 @@ struct ConfState {
 
 /// A member of the cluster that a restore creates.
 pub struct NewMember<'a> {
-    /// Its ID.
+    /// The member's ID.
     pub id: u64,
     /// The ID of the cluster.
     pub cluster: u64,
     /// All members, including this one.
     pub members: &'a [Listed],
-    /// Unless 0, so many revisions are skipped, and the history is compacted.
+    /// How many revisions to skip. If it is not 0, the history is also compacted.
     pub skipped_revisions: i64,
 }
 

@@ -12,11 +12,11 @@ use crate::provenance::Provenance;
 use crate::source::{Source, corrupt, truncated};
 
 const HASH_BYTES: u64 = 32;
-/// A database has whole sectors, which shows whether a hash follows.
+/// A database's size is a multiple of this, so the file size shows whether a hash follows.
 const SECTOR_BYTES: u64 = 512;
 const READ_BYTES: u64 = 1 << 20;
 
-/// Whether a file starts like a snapshot. It takes 20 bytes to tell.
+/// Whether a file starts like a snapshot. `start` must hold its first 20 bytes.
 pub fn is_snapshot(start: &[u8]) -> bool {
     has_magic(start)
 }
@@ -39,7 +39,7 @@ pub fn verify_hash(source: &dyn Source) -> io::Result<bool> {
     }
 }
 
-/// One moment of a v3 keyspace, ready to be written in etcd's format.
+/// A point-in-time view of a v3 keyspace, ready to be written in etcd's format.
 pub struct Snapshot<'a> {
     timeline: Timeline<'a>,
     auth: AuthData,

@@ -11,7 +11,7 @@ use prost::Message;
 
 /// A file, or its contents in memory.
 pub trait Source {
-    /// Its length.
+    /// The length in bytes.
     fn size_bytes(&self) -> io::Result<u64>;
 
     /// Reads exactly `length` bytes, which the caller has bounded.

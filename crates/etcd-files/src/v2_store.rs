@@ -50,7 +50,7 @@ struct Tree {
 struct Node {
     path: String,
     value: String,
-    /// `None` in a key.
+    /// `None` if the node is a key, not a directory.
     children: Option<BTreeMap<String, Node>>,
 }
 
@@ -71,7 +71,7 @@ impl Node {
 pub struct V2Store {
     /// The last entry of the `.snap` file.
     pub index: u64,
-    /// As of that entry.
+    /// The members as of that entry.
     pub members: Members,
     /// The paths that may hold a key or a user. Failed and expired writes are among them.
     pub keys: BTreeSet<Vec<u8>>,
@@ -100,7 +100,7 @@ impl V2Store {
         Ok(store)
     }
 
-    /// Errs on the side of reporting a key.
+    /// Applies a request to `keys`. When in doubt, it assumes that a key exists.
     pub fn apply(&mut self, request: V2Request, is_committed: bool) {
         let V2Request { method, path, is_directory, is_recursive, .. } = &request;
         let is_certain =

@@ -5,7 +5,7 @@
 //! index on.
 //!
 //! As in etcd, the last file may end with a torn write: a record that is incomplete, or of which a
-//! whole sector is still zero. Any other damage is an error.
+//! whole sector is still zero. Any other corruption is an error.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, ErrorKind, Read};
@@ -76,7 +76,7 @@ pub struct Kept {
 pub struct Log {
     pub metadata: Option<Metadata>,
     pub commit_index: u64,
-    /// Up to here the log, or else the state before it, has no gap.
+    /// The index up to which the log, or else the state before it, has no gap.
     pub last_index: u64,
     pub last_term: u64,
     pub kept: Vec<Kept>,
@@ -89,7 +89,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// It ignores entries up to `base_index`, and v3 requests up to `applied_index`.
+    /// Creates a log that ignores entries up to `base_index` and v3 requests up to `applied_index`.
     pub fn new(base_index: u64, applied_index: u64) -> Log {
         Log { base_index, applied_index, last_index: base_index, ..Log::default() }
     }
@@ -222,7 +222,7 @@ fn read_record(file: &mut impl BufRead) -> io::Result<Option<(Bytes, usize)>> {
     Ok(Some((bytes.into(), length as usize)))
 }
 
-/// Whether the part of `bytes` in any one sector is zero. They start at `offset` of their file.
+/// Whether `bytes`, which start at file `offset`, are all zero within any one sector.
 fn has_zero_sector(bytes: &[u8], offset: u64) -> bool {
     let (first, rest) =
         bytes.split_at(bytes.len().min((SECTOR_BYTES - offset % SECTOR_BYTES) as usize));

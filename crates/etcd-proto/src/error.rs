@@ -149,12 +149,12 @@ errors! {
     Timeout = Unavailable, "etcdserver: request timed out";
     /// A membership change would endanger the quorum.
     Unhealthy = Unavailable, "etcdserver: unhealthy cluster";
-    /// Stored data is damaged.
+    /// Stored data is corrupt.
     Corrupt = DataLoss, "etcdserver: corrupt cluster";
     /// Too few of the members have started for this change.
     NotEnoughStartedMembers = FailedPrecondition,
         "etcdserver: re-configuration failed due to not enough started members";
-    /// The cluster has as many learners as it may.
+    /// The cluster has the maximum number of learners.
     TooManyLearners = FailedPrecondition, "etcdserver: too many learner members in cluster";
     /// Authentication needs a user named root.
     RootUserMissing = FailedPrecondition, "etcdserver: root user does not exist";

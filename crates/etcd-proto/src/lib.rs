@@ -1,4 +1,4 @@
-//! The messages and errors of the etcd v3 API.
+//! The messages and errors of the etcd v3 API. The messages are generated from `proto/`.
 //!
 //! Messages implement [`prost::Message`] for gRPC. Their serde implementation is the JSON mapping
 //! of etcd's gateway (bytes as base64, 64-bit integers as strings, defaults omitted), and does not

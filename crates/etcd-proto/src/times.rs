@@ -10,7 +10,7 @@ pub const PATH: &str = "/gryadka.History/Times";
 pub struct TimeMark {
     #[prost(int64, tag = "1")]
     pub revision: i64,
-    /// Since the Unix epoch.
+    /// The time in milliseconds since the Unix epoch.
     #[prost(int64, tag = "2")]
     pub time_ms: i64,
 }

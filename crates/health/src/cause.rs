@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub enum Cause {
     /// The member reaches no quorum, or does not keep up with one.
     NoQuorum,
-    /// The protocol works, but clients are turned away, as during a restore.
+    /// The protocol works, but clients are rejected, as during a restore.
     Closed,
     /// The replicated alarm CORRUPT is active.
     CorruptAlarm,
@@ -16,13 +16,13 @@ pub enum Cause {
     NospaceAlarm,
     /// Live data fills the quota, in the compaction mode `fit`.
     Quota,
-    /// The member's own disk is full, and writes through it need that.
+    /// The member's own disk is full, which stops writes through it.
     Disk,
-    /// The same for its memory.
+    /// The member's own memory is full or nearly so, which stops writes through it.
     Memory,
     /// The member has room, but its leader is full, or every quorum includes a full member.
     OthersFull,
-    /// A quorum answers reads, but does not store writes.
+    /// A quorum serves reads, but does not store writes.
     Stalled,
     /// The quota is nearly used.
     QuotaLow,
@@ -33,7 +33,7 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// Those that stop writes.
+    /// The causes that stop writes.
     pub const FAULTS: [Cause; 9] = [
         Self::NoQuorum,
         Self::Closed,
@@ -45,10 +45,10 @@ impl Cause {
         Self::OthersFull,
         Self::Stalled,
     ];
-    /// The others.
+    /// The causes that are only warnings.
     pub const WARNINGS: [Cause; 3] = [Self::QuotaLow, Self::DiskLow, Self::SafetyCopy];
 
-    /// Its name in JSON and in the labels of metrics.
+    /// The cause's name in JSON and in metric labels.
     pub fn name(self) -> &'static str {
         match self {
             Self::NoQuorum => "no_quorum",

@@ -2,23 +2,23 @@
 
 use crate::{Cause, Finding, Health};
 
-/// The part of a quota or a disk that is still free when its warning begins.
+/// A quota or disk raises a warning when less than this percentage is free.
 const LOW_PERCENT: u64 = 20;
 /// A large disk warns only below this much room, or below the size of the data if that is more.
 const AMPLE_DISK_BYTES: u64 = 2 << 30;
-/// A quota with less room than this takes hardly any put.
+/// A quota with less room than this counts as full, because hardly any put fits.
 const SMALL_WRITE_BYTES: u64 = 256;
 
 /// The quota of a member.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Quota {
-    /// Its size.
+    /// The size of the quota.
     pub limit_bytes: u64,
-    /// What only deletes can free.
+    /// The size of the live data, which only deletes can free.
     pub live_bytes: u64,
-    /// What a compaction can free.
+    /// The size of the history, which a compaction can free.
     pub history_bytes: u64,
-    /// Whether the compaction mode `fit` frees that as needed. Otherwise a full quota raises an alarm.
+    /// Whether the compaction mode `fit` frees history as needed. If not, a full quota is an alarm.
     pub fits_history: bool,
     /// The size of the latest write that needed room, if that was rejected, or else 0.
     pub rejected_bytes: u64,
@@ -41,9 +41,9 @@ impl Quota {
 /// The file system of a member's store.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskSpace {
-    /// Its size.
+    /// The size of the file system.
     pub limit_bytes: u64,
-    /// What the store can take until it is full.
+    /// How much more the store can write before it is full.
     pub room_bytes: u64,
     /// The size of the store.
     pub data_bytes: u64,
@@ -56,30 +56,30 @@ impl DiskSpace {
     }
 }
 
-/// The default is a member that serves and has no limits.
+/// The inputs to a health assessment. The default is a member that serves and has no limits.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
     /// Why a linearizable read fails in the protocol.
     pub read_error: Option<String>,
     /// Whether a read was just tried. Otherwise its result is inferred from the other facts.
     pub is_probed: bool,
-    /// Why clients are turned away even if it succeeds.
+    /// Why clients are rejected even if a read succeeds.
     pub closure: Option<String>,
     /// The replicated alarm CORRUPT.
     pub has_corrupt_alarm: bool,
     /// The replicated alarm NOSPACE.
     pub has_nospace_alarm: bool,
-    /// Its quota, if it has one.
+    /// The member's quota, if it has one.
     pub quota: Option<Quota>,
-    /// Its disk, if that has a size.
+    /// The member's disk, if its size is known.
     pub disk: Option<DiskSpace>,
-    /// Whether its disk takes no new data.
+    /// Whether the disk is too full for new data.
     pub is_disk_full: bool,
-    /// Whether its memory takes no new data.
+    /// Whether memory is too full for new data.
     pub is_memory_full: bool,
-    /// Whether memory is nearly full, and only the clients that it rejects for that have written lately.
+    /// Whether memory is nearly full, and every client that wrote recently is rejected for that.
     pub rejects_all_writers: bool,
-    /// Whether it is a Raft replica that takes no entries, and so cannot apply its clients' writes.
+    /// Whether the member is a Raft replica that rejects entries, and so cannot apply writes.
     pub falls_behind: bool,
     /// Whether the leader is full, or every quorum includes a full member.
     pub is_cluster_full: bool,
@@ -87,9 +87,9 @@ pub struct Facts {
     pub is_stalled: bool,
     /// Whether the quota is too small to keep the history of a delete of all keys.
     pub quota_endangers_undo: bool,
-    /// The same for the disk.
+    /// Whether the disk is too small to keep the history of a delete of all keys.
     pub disk_endangers_undo: bool,
-    /// Whether its data directory holds a safety copy.
+    /// Whether the data directory holds a safety copy.
     pub keeps_safety_copy: bool,
 }
 

@@ -1,9 +1,9 @@
-//! Whether clients can read and write through one member, and if not, why. It is internal to gryadka.
+//! Whether clients can read and write through one member, and if not, why. Internal to gryadka.
 //!
 //! [`Facts::assess`] decides that for both protocols, without I/O. The probes, the alarm list, the
 //! metrics, `gryadkactl status`, the dashboard, systemd and the log only render its result. Another
 //! member's trouble counts only as far as it stops requests through this one. How many members may
-//! still fail is a separate value, `node_status::Redundancy`.
+//! still fail is a separate value, `node_status::Redundancy`. Read `facts.rs` first.
 
 #![doc(hidden)]
 
@@ -20,9 +20,9 @@ pub use self::start::{PeerState, Start, Verdict};
 /// A fault or a warning.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// Its kind.
+    /// The kind of fault or warning.
     pub cause: Cause,
-    /// What an operator reads.
+    /// The explanation for an operator.
     pub message: String,
 }
 
@@ -36,13 +36,13 @@ impl From<Cause> for Finding {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Health {
-    /// Whether linearizable reads through it succeed.
+    /// Whether linearizable reads through the member succeed.
     pub serves_reads: bool,
-    /// Whether writes that add data do.
+    /// Whether writes that add data succeed.
     pub serves_writes: bool,
-    /// Why they fail. Those that stop reads come first.
+    /// The reasons why requests fail. Faults that stop reads come first.
     pub faults: Vec<Finding>,
-    /// What will need an operator.
+    /// Conditions that will need an operator's attention.
     pub warnings: Vec<Finding>,
 }
 
@@ -61,7 +61,7 @@ impl Health {
         self.faults.iter().chain(&self.warnings)
     }
 
-    /// Whether it has this fault or warning.
+    /// Whether the member has this fault or warning.
     pub fn has(&self, cause: Cause) -> bool {
         self.findings().any(|it| it.cause == cause)
     }

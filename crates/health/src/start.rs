@@ -3,7 +3,7 @@
 //! A member is ready when it serves. The one exception is a cold start, in which the operator has
 //! yet to start the peers that the member needs.
 
-/// What a member finds at the address of another voter.
+/// The state of another voter, as found by connecting to its address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerState {
     /// The host refuses the connection, so the network works and the peer does not run.
@@ -18,29 +18,29 @@ pub enum PeerState {
     Member(String),
 }
 
-/// What a member that has just started knows.
+/// The facts that a member knows just after it has started.
 #[derive(Clone, Debug, Default)]
 pub struct Start {
-    /// Why it does not serve reads yet, or does not count towards a quorum yet.
+    /// Why the member does not serve reads yet, or does not count towards a quorum yet.
     pub obstacle: Option<String>,
-    /// The ID of the cluster whose data it has.
+    /// The ID of the cluster whose data the member has.
     pub cluster: Option<String>,
     /// The other voters, with their addresses.
     pub peers: Vec<(String, PeerState)>,
-    /// Whether it is a Raft voter that no peer has called yet. A leader can serve in this state.
+    /// Whether the member is a Raft voter that no peer has called yet. Such a leader can serve.
     pub is_uncalled: bool,
-    /// Whether the cluster is bringing it up to date.
+    /// Whether the cluster is bringing the member up to date.
     pub is_catching_up: bool,
 }
 
-/// What the member reports to the service manager.
+/// The readiness that the member reports to the service manager.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The operator may go on.
     Ready,
-    /// It needs more time.
+    /// The member needs more time.
     CatchingUp(String),
-    /// It cannot join its peers.
+    /// The member cannot join its peers.
     Blocked(String),
 }
 

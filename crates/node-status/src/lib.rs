@@ -1,4 +1,4 @@
-//! The status of a node, as the server writes it and the tools read it.
+//! A node's status, as the server writes it and the tools read it. The main type is `NodeStatus`.
 //!
 //! Write these types through [`Value`], which sorts the keys as all releases do. Parts that are
 //! only displayed stay plain JSON.
@@ -21,7 +21,7 @@ pub use self::room::{MemoryUse, Room};
 
 const HEALTH: &str = "health";
 
-/// Reads what any release wrote. A field that is absent or has another type gets its default, and
+/// Parses a status from any release. A field that is absent or mistyped gets its default, and
 /// does not hide the others.
 pub fn read<T: DeserializeOwned + Default>(told: &Value) -> T {
     T::deserialize(told).unwrap_or_else(|_| {
@@ -51,7 +51,7 @@ pub struct NodeStatus {
     pub configuration: Value,
     pub repair: Repair,
     pub redundancy: Option<Redundancy>,
-    /// For how long each member, such as `replica 2`, has owed this node a response.
+    /// How long a response from each member, such as `replica 2`, has been outstanding.
     pub silent_seconds: BTreeMap<String, f64>,
     #[serde(skip_serializing_if = "is_default")]
     pub disk: Option<DiskStatus>,
@@ -75,7 +75,7 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
-    /// `None` if the node's release does not report it.
+    /// The node's health, or `None` if its release does not report it.
     #[doc(hidden)]
     pub fn health(&self) -> Option<Health> {
         Health::deserialize(self.other.get(HEALTH)?).ok()
@@ -164,7 +164,7 @@ pub struct Redundancy {
     /// `acceptor` or `replica`.
     pub kind: String,
     pub members: BTreeMap<String, Member>,
-    /// Negative if that many members are missing for a quorum.
+    /// How many more members may fail. If negative, that many are missing for a quorum.
     pub fault_tolerance: Option<i64>,
 }
 
@@ -186,7 +186,7 @@ pub struct Member {
     /// Whether the problem is a full disk or full memory, so that it still serves reads.
     #[serde(skip_serializing_if = "is_default")]
     pub is_full: bool,
-    /// Whether the problem is silence. Only the node that measured it knows.
+    /// Whether the member is unresponsive. Known only to the node that measured it.
     #[serde(skip)]
     pub is_silent: bool,
 }
@@ -258,7 +258,7 @@ pub struct LogStatus {
     pub snapshot_index: Option<u64>,
 }
 
-/// What a leader knows of a member's log.
+/// A member's replication progress, as known to the leader.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Progress {
@@ -310,7 +310,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// Tells a null from an absent field.
+/// Distinguishes a null from an absent field.
 fn present<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Option<String>>, D::Error> {
     Option::deserialize(field).map(Some)
 }

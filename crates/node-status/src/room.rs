@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a client can add before the node rejects it. `None` means that no limit is known.
+/// How much a client can add before the node rejects it. `None` means that no limit is known.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Room {
@@ -21,7 +21,7 @@ pub struct MemoryUse {
     /// Whether the clients that add the most are rejected.
     pub limits_clients: bool,
     pub is_full: bool,
-    /// While memory is low, what takes the most of it: a kind of live data, or one of the
+    /// While memory is low, its largest consumer: a kind of live data, or one of the
     /// constants of this type.
     pub growing: Option<String>,
     /// While memory is low, the address of the client that adds the most, and its user.

@@ -59,7 +59,7 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
-/// Has mimalloc return the empty pages of this thread, and those that no thread owns.
+/// Makes mimalloc return this thread's empty pages, and those that no thread owns, to the system.
 ///
 /// Left alone, mimalloc does that only while a thread keeps allocating, so a node that rejects
 /// writes would stay full.

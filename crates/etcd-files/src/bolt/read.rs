@@ -17,7 +17,7 @@ use crate::source::{Source, corrupt, truncated};
 const MAX_DEPTH: usize = 32;
 /// bbolt does not split a node of four elements, and etcd's values stay far below 16 MiB.
 const MAX_NODE_BYTES: u64 = 64 << 20;
-/// etcd has ten.
+/// etcd has ten buckets.
 const MAX_BUCKETS: usize = 256;
 
 type Visit<'a> = dyn FnMut(Bytes, Bytes) -> io::Result<()> + 'a;
@@ -33,7 +33,7 @@ pub fn last_transaction(source: &dyn Source) -> io::Result<u64> {
     Ok(newer_meta(source)?.transaction)
 }
 
-/// A database that nobody writes to.
+/// A read-only view of a database that is not being written.
 pub struct Bolt<'a> {
     source: &'a dyn Source,
     meta: Meta,
@@ -41,7 +41,7 @@ pub struct Bolt<'a> {
 }
 
 impl<'a> Bolt<'a> {
-    /// Unlike bbolt, it does not fall back to the older meta page, which may hide writes.
+    /// Opens a database. Unlike bbolt, it never uses the older meta page, which may hide writes.
     pub fn open(source: &'a dyn Source) -> io::Result<Self> {
         let meta = newer_meta(source)?;
         if meta.pages > source.size_bytes()? / u64::from(meta.page_bytes) {
@@ -82,7 +82,7 @@ impl<'a> Bolt<'a> {
 struct Walk<'a, 'b> {
     source: &'a dyn Source,
     meta: Meta,
-    /// What every leaf element must have.
+    /// The flags that every leaf element must have.
     flags: u32,
     visit: &'a mut Visit<'b>,
     pages_left: u64,
@@ -130,7 +130,7 @@ impl<'a, 'b> Walk<'a, 'b> {
         if ![BRANCH, LEAF].contains(&kind) || end > node.len() || (count == 0 && !is_empty_root) {
             return Err(malformed());
         }
-        // A child is skipped if the next one starts early enough.
+        // A child is skipped if the next child's first key is not above `after`.
         let mut child = None;
         for at in (HEADER_BYTES..end).step_by(ELEMENT_BYTES) {
             let mut element = &node[at..at + ELEMENT_BYTES];

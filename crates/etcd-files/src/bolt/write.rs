@@ -15,7 +15,7 @@ const FREELIST_PAGE: u64 = 2;
 /// bbolt panics when it rebalances below a branch with fewer children.
 const MIN_CHILDREN: usize = 2;
 
-/// What the meta pages say about the rest of the file.
+/// The root page and the page count, as recorded in the meta pages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Layout {
     root: u64,
@@ -37,13 +37,13 @@ struct Node {
     bytes: usize,
 }
 
-/// Takes buckets in any order, and the keys of each in ascending order.
+/// Builds a database from buckets in any order. Each bucket's keys must be ascending.
 pub struct Builder<'a> {
     out: &'a mut dyn Write,
     next_page: u64,
     /// The unwritten node of each level, starting with the leaf.
     levels: Vec<Node>,
-    /// Of the leaf elements.
+    /// The flags of the leaf elements.
     flags: u32,
     roots: BTreeMap<&'static str, u64>,
 }
@@ -94,7 +94,7 @@ impl<'a> Builder<'a> {
         let node = &mut self.levels[level];
         node.bytes += size(&element);
         node.elements.push(element);
-        // What stays behind makes the next node valid, even if it is the last.
+        // Enough elements are held back to make the next node valid, even if it is the last.
         let least = if level == 0 { 1 } else { MIN_CHILDREN };
         let count = node.elements.len();
         if HEADER_BYTES + node.bytes <= PAGE_BYTES || count < 2 * least {
