@@ -68,7 +68,7 @@ pub enum ApiError {
 }
 
 impl ApiError {
-    /// `unknown` or `failed`, for errors that leave in doubt whether the command took effect.
+    /// `unknown` if the command may have run, `failed` if not, or `None` for a client error.
     pub fn outcome(&self) -> Option<&'static str> {
         match self {
             ApiError::Refused(Refusal::Unknown(_)) => Some("unknown"),

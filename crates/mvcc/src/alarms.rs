@@ -1,4 +1,4 @@
-//! Replicated alarms. One of any member restricts the whole cluster, as in etcd.
+//! Replicated alarms. As in etcd, an alarm of any member restricts the whole cluster.
 
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{AlarmMember, AlarmRequest, AlarmType, Code, Error};
@@ -12,7 +12,7 @@ const MAX_ALARMS: usize = 1024;
 /// The active alarms, oldest first. Their row is absent while there are none.
 #[derive(Clone, PartialEq, Message)]
 pub struct Alarms {
-    /// Each occurs once.
+    /// The active alarms, without duplicates.
     #[prost(message, repeated, tag = "1")]
     pub active: Vec<AlarmMember>,
 }
@@ -29,7 +29,7 @@ impl Alarms {
         self.has(AlarmType::Corrupt)
     }
 
-    /// Returns whether that changed anything.
+    /// Raises or clears an alarm, and returns whether that changed anything.
     pub(crate) fn apply(&mut self, request: AlarmRequest) -> Result<bool, Error> {
         let alarm = AlarmMember { member_id: request.member_id, alarm: request.alarm };
         match (request.action(), self.active.iter().position(|it| *it == alarm)) {

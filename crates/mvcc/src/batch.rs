@@ -1,4 +1,4 @@
-//! Applying commands. Each is checked completely before its first change, so none is rolled back.
+//! `Batch` applies commands. Each is fully checked before its first change, so none is rolled back.
 
 mod access;
 mod dispatch;
@@ -19,9 +19,9 @@ use crate::machine::Machine;
 use crate::query::{Query, over_budget};
 use crate::rows::{Meta, Position, RowWrite, Rows, write_lease};
 
-/// What a batch may read and copy for its events. Beyond that, observers read the history.
+/// The bytes that a batch may read and copy for events. Beyond that, observers read the history.
 const MAX_EVENT_BYTES: usize = 8 << 20;
-/// What the store adds to a row, roughly.
+/// The store's approximate overhead per row.
 const ROW_BYTES: usize = 32;
 
 /// Commands whose rows are committed together.
@@ -75,7 +75,7 @@ impl<'a, R: Rows> Batch<'a, R> {
         }
     }
 
-    /// Roughly what its rows and events take.
+    /// The approximate size of the batch's rows and events.
     pub fn size_bytes(&self) -> usize {
         self.row_bytes + self.event_bytes + ROW_BYTES * self.time_rows.len()
     }

@@ -19,11 +19,11 @@ use crate::validation::{
 
 /// The longest TTL, as in etcd.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
-/// What an import needs beside the largest key and value, for their revisions and some leases.
+/// An import's allowance beyond the largest key and value, for their revisions and some leases.
 const IMPORT_OVERHEAD_BYTES: usize = 256 << 10;
 /// The size limit of an import that is not oversized.
 pub const MAX_IMPORT_BYTES: usize = MAX_REQUEST_BYTES + IMPORT_OVERHEAD_BYTES;
-/// No import or skip goes beyond this, so that counting on cannot overflow.
+/// No import or skip goes beyond this revision, so that later increments cannot overflow.
 pub const MAX_REVISION: i64 = 1 << 61;
 
 /// The protobuf key of [`Command::Renew`]: field 7, a varint.
@@ -179,7 +179,7 @@ impl From<AuthChange> for Command {
 }
 
 impl Command {
-    /// Whether a v3 request can cause it. Only members propose the others.
+    /// Whether a v3 request can produce this command. Only members propose the others.
     pub(crate) fn is_from_client(&self) -> bool {
         !matches!(
             self,
@@ -194,7 +194,7 @@ impl Command {
         )
     }
 
-    /// What it needs of the memory. The lookups can only lower that.
+    /// The command's memory cost. Lookups through `lease_of` can only lower it.
     #[doc(hidden)]
     pub fn cost(&self, lease_of: LeaseOf) -> Cost {
         match self {
@@ -202,7 +202,7 @@ impl Command {
             Command::DeleteRange(delete) => cost::of_delete(delete, lease_of),
             Command::Txn(txn) => cost::of_txn(txn, lease_of),
             Command::Grant(_) => Cost::lease(),
-            // A restore is no flood: it goes on until the members are full.
+            // A restore is not throttled like a heavy client: it runs until the members are full.
             Command::Import(_) => Cost::of(Effect::Adds),
             Command::Auth(command) if command.may_grow() => Cost::of(Effect::Adds),
             Command::Auth(_)
@@ -289,7 +289,7 @@ impl Proposal {
         tagged.command().map(|_| tagged)
     }
 
-    /// Names who makes it. This is the last step; without it, a proposal is anonymous.
+    /// Adds the principal. This must be the last step; without it, a proposal is anonymous.
     pub fn signed(&self, principal: &Principal) -> Self {
         let principal = principal.encode_length_delimited_to_vec();
         Proposal {
@@ -359,7 +359,7 @@ impl Proposal {
         self.may_grow
     }
 
-    /// Its effect, and what it needs of the quota. Changes of users take none of that.
+    /// The proposal's effect and quota cost. Changes of users cost no quota.
     #[doc(hidden)]
     pub fn cost(&self) -> Cost {
         match self.may_grow {

@@ -16,14 +16,14 @@ pub struct Compactor {
     kept_time: Duration,
     kept_revisions: i64,
     period: Duration,
-    /// Times and the revisions then, oldest first.
+    /// Pairs of a time and the revision at that time, oldest first.
     samples: VecDeque<(Duration, i64)>,
     chosen_at: Duration,
     target: i64,
 }
 
 impl Compactor {
-    /// Keeps at least the history of this long.
+    /// Keeps at least `kept_time` of history.
     pub fn periodic(kept_time: Duration) -> Self {
         Compactor { kept_time, period: kept_time.min(MAX_PERIOD), ..Self::default() }
     }

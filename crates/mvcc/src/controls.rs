@@ -26,7 +26,7 @@ impl Controls {
         })
     }
 
-    /// What turns the rows of an earlier clone into those of this state.
+    /// The writes that turn the rows of an earlier clone into the rows of this state.
     pub fn writes_since(&self, before: &Controls) -> Vec<RowWrite> {
         let mut writes =
             Vec::from_iter((self.alarms != before.alarms).then(|| self.alarms.write()));

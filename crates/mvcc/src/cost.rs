@@ -1,4 +1,4 @@
-//! What each command needs of a member's room.
+//! The memory cost of each command, for admission control.
 
 use etcd_proto::request_op::Request;
 use etcd_proto::{DeleteRangeRequest, PutRequest, TxnRequest};

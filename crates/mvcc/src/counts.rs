@@ -2,8 +2,8 @@
 //!
 //! A tree divides the keyspace into parts. Each node has the number of live keys in its part, and
 //! what that number was before its latest changes. Only creations and deletions change it, and
-//! larger parts remember more of them. Where a node has forgotten a position, its children are
-//! asked; what a leaf cannot answer is left to a scan. So a count takes logarithmic time, plus
+//! larger parts remember more changes. If a node has forgotten a position, its children are used;
+//! if a leaf has too, its part is scanned. So a count takes logarithmic time, plus
 //! work in proportion to the creations and deletions in its range since that position.
 
 use std::collections::VecDeque;
@@ -17,7 +17,7 @@ use crate::work;
 /// A leaf with more live keys is split, and so is a node with more children.
 const LEAF_KEYS: usize = if cfg!(test) { 4 } else { 256 };
 const CHILDREN: usize = if cfg!(test) { 4 } else { 32 };
-/// A node remembers so many changes, and one more for every so many of its keys.
+/// A node remembers `MIN_CHANGES` changes, plus one for every `KEYS_PER_CHANGE` of its keys.
 const MIN_CHANGES: usize = if cfg!(test) { 2 } else { 16 };
 const KEYS_PER_CHANGE: usize = if cfg!(test) { 4 } else { 64 };
 
@@ -40,7 +40,7 @@ pub struct Transition<'a> {
     pub key: &'a [u8],
     pub position: Position,
     pub is_creation: bool,
-    /// The live key that is so many after the first one at or after a bound.
+    /// Returns the nth live key at or after a bound, counting from 0.
     pub nth_live: &'a dyn Fn(&[u8], usize) -> Bound,
 }
 
@@ -54,7 +54,7 @@ pub struct Tally {
 }
 
 impl Counts {
-    /// Notes a transition that is no earlier than all others.
+    /// Records a transition, which must not precede any recorded one.
     pub fn record(&mut self, transition: &Transition) {
         if let Some(upper) = self.update(transition) {
             let children = vec![std::mem::take(self), upper];
@@ -96,7 +96,7 @@ impl Counts {
         self.children.partition_point(|child| &child.first[..] <= key).saturating_sub(1)
     }
 
-    /// Returns its upper half if it was split.
+    /// Applies a transition to this node, and returns its upper half if it was split.
     fn update(&mut self, transition: &Transition) -> Option<Counts> {
         let position = transition.position;
         if self.changes.back().is_none_or(|(latest, _)| *latest < position) {
@@ -132,7 +132,7 @@ impl Counts {
         (self.forgotten < position).then(|| self.changes.get(seen).map_or(self.live, |it| it.1))
     }
 
-    /// Adds what its part, which ends at `end`, has of a span.
+    /// Adds the keys of `span` within this node's part, which ends at `end`, to the tally.
     fn add_to(&self, tally: &mut Tally, end: Option<&[u8]>, span: Span, before: Position) {
         work::count(1);
         let span_end = Some(span.end).filter(|end| *end != Span::ALL.end);

@@ -11,7 +11,7 @@ use crate::reader::Reader;
 use crate::rows::{Position, Version};
 use crate::validation::{check_range, require};
 
-/// A part is no larger, unless it is a single key.
+/// The maximum size of a part, unless it is a single key.
 const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
 
 /// What is left of a range that is read in parts.

@@ -12,9 +12,9 @@ use crate::key_range::Span;
 use crate::rows::{Attributes, Position};
 use crate::versions::Versions;
 
-/// Fewer keys are always listed.
+/// A part with fewer keys than this always lists them.
 const MIN_DENSE_KEYS: usize = if cfg!(test) { 3 } else { 32 };
-/// A range is dense if at least one in so many of its keys was deleted.
+/// A range is dense if at least one in this many of its keys was deleted.
 const MAX_SPREAD: usize = 4;
 
 impl Part {
@@ -35,7 +35,7 @@ impl Part {
         self.keys.key(self.keys.len() - 1)
     }
 
-    /// Its keys from one on, apart from those whose tombstones have been reclaimed.
+    /// The part's keys from `from` on, except those whose tombstones have been reclaimed.
     fn keys(&self, index: &SharedIndex, position: Position, from: &[u8]) -> Vec<Key> {
         if !self.is_dense {
             let rest = self.keys.partition_point(|key| key < from)..self.keys.len();
@@ -117,7 +117,7 @@ impl SharedIndex {
         }
     }
 
-    /// The same for the keys in `within`.
+    /// Like `deleted_from`, for the keys in `within`.
     pub fn deleted_at(
         &self,
         span: Span,

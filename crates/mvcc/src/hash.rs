@@ -27,7 +27,7 @@ impl Reader {
         self.hash_history_while(&|| true, update)
     }
 
-    /// The same, but it fails with [`Error::Stopped`] once the result is no longer wanted.
+    /// Like `hash_history`, but fails with [`Error::Stopped`] once `is_wanted` returns false.
     #[doc(hidden)]
     pub fn hash_history_while(
         &self,

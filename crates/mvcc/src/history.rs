@@ -40,14 +40,14 @@ pub struct Found {
     changes: Vec<(Key, Version)>,
     /// The revisions for which `changes` is complete.
     pub revisions: Range<i64>,
-    /// What the events cost, without their previous versions.
+    /// The size of the events, without their previous versions.
     bytes: usize,
     /// Whether the search took more than one turn, so that its result is worth sharing.
     pub was_costly: bool,
 }
 
 impl Found {
-    /// The memory that it takes.
+    /// The memory used by this result.
     pub fn size_bytes(&self) -> usize {
         self.changes.iter().map(|change| size_of_val(change) + change.0.len()).sum()
     }
@@ -190,7 +190,7 @@ impl Collector {
 /// The next change of each key, as far as it may belong to the page.
 struct Heads {
     changes: Vec<(Position, Key)>,
-    /// Changes from here on do not belong to it.
+    /// Changes from this position on do not belong to the page.
     end: Position,
     /// A page is full with this many changes.
     page_count: usize,

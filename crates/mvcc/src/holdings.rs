@@ -1,35 +1,35 @@
-//! What the keyspace takes in memory, with live data and history counted apart.
+//! The memory used by the keyspace, with live data and history counted separately.
 
 use room::{Holdings, SET_ASIDE_BYTES};
 
 use crate::machine::Moment;
 use crate::rows::Position;
 
-/// What a key takes in the tree of counts.
+/// The memory per key in the tree of counts.
 const COUNT_BYTES: u64 = 4;
 /// When many leases end, their attachments leave gaps that the allocator can neither return nor fill
-/// with tombstones. One of this many parts of their size is set aside for that.
+/// with tombstones. The attachments' size divided by this is set aside for that.
 const ATTACHMENT_PARTS: u64 = 4;
 
-/// What the store's index has allocated for the rows of the keyspace.
+/// The memory that the store's index has allocated for the rows of the keyspace.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct IndexSizes {
     /// The number of rows.
     pub rows: u64,
-    /// For the rows, apart from the names of keys.
+    /// The memory for the rows, apart from the key names.
     pub row_bytes: u64,
-    /// For those names, which all versions of a key share.
+    /// The memory for the key names, which all versions of a key share.
     pub name_bytes: u64,
 }
 
-/// The part of `bytes` that `part` of `whole` take.
+/// Returns `bytes * part / whole`, but at most `bytes`.
 fn share(bytes: u64, part: u64, whole: u64) -> u64 {
     (u128::from(bytes) * u128::from(part.min(whole)) / u128::from(whole.max(1))) as u64
 }
 
 #[doc(hidden)]
 impl Moment {
-    /// What the index holds now, together with the store's index of its rows.
+    /// The current memory use of the index, together with the store's index of its rows.
     ///
     /// The totals are counted. Live keys and history share leaves, so those are divided by the
     /// number of rows and by the length of the names.

@@ -32,7 +32,7 @@ pub struct Part {
     pub is_dense: bool,
 }
 
-/// What the parts of one deletion take, with their entry in the index.
+/// The memory used by the parts of one deletion and their entry in the index.
 fn deletion_bytes(parts: &[Part]) -> usize {
     let key_bytes: usize = parts.iter().map(|part| part.keys.memory_bytes()).sum();
     let shared_bytes = block_bytes(2 * size_of::<usize>() + size_of_val(parts));
@@ -65,7 +65,7 @@ pub struct Index {
     pub version_count: u64,
     /// The sum of [`Version::size_bytes`].
     pub size_bytes: u64,
-    /// The part of that which belongs to the latest versions of live keys.
+    /// The part of `size_bytes` that belongs to the latest versions of live keys.
     pub live_bytes: u64,
     /// Reads before this revision may miss versions.
     pub floor: i64,
@@ -229,7 +229,7 @@ impl Scan<'_> {
         })
     }
 
-    /// The same, but the chunk also ends with a key for which `visit` returns false.
+    /// Like `visit_chunk`, but the chunk also ends with a key for which `visit` returns false.
     pub fn visit_while(&mut self, mut visit: impl FnMut(&[u8], Versions) -> bool) -> Option<usize> {
         let (from, index) = (self.next.take()?, self.index.read());
         let has_deleted = index.last_deletion >= self.since;
@@ -269,7 +269,7 @@ impl Scan<'_> {
         self.next.is_none()
     }
 
-    /// What `pick` selects, with the keys.
+    /// Yields each value that `pick` returns, with its key.
     pub fn select<T>(
         mut self,
         pick: impl Fn(Versions) -> Option<T>,

@@ -36,12 +36,12 @@ impl Leases {
         self.table.len() as u64
     }
 
-    /// Roughly what they take in the store.
+    /// The approximate size of all leases in the store.
     pub fn size_bytes(&self) -> u64 {
         self.count() * LEASE_BYTES
     }
 
-    /// What the leases and their attachments have allocated.
+    /// The memory allocated for the leases, and for their attachments.
     pub fn memory_bytes(&self) -> (usize, usize) {
         (self.table.memory_bytes(), self.attachments.memory_bytes())
     }
@@ -50,7 +50,7 @@ impl Leases {
         self.table.get([pack_id(id)]).map(unpack)
     }
 
-    /// In the order of their IDs.
+    /// All leases, ordered by ID.
     pub fn to_vec(&self) -> Vec<Lease> {
         let mut leases = Vec::with_capacity(self.table.len());
         leases.extend(self.table.iter().map(unpack));
@@ -81,7 +81,7 @@ impl Leases {
         }
     }
 
-    /// The keys of a lease from one on, in order.
+    /// The keys of a lease from `from` on, in order.
     pub fn keys(&self, id: i64, from: &[u8]) -> impl Iterator<Item = Vec<u8>> + use<'_> {
         let mut cursor = self.attachments.cursor(&attachment(id, from));
         std::iter::from_fn(move || {

@@ -5,8 +5,9 @@
 //! deletion is one row however many keys it deletes, so every command fits into one atomic commit.
 //!
 //! One thread applies [`Command`]s to the [`Machine`] in a [`Batch`], commits the rows, and
-//! publishes a [`Moment`]. [`Reader`]s on other threads share the index, lock it for one chunk of
-//! keys at a time, and ignore versions that are newer than their moment.
+//! publishes a [`Moment`], which is a point-in-time view. [`Reader`]s on other threads share the
+//! index, lock it for one chunk of keys at a time, and ignore versions newer than their moment.
+//! Read `batch.rs` first.
 //!
 //! Applying a command yields only a small [`Output`]. The node that the client asked renders the
 //! response from history, so large responses neither occupy the writer nor travel between nodes.

@@ -32,12 +32,12 @@ pub struct Status {
     pub keys: u64,
     /// Versions of all keys, including tombstones.
     pub versions: u64,
-    /// Roughly what those versions and the leases take. A quota limits this.
+    /// The approximate size of those versions and the leases. A quota limits this.
     pub size_bytes: u64,
-    /// The part of that which compaction can free.
+    /// The part of `size_bytes` that compaction can free.
     #[doc(hidden)]
     pub history_bytes: u64,
-    /// What deleting all live keys would add to the size.
+    /// How much deleting all live keys would add to `size_bytes`.
     #[doc(hidden)]
     pub tombstone_bytes: u64,
     /// Leases.
@@ -225,7 +225,7 @@ impl Machine {
         self.reclaim_within(rows, true)
     }
 
-    /// The same for a member that may lack the memory to rewrite rows. Without `has_memory`, the
+    /// Like `reclaim`, for a member that may lack memory to rewrite rows. Without `has_memory`, the
     /// values that the compacted revision has deleted stay until the next compaction.
     #[doc(hidden)]
     pub fn reclaim_within(

@@ -14,9 +14,9 @@ use crate::validation::require;
 
 /// The default budget: the largest message that gRPC clients accept.
 pub const MAX_BUDGET_BYTES: usize = i32::MAX as usize;
-/// What passing over a key in the index costs.
+/// The budget charged for scanning one key in the index.
 pub const SCAN_BYTES: usize = 16;
-/// What a result costs besides its key and value.
+/// The budget charged for a result, in addition to its key and value.
 pub const ITEM_BYTES: usize = 192;
 
 /// The error of a read that exceeds its [budget](crate::Reader::set_budget).
@@ -39,9 +39,9 @@ pub fn key_value(key: Bytes, attributes: Attributes, value: Bytes) -> KeyValue {
 pub struct Query<'a> {
     pub index: &'a SharedIndex,
     pub rows: &'a dyn Rows,
-    /// What is left. Work is counted in bytes too.
+    /// The remaining budget. Work is counted in bytes too.
     pub budget_bytes: usize,
-    /// Work takes from this first, because it holds no memory.
+    /// An extra budget that is charged first for work, which holds no memory.
     pub spare_work_bytes: usize,
 }
 
@@ -199,7 +199,7 @@ impl Query<'_> {
         Ok(count)
     }
 
-    /// The same in another order. It passes over the whole range, but keeps only the keys that may
+    /// Like `find`, in another order. It scans the whole range, but keeps only the keys that may
     /// still be among the first `wanted`.
     fn find_sorted(
         &mut self,

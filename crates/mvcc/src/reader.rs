@@ -62,7 +62,7 @@ impl Reader {
         self.moment.index().read().leases.to_vec()
     }
 
-    /// The same, one by one.
+    /// Iterates over all leases, without copying them all.
     #[doc(hidden)]
     pub fn each_lease(&self) -> impl Iterator<Item = Lease> {
         let after = move |id| self.moment.index().read().leases.after(id);
@@ -74,7 +74,7 @@ impl Reader {
         self.iter_lease_keys(id).map(Bytes::from).collect()
     }
 
-    /// The same keys, without a copy of them all.
+    /// Iterates over the keys of a lease, without copying them all.
     #[doc(hidden)]
     pub fn iter_lease_keys(&self, id: i64) -> impl Iterator<Item = Vec<u8>> {
         self.moment.index().attached(id)

@@ -35,7 +35,7 @@ pub struct RecentQuery {
     pub first: i64,
     /// How many keys of each revision are listed.
     pub listed_keys: usize,
-    /// Listed values are cut off after this many bytes.
+    /// Listed values are truncated to this many bytes.
     pub value_bytes: usize,
     /// A page ends with the revision that reaches this many listed keys. Each counts at least one.
     pub page_keys: usize,
@@ -43,7 +43,7 @@ pub struct RecentQuery {
     pub only_range_deletions: bool,
 }
 
-/// Where a search goes on. Any value is safe, so it may come from a client.
+/// The position at which a search resumes. Any value is safe, so it may come from a client.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RecentCursor {
     /// The newest revision that has not been read completely.
@@ -89,13 +89,13 @@ impl RecentCursor {
 /// What one revision did to a range.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RevisionSummary {
-    /// Its number.
+    /// The revision number.
     pub revision: i64,
     /// How many keys it wrote.
     pub puts: u64,
     /// How many keys it deleted.
     pub deletes: u64,
-    /// The first of them. A deleted one has version 0.
+    /// The first of the changed keys. A deleted key has version 0.
     pub kvs: Vec<KeyValue>,
 }
 
@@ -400,7 +400,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Any number of keys may have been created between its tombstones, so each one is paid for.
+    /// Adds a dense part. Many keys may lie between its tombstones, so each key counts as work.
     fn add_dense_part(&mut self, part: &Part, from: &[u8]) -> Result<(), Stop> {
         let (position, span) = (self.at.position(), self.query.range.span());
         let end = [&part.last()[..], b"\0"].concat();

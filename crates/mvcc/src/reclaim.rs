@@ -36,7 +36,7 @@ pub struct Pass {
     bug: Option<Bug>,
 }
 
-/// The keys of one change that are not done.
+/// The keys of one change that have not been processed yet.
 #[derive(Default)]
 struct Changed {
     current: Option<Key>,

@@ -11,18 +11,18 @@ use crate::key_range::Span;
 use crate::reader::Reader;
 use crate::rows::{Change, Position, Version, history};
 
-/// The most that one version takes in memory, and one deleted key besides the copies of its name.
-/// Overrating them frees too little, which the next compaction corrects.
+/// Upper bounds on the memory of one version, and of one deleted key besides the copies of its
+/// name. An overestimate frees too little, which the next compaction corrects.
 const VERSION_MEMORY_BYTES: u64 = 64;
 const KEY_MEMORY_BYTES: u64 = 128;
 const RANGE_MEMORY_BYTES: u64 = 512;
 
-/// What one change makes obsolete.
+/// The bytes that one change makes obsolete.
 #[derive(Default)]
 struct Freed {
-    /// By a compaction at its revision.
+    /// Freed by a compaction at the change's revision.
     at_once: u64,
-    /// By a later one. Watchers can still ask for a deletion at the compacted revision.
+    /// Freed by a later compaction: a deletion at the compacted revision stays watchable.
     later: u64,
 }
 

@@ -34,7 +34,7 @@ pub const HISTORY_ROWS: Range<&[u8]> = &[HISTORY]..&[HISTORY + 1];
 
 const PREFIX_BYTES: usize = 1 + 8 + 4;
 const MAX_ROW_KEY_BYTES: usize = 1024;
-/// What a version takes besides its key and value, roughly.
+/// The approximate size of a version, apart from its key and value.
 const VERSION_BYTES: usize = 64;
 const PAGE_ROWS: usize = 256;
 
@@ -215,7 +215,7 @@ impl Version {
         self.attributes.version > 0
     }
 
-    /// Roughly what it takes in the store.
+    /// The version's approximate size in the store.
     pub fn size_bytes(&self, key: &[u8]) -> u64 {
         (VERSION_BYTES + key.len() + self.attributes.value_bytes) as u64
     }

@@ -16,16 +16,16 @@ const MAX_RECORD_BYTES: usize = RequestLimits::HIGHEST.bytes;
 /// The last two members of a cluster stop within fewer revisions of each other.
 const RECENT_REVISIONS: usize = 1000;
 
-/// What members compare before they serve their seeds.
+/// The digests that members compare before they serve their converted data.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Digests {
-    /// Of all that clients can read.
+    /// A digest of everything that clients can read.
     pub all: u64,
-    /// Of the live keys at each of the latest readable revisions.
+    /// A digest of the live keys at each of the latest readable revisions.
     pub recent: BTreeMap<u64, u64>,
 }
 
-/// Takes records in order, including those that an unfinished compaction has left.
+/// Builds the rows from etcd's records in order, including any left by an unfinished compaction.
 pub struct Seed {
     meta: Meta,
     /// The version of each live key and the digest of its row, by the hash of the key.

@@ -15,7 +15,7 @@ use crate::versions::Versions;
 /// How many keys from before the compaction one pass over the index puts in order.
 const SORTED_KEYS: usize = if cfg!(test) { 2 } else { 1 << 19 };
 
-/// How many rows are passed in the hope of reaching the next one without a search.
+/// How many rows are skipped in sequence to reach the next wanted row before a search is used.
 const NEAR_ROWS: usize = 256;
 
 /// One change of one key.

@@ -11,7 +11,7 @@ use crate::leases::{pack_id, unpack_id};
 pub struct Timer {
     pub id: i64,
     pub stamp: u64,
-    /// What the stored lease has left.
+    /// The remaining TTL according to the stored lease.
     pub stored_ms: u64,
     pub deadline: Duration,
     /// The next checkpoint, or the deadline if there is none before it.
@@ -29,7 +29,7 @@ pub struct Timers {
 /// Times and lease IDs.
 type Queue = Table<2, 2>;
 
-/// This reaches twice as far as the longest TTL.
+/// Converts to nanoseconds. A `u64` covers twice the longest TTL.
 fn nanos(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -77,12 +77,12 @@ impl Timers {
         }
     }
 
-    /// Those whose deadline is no later than a time, earliest first.
+    /// The timers whose deadline is no later than `time`, earliest first.
     pub fn expired(&self, time: Duration) -> impl Iterator<Item = Timer> {
         self.due(&self.expiries, time)
     }
 
-    /// The same for their checkpoints.
+    /// The timers whose checkpoint is no later than `time`, earliest first.
     pub fn to_checkpoint(&self, time: Duration) -> impl Iterator<Item = Timer> {
         self.due(&self.checkpoints, time)
     }

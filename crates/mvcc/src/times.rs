@@ -1,6 +1,6 @@
 //! The times of revisions.
 //!
-//! A few times a second, the leader puts its time before a write. That adds a mark, which covers
+//! A few times a second, the leader logs its time before a write. That adds a mark, which covers
 //! all revisions up to the next mark. Each mark is the key of a row, so loading them reads no value.
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use crate::rows::{RowWrite, Rows, TIMES, corrupt, keys};
 /// The most marks in one response, and the most that one command removes.
 const MAX_MARKS: usize = if cfg!(test) { 3 } else { 1024 };
 
-/// Oldest first. The last one may be for the revision that the next write will get.
+/// The marks, oldest first. The last may be for the revision that the next write will get.
 #[derive(Default)]
 pub struct Times(Table<1, 2>);
 

@@ -15,7 +15,7 @@ use crate::validation::{requests, require};
 
 /// The most that the comparisons of one transaction examine: they occupy every replica's writer.
 const MAX_COMPARED_BYTES: usize = if cfg!(test) { 4 << 20 } else { 256 << 20 };
-/// What a live key counts towards that, besides a compared value.
+/// The bytes charged against that limit for each live key, in addition to a compared value.
 const COMPARED_KEY_BYTES: usize = 32;
 
 /// The path through a transaction. As in etcd, nested comparisons also see the state before it.

@@ -16,7 +16,7 @@ type HistoryId = u64;
 /// A history ID, a position and the attributes. Revisions are relative where that makes them alike.
 type Record = [u64; 8];
 
-/// What the index holds beside a key.
+/// The value that the index stores for each key.
 #[derive(Clone, Copy, Default)]
 pub struct Latest {
     pub version: Version,
@@ -89,7 +89,7 @@ pub struct OlderVersions {
 }
 
 impl OlderVersions {
-    /// Keeps a key's latest version, if it has one, and returns what takes its place.
+    /// Archives a key's latest version, if it has one, and returns the entry that replaces it.
     pub fn supersede(&mut self, latest: Option<Latest>, version: Version) -> Latest {
         let Some(mut latest) = latest else { return Latest { version, history: 0 } };
         if latest.history == 0 {

@@ -11,7 +11,7 @@ use super::data::AuthData;
 use super::state::{Account, Auth, ROOT, size};
 use crate::validation::require;
 
-/// A change of users or roles. None carries a plain password.
+/// A change of users or roles. No variant carries a plaintext password.
 #[derive(Clone, PartialEq, Oneof)]
 #[non_exhaustive]
 pub enum AuthChange {
@@ -27,19 +27,19 @@ pub enum AuthChange {
     /// Deletes a user.
     #[prost(string, tag = "4")]
     DeleteUser(String),
-    /// Gives the user of this name this password hash.
+    /// Sets the password hash of the named user.
     #[prost(message, tag = "5")]
     SetPassword(User),
     /// Grants a role to a user.
     #[prost(message, tag = "6")]
     GrantRole(AuthUserGrantRoleRequest),
-    /// Takes a role from a user.
+    /// Revokes a role from a user.
     #[prost(message, tag = "7")]
     RevokeRole(AuthUserRevokeRoleRequest),
     /// Adds a role.
     #[prost(string, tag = "8")]
     AddRole(String),
-    /// Deletes a role, and takes it from all users.
+    /// Deletes a role, and revokes it from all users.
     #[prost(string, tag = "9")]
     DeleteRole(String),
     /// Adds a permission to a role, or changes the type of one for the same range.
@@ -48,7 +48,7 @@ pub enum AuthChange {
     /// Removes the permission for exactly this range.
     #[prost(message, tag = "11")]
     RevokePermission(AuthRoleRevokePermissionRequest),
-    /// Adds to what takes effect when a restore ends. The last part has a revision.
+    /// Stages users and roles, which take effect when a restore ends. The last part has a revision.
     #[prost(message, tag = "12")]
     Stage(AuthData),
 }
@@ -62,7 +62,7 @@ pub struct AuthCommand {
 }
 
 impl AuthCommand {
-    /// Access can be withdrawn even if the disk is full.
+    /// Whether the change may add data. Revoking access must work even if the disk is full.
     pub(crate) fn may_grow(&self) -> bool {
         use AuthChange::{AddRole, AddUser, GrantPermission, GrantRole, Stage};
         matches!(
@@ -73,7 +73,7 @@ impl AuthCommand {
 }
 
 impl Auth {
-    /// After an error, nothing has changed.
+    /// Applies a change. After an error, nothing has changed.
     pub(crate) fn apply(&mut self, change: &AuthChange) -> Result<(), Error> {
         let epoch = self.revision() + 1;
         match change {

@@ -5,10 +5,10 @@ use prost::Message;
 
 use super::state::{Account, Auth, Header, invalid};
 
-/// Counting on from here cannot overflow.
+/// The highest auth revision that may be imported, so that later increments cannot overflow.
 const MAX_REVISION: u64 = 1 << 61;
 
-/// Everything that etcd stores for authentication. The key of tokens never leaves its cluster.
+/// Everything that etcd stores for authentication. The token signing key is never exported.
 #[derive(Clone, PartialEq, Message)]
 pub struct AuthData {
     /// Whether requests need a user.
@@ -69,8 +69,8 @@ impl Auth {
         Ok(())
     }
 
-    /// What replaces this state when a restore ends. `None` if not all parts have arrived, or if
-    /// it would disable authentication. No earlier login survives it.
+    /// The state that replaces this one when a restore ends. `None` if parts are missing, or if it
+    /// would disable authentication. It invalidates all earlier logins.
     pub(crate) fn restored_from(&self, staged: &Auth) -> Option<Auth> {
         if staged.header.revision == 0 || self.is_enabled() && !staged.is_enabled() {
             return None;

@@ -1,4 +1,4 @@
-//! etcd's users, roles and permissions.
+//! etcd's users, roles and permissions. The main type is `Auth`, in `state.rs`.
 //!
 //! A proposal names its [`Principal`], and every replica checks it when it applies the command.
 //! A read is checked against the state that it reads. So no member acts on a revoked permission,

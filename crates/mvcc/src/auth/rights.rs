@@ -14,7 +14,7 @@ pub struct Principal {
     /// The name of its user.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The [`Account::epoch`] of the password that it has proved; 0 for a certificate.
+    /// The [`Account::epoch`] of the password that it logged in with; 0 for a certificate.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Whether it is a member itself, which may do everything.
@@ -32,8 +32,8 @@ pub struct Rights<'a> {
 }
 
 impl Auth {
-    /// Everybody's are root's while authentication is disabled. Otherwise it fails for an
-    /// anonymous principal, and for one whose password is no longer its user's.
+    /// Returns a principal's rights, which are root's while authentication is disabled. Otherwise
+    /// it fails for an anonymous principal, and for one whose password has since changed.
     pub fn rights(&self, principal: &Principal) -> Result<Rights<'_>, Error> {
         if !self.is_enabled() || principal.is_member {
             return Ok(Rights { auth: self, account: None, is_root: true });

@@ -2,7 +2,7 @@
 //!
 //! | row key | value |
 //! |---|---|
-//! | `0xf8`, [`Slot`] | the header: whether it is enabled, the revision, the key of tokens |
+//! | `0xf8`, [`Slot`] | the header: the enabled flag, the revision, the token signing key |
 //! | `0xf8`, [`Slot`], `r`, name | etcd's `Role` |
 //! | `0xf8`, [`Slot`], `u`, name | [`Account`] |
 
@@ -23,7 +23,7 @@ const USER: u8 = b'u';
 #[derive(Clone, Copy)]
 pub enum Slot {
     Active = 0,
-    /// What an unfinished restore has sent.
+    /// The users and roles that an unfinished restore has sent.
     Staged = 1,
 }
 
@@ -44,7 +44,7 @@ impl Auth {
         Ok(auth)
     }
 
-    /// What turns the rows of an earlier state into those of this one.
+    /// The writes that turn the rows of an earlier state into the rows of this one.
     pub(crate) fn writes_since(&self, before: &Auth, slot: Slot) -> Vec<RowWrite> {
         let prefix = |kind| [AUTH, slot as u8, kind];
         let mut writes =

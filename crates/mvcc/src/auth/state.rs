@@ -17,9 +17,9 @@ pub const ROOT: &str = "root";
 const MAX_NAME_BYTES: usize = 1000;
 /// A user or role fits into one command of a restore.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
-/// All of them fit into one commit.
+/// All users and roles together must fit into one commit.
 const MAX_TOTAL_BYTES: usize = 8 << 20;
-/// What a user or role counts besides its encoding.
+/// The size charged for a user or role, in addition to its encoding.
 const ENTRY_BYTES: usize = 32;
 
 /// The users and roles of a cluster.
@@ -43,13 +43,13 @@ pub(super) struct Header {
     pub(super) token_key: Bytes,
 }
 
-/// A user, and the age of its password.
+/// A user, and the epoch of its password.
 #[derive(Clone, PartialEq, Message)]
 pub struct Account {
     /// Its name, password hash and sorted roles.
     #[prost(message, required, tag = "1")]
     pub user: User,
-    /// The auth revision at which it got its password; never 0. A login lasts while this does.
+    /// The auth revision at which the password was set; never 0. A new epoch ends its logins.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
 }
@@ -102,12 +102,12 @@ impl Auth {
         self.users.is_empty() && self.roles.is_empty()
     }
 
-    /// A user.
+    /// Looks up a user by name.
     pub fn account(&self, name: &str) -> Result<&Account, Error> {
         self.users.get(name).map(|account| &**account).ok_or(Error::UserNotFound)
     }
 
-    /// A role.
+    /// Looks up a role by name.
     pub fn role(&self, name: &str) -> Result<&Role, Error> {
         self.roles.get(name).map(|indexed| &indexed.role).ok_or(Error::RoleNotFound)
     }

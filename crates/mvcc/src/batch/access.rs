@@ -13,8 +13,8 @@ use crate::validation::require;
 use crate::work;
 
 impl<R: Rows> Batch<'_, R> {
-    /// Activates the users and roles that a restore has staged. Call it when the restore stops
-    /// holding clients off: until then, the restoring tool must not be locked out.
+    /// Activates the users and roles that a restore has staged. Call it when the cluster admits
+    /// clients again: until then, the restoring tool must not be locked out.
     pub fn end_restore(&mut self) {
         let controls = &mut self.machine.controls;
         let staged = std::mem::take(&mut controls.staged);
@@ -41,7 +41,7 @@ impl<R: Rows> Batch<'_, R> {
         self.authorize_leases(rights, leases)
     }
 
-    /// Whoever uses a lease decides when all of its keys are deleted.
+    /// Requires write access to all keys of the leases: a lease's user decides when they expire.
     pub(super) fn authorize_leases(
         &self,
         rights: Rights,

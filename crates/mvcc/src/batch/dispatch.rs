@@ -1,4 +1,4 @@
-//! From a proposal to its output.
+//! Admits a proposal, runs its command and returns the output.
 
 use etcd_proto::{Code, Error};
 

@@ -21,9 +21,9 @@ use crate::validation::{requests, require};
 /// A request in etcd's log.
 #[derive(Clone)]
 pub struct Logged {
-    /// What it does.
+    /// The command to apply.
     pub command: Command,
-    /// Who sent it; empty for an anonymous client.
+    /// The user who sent it; empty for an anonymous client.
     pub user: String,
     /// The auth revision at which the user was authenticated.
     pub auth_revision: u64,
@@ -53,7 +53,7 @@ impl Logged {
     }
 }
 
-/// A converted keyspace on its way to the end of etcd's log.
+/// Brings a converted keyspace up to the end of etcd's log.
 pub struct Replay(Machine);
 
 impl Replay {
@@ -77,7 +77,7 @@ impl Replay {
             let why = "whether its user may do this depends on etcd's patch release";
             return Err(Error::new(Code::FailedPrecondition, why));
         }
-        // Neither comes from a rule of etcd's state machine.
+        // These two errors come from our own limits, not from etcd's rules.
         if let Err(error @ (Error::Other(..) | Error::RequestTooLarge)) =
             admitted.and_then(|()| batch.execute(command))
         {

@@ -1,4 +1,4 @@
-//! Frees the index before that of a snapshot is loaded.
+//! Frees the current index before a snapshot's index is loaded.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::index::SharedIndex;
 
 #[doc(hidden)]
 impl Machine {
-    /// Whether anybody still holds one of its moments, and with that its index.
+    /// Whether any reader still holds a moment, which keeps the index alive.
     pub fn has_readers(&self) -> bool {
         self.pins.iter().any(|pin| Arc::strong_count(pin) > 1)
     }

@@ -1,4 +1,4 @@
-//! What the hubs of one replica have in common, so that their limits hold for all of them together.
+//! State shared by the hubs of one replica, so that their limits hold for all of them together.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
@@ -36,7 +36,7 @@ struct Totals {
 /// The distinct selectors of all hubs.
 #[derive(Debug, Default)]
 struct Selectors {
-    /// How many hubs have each.
+    /// How many hubs have each selector.
     hubs: BTreeMap<Selector, usize>,
     per_prefix: BTreeMap<Bytes, usize>,
 }
@@ -85,8 +85,8 @@ impl Common {
         self.totals.selectors.lock().expect("nothing panics while it holds the lock")
     }
 
-    /// How much of `max_bytes` a hub may retain that has `own_bytes`: what the others leave, and at
-    /// least an equal share. The others give up their excess when they take the next changes.
+    /// The share of `max_bytes` for a hub that holds `own_bytes`: whatever the others leave, and at
+    /// least an equal share. The others drop their excess when they receive the next changes.
     pub(super) fn retention_bytes(&self, own_bytes: usize, max_bytes: usize) -> usize {
         let others_bytes = self.totals.retained_bytes.load(Relaxed) - own_bytes;
         let retainers = self.totals.retainers.load(Relaxed) + usize::from(own_bytes == 0);

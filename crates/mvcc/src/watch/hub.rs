@@ -14,7 +14,7 @@ use super::stream::{Delivery, Shared, Stream};
 use crate::Changes;
 use crate::planted::{Bug, is_planted};
 
-/// The watchers of a replica, or of one of its threads. Calls that name a closed stream have no effect.
+/// The watchers of a replica or of one of its threads. Calls on a closed stream have no effect.
 pub struct Hub {
     shared: Shared,
     streams: Streams,

@@ -15,7 +15,8 @@
 //! response with events, because clients resume after it.
 //!
 //! The caller feeds a [`Hub`] with changes, requests and demand, and carries out each [`Delivery`].
-//! A replica may have a hub per thread. Each takes all changes, and they share a [`Common`].
+//! A replica may have a hub per thread. Each receives all changes, and they share a [`Common`].
+//! Read `hub.rs` first.
 
 mod common;
 mod fetch;

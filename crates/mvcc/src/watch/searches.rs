@@ -13,7 +13,7 @@ use crate::{Error, KeyRange, Reader};
 const MAX_RESULTS: usize = 64;
 /// A result whose range is longer than this is not kept.
 const MAX_RANGE_BYTES: usize = 4 << 10;
-/// Nor is one that would take more memory than this.
+/// A result that would take more memory than this is not kept.
 const MAX_RESULT_BYTES: usize = 128 << 10;
 
 type Results = VecDeque<(KeyRange, Arc<Found>)>;

@@ -17,13 +17,13 @@ const WATCHER_BYTES: usize = 64;
 const TOO_MANY_WATCHERS: &str =
     "too many watchers on this member; cancel some or use another member";
 
-/// What to do for a stream.
+/// The responses to send and the read to start for one stream.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Delivery {
     /// The stream.
     pub stream: StreamId,
-    /// To send, in order. If there are any, they use up the stream's demand.
+    /// The responses to send, in order. If there are any, they use up the stream's demand.
     pub responses: Vec<Response>,
     /// A read to start. A stream has at most one in flight.
     pub fetch: Option<Fetch>,
