@@ -26,7 +26,7 @@ use crate::kv::Key;
 /// How many watermarks are raised per retention period. Each costs a pass over all tombstones.
 const WATERMARKS_PER_RETENTION: u32 = 4;
 const BATCH_KEYS: usize = 256;
-/// The most batches in flight. Clients' calls queue behind them, so only a late sweep has more.
+/// The limit on batches in flight, unless the sweep is late. Clients' calls queue behind them.
 const BATCHES: usize = 4;
 const BATCHES_WHEN_LATE: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(5);

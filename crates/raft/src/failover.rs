@@ -3,10 +3,10 @@
 //! A follower considers its leader dead if all connections *from* the leader have closed and calls
 //! *to* it fail immediately. A proxy that restarts in front of either member causes only one of
 //! these. If the proxies of all members restart, a follower loses all its incoming connections
-//! together, and ignores that. Once the leader is dead, the follower ends its lease and asks for
-//! pre-votes. Each voter makes the same check before it grants one, so an election begins only when
-//! a majority has seen the failure. Followers take turns in the order of their IDs, which avoids
-//! split votes.
+//! together, and ignores that. Once the leader is dead, the follower ends the leader's lease and
+//! asks for pre-votes. Each voter makes the same check before it grants one, so an election begins
+//! only when a majority has seen the failure. Followers take turns in the order of their IDs, which
+//! avoids split votes.
 //!
 //! No safety rule depends on this: the lease only protects a working leader from needless elections.
 

@@ -93,7 +93,8 @@ impl AcceptorAdmin {
         Node::from_record(entry.key, entry.record).with_ttl(ttl)
     }
 
-    /// Returns a page of clients' registers and the key to continue after. Retries without quorum.
+    /// Returns a page of clients' registers and the key to continue after. Retries during a brief
+    /// loss of quorum.
     async fn scan(
         &self,
         prefix: &str,

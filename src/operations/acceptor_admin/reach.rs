@@ -47,7 +47,8 @@ impl AcceptorAdmin {
         }
     }
 
-    /// The peers that cannot call this node's acceptor. `None` while the acceptor is not serving.
+    /// The peers that cannot call this node's acceptor. `None` while the acceptor does not count in
+    /// this cluster's quorums, or does not respond.
     async fn objectors(
         &self,
         own: &OwnAcceptor,

@@ -417,7 +417,7 @@ impl Replica {
         let id = self.settings.id;
         let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
         for witness in witnesses {
-            // The announced members may have changed to those of another cluster meanwhile.
+            // The call names the cluster, because the witness may belong to another one by now.
             let Some(url) = self.seed_members().remove(&witness) else { continue };
             let (meant, to) = (Some(cluster), (witness, url.as_str()));
             let call = Call::Join(self.publication());

@@ -356,7 +356,7 @@ impl Replica {
     }
 
     /// The members that have responded to this leader within an election timeout, and could accept
-    /// its next entry. A full member that lacks entries could not.
+    /// its next entry. A member that is out of space and lacks entries could not.
     fn alive(&self) -> BTreeSet<ReplicaId> {
         let metrics = self.metrics();
         let full = self.quorum.reachability.full(Instant::now());

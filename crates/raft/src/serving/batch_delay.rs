@@ -14,7 +14,7 @@ use tokio::time::Instant;
 const WINDOW_FRACTION: f64 = 2.0 / 3.0;
 /// The window never exceeds this, even after an entry that was stuck.
 const MAX_WINDOW: Duration = Duration::from_millis(5);
-/// The share of commands that must arrive within the window. Random arrivals reach two thirds.
+/// The share of commands that must arrive within the window. Random arrivals reach 2/3 at most.
 const MIN_SHARE: f64 = 0.8;
 /// How much of its weight an observation keeps with each entry.
 const DECAY: f64 = 0.9;
