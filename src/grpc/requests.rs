@@ -94,11 +94,11 @@ struct State {
     released_bytes: usize,
     /// How many unread bytes, present or to come, `message` covers.
     covered_bytes: usize,
-    /// For the large message that is arriving, or was taken last.
+    /// The reservation for the large message that is arriving, or was taken last.
     message: Option<Reservation>,
     /// Present while that message is arriving.
     transfer: Option<Transfer>,
-    /// For all other unread bytes.
+    /// The reservation for all other unread bytes.
     backlog: Reservation,
     end: Option<Result<(), Error>>,
     reader: Option<Waker>,

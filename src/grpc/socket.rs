@@ -19,7 +19,7 @@ use crate::serving::Stream;
 use crate::serving::connection::portions::reset_if_evicted;
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
-/// For a connection that fills the ordinary buffer within a turn.
+/// The buffer size for a connection that fills the ordinary buffer within a turn.
 const LARGE_BUFFER_BYTES: usize = 256 << 10;
 /// After reading this much, a connection lets other tasks run.
 const TURN_BYTES: usize = 32 << 10;
@@ -35,7 +35,7 @@ struct State {
     stream: Stream,
     output: Output,
     frames: Frames,
-    /// In this turn.
+    /// The bytes read in the current turn.
     read_bytes: usize,
     read_at: Instant,
 }

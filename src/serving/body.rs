@@ -18,12 +18,12 @@ use crate::config::HttpUrl;
 use crate::kv::{Key, MAX_VALUE_BYTES};
 use crate::serving::ApiError;
 
-/// What a body counts besides its bytes: the buffers of its connection.
+/// The memory that is reserved for a body besides its bytes: the buffers of its connection.
 const OVERHEAD_BYTES: usize = 64 << 10;
 
 /// How long a body may take, unless it keeps arriving.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A client gets that time again whenever this much has arrived in it: 0.4 Mbit/s.
+/// The timeout restarts whenever this much of a client's body arrives within it: 0.4 Mbit/s.
 const CLIENT_PROGRESS_BYTES: usize = 512 << 10;
 /// The same for a batch from a node, without which the cluster cannot go on.
 const NODE_PROGRESS_BYTES: usize = 64 << 10;
@@ -38,9 +38,8 @@ pub const MAX_FORM_BYTES: usize = 3 * MAX_VALUE_BYTES + 64 * 1024;
 /// The largest body of JSON with a value in it.
 pub const MAX_JSON_BYTES: usize = MAX_VALUE_BYTES + 64 * 1024;
 
-/// A body comes in any number of pieces up to this one (a piece is a chunk of it, or
-/// what came at once), and beyond it in pieces of [`PIECE_BYTES`] on average: each
-/// costs as much as a whole small body.
+/// A body may arrive in this many pieces (HTTP chunks or reads) of any size. Further pieces must
+/// average [`PIECE_BYTES`], because each costs as much as a whole small body.
 const FREE_PIECES: usize = 1024;
 const PIECE_BYTES: usize = 32;
 
@@ -129,8 +128,8 @@ fn announced_length(headers: &HeaderMap) -> Option<usize> {
     length?.to_str().ok()?.trim().parse().ok()
 }
 
-/// A body as it comes, in blocks of one size. In one piece that grows it would take
-/// twice its length, and the allocator as much again for what it was before.
+/// An incoming body, in blocks of a fixed size. A single growing buffer would take twice the
+/// body's length, and the allocator would keep as much again for the earlier allocations.
 #[derive(Default)]
 struct Blocks {
     blocks: Vec<BytesMut>,
@@ -165,7 +164,7 @@ impl Blocks {
     }
 }
 
-/// Checks a value against its bound.
+/// Rejects a value that exceeds the size limit.
 pub fn check_value(value: &[u8]) -> Result<(), ApiError> {
     if value.len() > MAX_VALUE_BYTES {
         return Err(ApiError::TooLarge(format!(
@@ -175,7 +174,7 @@ pub fn check_value(value: &[u8]) -> Result<(), ApiError> {
     Ok(())
 }
 
-/// Undoes percent-encoding; a `%` without two hex digits is refused.
+/// Undoes percent-encoding; a `%` without two hex digits is rejected.
 pub fn percent_decode(text: &str) -> Result<Vec<u8>, ApiError> {
     let bytes = text.as_bytes();
     let mut escapes = memchr::memchr_iter(b'%', bytes).peekable();
@@ -193,9 +192,8 @@ pub fn percent_decode(text: &str) -> Result<Vec<u8>, ApiError> {
     Ok(percent_decode_str(text).collect())
 }
 
-/// A key from a name as clients write it. Names that the v2 API would clean to
-/// another one are refused: under them a record could be written, but not be
-/// found or deleted there.
+/// Parses a client's key name. Names that the v2 API would normalize to a different name are
+/// rejected, because that API could neither find nor delete a record written under them.
 pub fn key(name: &str) -> Result<Key, ApiError> {
     let key = Key::try_from(name)?;
     if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
@@ -215,7 +213,7 @@ pub fn decode_path(text: &str) -> Result<String, ApiError> {
         .map_err(|_| ApiError::Malformed("the key is not UTF-8".into()))
 }
 
-/// The URL in a body: with a slash or a line's end after it, or without.
+/// Parses the URL in a body, ignoring surrounding whitespace and a trailing slash.
 pub fn peer_url(body: &[u8]) -> Result<String, ApiError> {
     let text = String::from_utf8_lossy(body);
     let text = text.trim();

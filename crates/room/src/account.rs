@@ -10,11 +10,11 @@ use crate::stage::{HYSTERESIS_PERCENT, Stage};
 pub struct Usage {
     /// The member's own limit, if it has one.
     pub limit_bytes: Option<u64>,
-    /// What is taken of it by anything but the member's keyspaces.
+    /// The bytes used by anything but the member's keyspaces.
     pub others_bytes: u64,
-    /// What only deletes can free.
+    /// The bytes that only deletes can free.
     pub live_bytes: u64,
-    /// What a compaction can free.
+    /// The bytes that a compaction can free.
     pub history_bytes: u64,
 }
 
@@ -127,7 +127,7 @@ impl Account {
         room_bytes.saturating_add(self.memory.last_reserve_bytes()) / MAX_GROWTH
     }
 
-    /// Whether a follower takes a snapshot of this size, given the size of one of its own data.
+    /// Whether a follower accepts a snapshot of this size, given the size of its own snapshot.
     ///
     /// Values stay on the disk, so the size says little about memory, and the other members' counts
     /// are used instead. A member asks for those while its memory is low. Once that is exhausted,
@@ -143,13 +143,13 @@ impl Account {
         !is_too_large && (self.stage < Stage::Exhausted || is_smaller)
     }
 
-    /// Takes the memory that the data takes on each member. One that has not reported may have any.
+    /// Records the memory of each member's data. A missing report counts as unbounded.
     pub fn note_data(&mut self, members: impl Iterator<Item = Option<u64>>) {
         let bytes = of_majority(members.map(|bytes| bytes.or(Some(u64::MAX))));
         self.quorum_data_bytes = bytes.filter(|bytes| *bytes < u64::MAX);
     }
 
-    /// What takes the most memory.
+    /// Returns the largest consumer of memory.
     pub fn cause(&self) -> Cause {
         self.memory.cause(self.lasting_history_bytes())
     }

@@ -15,14 +15,14 @@ pub type Budget = [Option<u64>; 3];
 /// How much of the oldest history must go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Excess {
-    /// What is short.
+    /// The resource that is short.
     pub resource: Resource,
-    /// What must be freed of it.
+    /// The number of bytes that must be freed.
     pub bytes: u64,
 }
 
 impl Account {
-    /// What the member tells the other voters.
+    /// The budget that the member reports to the other voters.
     pub fn present_budget(&self) -> Budget {
         Resource::ALL.map(|resource| match self.present_limit(resource) {
             Some(limit) => limit.history_budget(self.usage(resource).live_bytes),

@@ -1,4 +1,4 @@
-//! Whose deletes must wait.
+//! Backpressure on deletes: which clients' deletes must wait.
 
 /// Whose deletes are rejected until the history is freed. Members send it to each other by number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,7 +13,7 @@ pub enum Restraint {
 }
 
 impl Restraint {
-    /// The one with this position, or else the last.
+    /// Returns the variant at this position, or the last variant if the number is too high.
     pub fn from_number(number: u8) -> Self {
         [Self::None, Self::Heavy].get(usize::from(number)).copied().unwrap_or(Self::All)
     }

@@ -1,21 +1,19 @@
-//! The connection of a client, which gives the HTTP server its bytes in portions.
+//! A client connection that passes its bytes to the HTTP server in bounded portions.
 //!
-//! The HTTP server takes all that a connection has, parses all the requests and
-//! chunks in it at once, and goes on to do so while the answers to them wait. Fifty
-//! bytes of a request take some seven thousand in memory, and a chunk of one byte
-//! costs as much as a whole body. So here
+//! The HTTP server reads everything available, parses all its requests and chunks immediately, and
+//! continues even while their responses wait. A request of 50 bytes takes about 7,000 in memory,
+//! and a one-byte chunk costs as much as a whole body. So this wrapper applies these rules:
 //!
-//! - nothing is taken while a request is being answered, but for the body that it
-//!   waits for, nor while an answer waits for the client to take it;
-//! - a turn of the event loop takes the head of one request, and of a body no more
-//!   than a portion, in bytes and, where the length is not known, in lines, since
-//!   each chunk has a line; who has more, at once or piece by piece, [waits for
-//!   another turn](super::turns);
-//! - during a watch the connection is read only to notice a disconnect;
-//! - after the last answer nothing is taken: what comes is thrown away for a moment,
-//!   so that the system does not throw away the answer, and the connection ends;
-//! - a connection on which nobody is being answered ends after a while, whatever
-//!   arrives on it, such as the head of a next request that never ends.
+//! - While a request is handled, only the body that it waits for is read. Nothing is read while a
+//!   response waits for the client to receive it.
+//! - One turn of the event loop reads the headers of one request and at most one portion of a body.
+//!   A portion is limited in bytes and, if the length is unknown, in lines, since each chunk has a
+//!   line. A client that sends more [waits for another turn](super::turns).
+//! - During a watch, the connection is read only to notice a disconnect.
+//! - After the last response, input is discarded for a moment, so that the kernel does not discard
+//!   the response. Then the connection closes.
+//! - A connection without a request in progress times out even if bytes keep arriving, such as
+//!   request headers that never end.
 
 use std::cell::Cell;
 use std::io;
@@ -38,10 +36,10 @@ use super::presence::{Since, has_closed};
 use super::turns::{PORTION_BYTES, Turn, wait_for_turn};
 use crate::serving::SEND_TIMEOUT;
 
-/// How long it is waited, after the last answer, that nothing comes any more.
+/// How long input is drained after the last response.
 const LAST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often the system probes a silent watcher, whose host may have vanished.
+/// How often the kernel probes an idle watcher, whose host may have vanished.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// A connection, with TLS or without.
@@ -62,29 +60,29 @@ pub(crate) fn reset_if_evicted(stream: &Stream) {
     }
 }
 
-/// A connection that gives its bytes in portions.
+/// A connection that yields its bytes in bounded portions.
 pub struct Portions {
     stream: Stream,
-    /// Those of the TLS connection from which a request was relayed.
+    /// The certificates of the TLS connection from which a request was relayed.
     relayed: Option<Vec<CertificateDer<'static>>>,
     activity: Rc<Activity>,
     timer: Pin<Box<Sleep>>,
     turn: Turn,
-    /// Whether it waits for its next turn.
+    /// Whether the connection waits for its next turn.
     waits: Rc<Cell<bool>>,
-    /// What was read beyond a turn.
+    /// The bytes that were read beyond the limit of a turn.
     held: Bytes,
-    /// Whether an answer waits to be sent.
+    /// Whether a response waits to be sent.
     is_blocked: bool,
-    /// Ends that wait on a Unix socket, where the system does not.
+    /// The send timeout for a Unix socket, for which the kernel has none.
     stalled: Option<Pin<Box<Sleep>>>,
-    /// Whether nothing more is sent.
+    /// Whether the sending side has been shut down.
     is_shut: bool,
     has_keepalive: bool,
 }
 
 impl Portions {
-    /// The portions of a new connection.
+    /// Wraps a new connection.
     pub fn new(stream: Stream) -> Self {
         Portions {
             stream,
@@ -92,7 +90,7 @@ impl Portions {
             stalled: None,
             activity: Activity::new(),
             timer: Box::pin(sleep(TIMEOUT)),
-            // Many that come together are not read all at once.
+            // Connections that arrive together are not all read in the same turn.
             turn: Turn::over(),
             waits: Rc::default(),
             held: Bytes::new(),
@@ -111,7 +109,7 @@ impl Portions {
         portions
     }
 
-    /// The connection itself.
+    /// The underlying socket.
     pub fn tcp(&self) -> &TcpStream {
         tcp(&self.stream)
     }
@@ -121,7 +119,7 @@ impl Portions {
         matches!(self.stream, Either::Right(_)) || self.relayed.is_some()
     }
 
-    /// The certificates that the other side has shown.
+    /// The certificates that the peer has presented.
     pub fn certificates(&self) -> &[CertificateDer<'static>] {
         match &self.stream {
             Either::Left(_) => self.relayed.as_deref().unwrap_or_default(),
@@ -129,12 +127,12 @@ impl Portions {
         }
     }
 
-    /// For those who answer.
+    /// The connection's state, which request handlers share.
     pub fn activity(&self) -> Rc<Activity> {
         self.activity.clone()
     }
 
-    /// Whether no request came for too long. If not, the task is woken when so.
+    /// Whether the deadline for the next request has passed. If not, a timer wakes the task then.
     fn is_overdue(&mut self, until: Instant, cx: &mut Context<'_>) -> bool {
         while self.timer.as_mut().poll(cx).is_ready() {
             if until <= Instant::now() {
@@ -145,13 +143,13 @@ impl Portions {
         false
     }
 
-    /// Whether the HTTP server may take something; `None`: never again. If not, the
-    /// task is woken when it may.
+    /// Whether the HTTP server may read, or `None` if it never may again. After `Some(false)`, the
+    /// task is woken when reading is allowed.
     fn may_read(&mut self, cx: &mut Context<'_>) -> Option<bool> {
         match self.activity.stage.get() {
             Stage::Ended => return None,
             Stage::Waiting { until, .. } if self.is_overdue(until, cx) => return None,
-            // It may be ended while it waits.
+            // An idle connection may be told to close.
             Stage::Waiting { .. } => {
                 self.activity.wakes(cx.waker());
                 if self.activity.is_dismissed() {
@@ -178,7 +176,7 @@ impl Portions {
         self.activity.wakes(cx.waker());
         if !std::mem::replace(&mut self.has_keepalive, true) {
             let probes = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL);
-            // A Unix socket has none, and needs none.
+            // A Unix socket has no keepalive, and needs none.
             let _ = SockRef::from(self.tcp())
                 .set_tcp_keepalive(&probes.with_interval(KEEPALIVE_INTERVAL));
         }
@@ -193,7 +191,7 @@ impl Portions {
         }
     }
 
-    /// How many of these bytes this turn takes.
+    /// Returns how many of these bytes the current turn accepts.
     fn take(&mut self, bytes: &mut [u8]) -> usize {
         let stage = self.activity.stage.get();
         if let Stage::ReadingBody { bytes: Some(missing) } = stage {
@@ -213,10 +211,10 @@ impl Portions {
     }
 }
 
-/// Overwrites an offer to change the protocol with a word of the same length that
-/// means nothing, in a part of a head. The offer may be ignored (RFC 9110 §7.8), but the
-/// HTTP server ends the connection behind the answer to one. Tells whether the head ends
-/// here: what stands behind it is not looked at.
+/// Overwrites the `upgrade` option of a `Connection` header in `read` with a meaningless word of
+/// the same length. A server may ignore an upgrade (RFC 9110 §7.8), but the HTTP server would close
+/// the connection after responding. Returns whether the request headers end in `read`. Bytes after
+/// their end are not examined.
 fn ignore_upgrade(read: &mut [u8], begins_line: bool) -> bool {
     const NAME: &[u8] = b"connection:";
     let lines = read.split_inclusive_mut(|byte| *byte == b'\n');
@@ -265,7 +263,7 @@ impl AsyncRead for Portions {
         let start = buf.filled().len();
         if this.held.is_empty() {
             let Poll::Ready(read) = Pin::new(&mut this.stream).poll_read(cx, buf) else {
-                // Who sends a body piece by piece has no more turns than others.
+                // A client that sends a body in small pieces gets no more turns than others.
                 if let Stage::Waiting { .. } = this.activity.stage.get() {
                     this.turn.begin();
                 }
@@ -305,7 +303,7 @@ impl AsyncWrite for Portions {
         };
         if std::mem::take(&mut this.is_blocked) {
             this.stalled = None;
-            // Reading was refused meanwhile.
+            // Reading was suspended while the write was blocked.
             cx.waker().wake_by_ref();
         }
         Poll::Ready(written)
@@ -314,21 +312,21 @@ impl AsyncWrite for Portions {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         let flushed = Pin::new(&mut this.stream).poll_flush(cx);
-        // TLS takes more than the system does, and keeps it.
+        // TLS accepts more bytes than the socket does, and buffers them.
         if std::mem::replace(&mut this.is_blocked, flushed.is_pending()) && flushed.is_ready() {
             cx.waker().wake_by_ref();
         }
         flushed
     }
 
-    /// Ends the sending side, and then takes what comes still, for a while.
+    /// Shuts down the sending side, and then drains the input for a limited time.
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if !this.is_shut {
             ready!(Pin::new(&mut this.stream).poll_shutdown(cx))?;
             this.is_shut = true;
             if this.activity.is_dismissed() {
-                // No answer is on its way.
+                // No response is in flight.
                 return Poll::Ready(Ok(()));
             }
             this.timer.as_mut().reset(Instant::now() + LAST_TIMEOUT);

@@ -1,5 +1,5 @@
-//! Puts the commands of leaders and followers to the account of room, and shares the reserve of a
-//! full disk among those that it admits.
+//! Checks the commands of leaders and followers against the resource account (`room::Account`), and
+//! shares the reserve of a full disk among the admitted commands.
 
 use std::collections::BTreeSet;
 
@@ -171,7 +171,7 @@ impl Replica {
             Err(_) => None,
         };
         share.ok_or_else(|| match self.ends_by_itself(&room) {
-            // Clients take a lack of space for a reason to call an operator, and not to try again.
+            // Clients treat a lack of space as a reason to call an operator instead of retrying.
             true => Refusal::Overloaded,
             false => Refusal::Full(room.explain(shortage, self.settings.id)),
         })

@@ -1,5 +1,5 @@
-//! Puts clients' commands to the node's account of room, and knows who adds the most data, here and
-//! on the other nodes.
+//! Checks clients' commands against the node's resource account (`room::Account`), and tracks which
+//! clients add the most data, here and on the other nodes.
 
 use std::net::IpAddr;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,7 +18,7 @@ use util::lock;
 
 use crate::limits::clients::{self, Allowance, DECAY_INTERVAL, Registry};
 
-/// What a node tells its peers about its memory.
+/// A node's report to its peers about its memory.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct MemoryReport {
     stage: u8,
@@ -26,7 +26,7 @@ pub struct MemoryReport {
     top_bytes: u64,
 }
 
-/// The same with what release 0.7.0 does not tell.
+/// The same report, with the fields that release 0.7.0 does not send.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct RoomReport {
     pub memory: MemoryReport,
@@ -164,7 +164,7 @@ impl Accountant {
         }
     }
 
-    /// Updates who adds the most.
+    /// Updates the ranking of the clients that add the most data.
     pub(crate) fn rank(&self, now: Duration, registry: &Registry) {
         let mut ranking = lock(&self.ranking);
         if ranking.decayed_at.is_none_or(|at| now >= at + DECAY_INTERVAL) {

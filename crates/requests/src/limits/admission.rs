@@ -43,11 +43,11 @@ impl Admission {
 pub struct Admitter {
     pub context: Arc<Context>,
     pub(crate) commands: Limit,
-    /// As many again for refreshes alone, so that overload does not end TTLs and locks.
+    /// A separate limit for refreshes, so that overload does not make TTLs and locks expire.
     refreshes: Limit,
     pub(crate) values: AdmissionLimit,
     pub(crate) listings: Limit,
-    /// Those that wait for any of these.
+    /// The requests that wait for any of these limits.
     pub(crate) queue: Queue,
     is_closed: AtomicBool,
 }
@@ -70,7 +70,7 @@ impl Admitter {
         self.admit_within(bytes, self.context.timeout_for(bytes))
     }
 
-    /// The same with a timeout, of which the admission has what is left.
+    /// Admits a command within `timeout`. The admission carries the remaining time.
     pub async fn admit_within(
         &self,
         bytes: usize,

@@ -1,14 +1,12 @@
-//! How many bytes of values may be under way at once: as many as went round in
-//! time lately.
+//! An adaptive limit on the bytes of values in flight.
 //!
-//! What goes round in time depends on the disks, the network and whatever else
-//! runs on the machine. Values that do not are the worst that can happen to a
-//! client: their outcome is unknown. So a node begins with a few and governs
-//! itself much as TCP does (RFC 5681): what it allows doubles in each round that was
-//! in time, is halved when a value was late, and from then on grows by a quarter in
-//! a round. It allows no more than twice what was tried: that few values were in
-//! time says nothing of many (RFC 7661). A value that does not fit waits for
-//! its turn. Small and large values wait in separate lines, and each line can always advance.
+//! A node's throughput depends on the disks, the network and the machine's other load. A write
+//! that times out is the worst case for a client, because its outcome is unknown. So the limit
+//! starts low and adapts like TCP's congestion window (RFC 5681): it doubles in each round that
+//! completes in time, is halved when a value is late, and from then on grows by a quarter per
+//! round. It grows to at most twice the load that was tried, because success under a light load
+//! says nothing about a heavy one (RFC 7661). A value that does not fit waits for its turn. Small
+//! and large values wait in separate queues, and each queue can always advance.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,15 +18,15 @@ use tokio::time::Instant;
 use crate::limits::clients::{Limit, Rejected};
 use crate::limits::memory::{Calls, SMALL_BYTES};
 
-/// The bytes of values under way. Clones share it.
+/// The limit on the bytes of values in flight. Clones share it.
 #[derive(Clone, Default)]
 pub struct AdmissionLimit(Arc<Shared>);
 
 struct Shared {
     state: Mutex<State>,
-    /// For small and for large values. Clients take turns at being the first in a line.
+    /// The queues for small and for large values. Clients take turns at the head of a queue.
     lines: [Limit; 2],
-    /// How many wait in each line.
+    /// The number of values that wait in each queue.
     waiting: [AtomicUsize; 2],
     released: Notify,
 }
@@ -49,7 +47,7 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// Permission for a value to be under way, until it is dropped.
+/// Permission for a value to be in flight, until the permit is dropped.
 pub struct BytesPermit {
     limit: AdmissionLimit,
     bytes: usize,
@@ -59,29 +57,27 @@ pub struct BytesPermit {
 struct State {
     limit_bytes: usize,
     under_way_bytes: usize,
-    /// The part of that in small values.
+    /// The bytes in flight that belong to small values.
     small_bytes: usize,
-    /// The most that were under way at once since it was halved.
+    /// The peak demand since the limit was last halved.
     most_bytes: usize,
-    /// When it was halved last. A value that began before tells nothing of what
-    /// is allowed since.
+    /// When the limit was last halved. A late value that began earlier does not halve it again.
     halved_at: Option<Instant>,
 }
 
 impl AdmissionLimit {
-    /// What it begins with: a disk that takes 50 MB a second has them in time, whatever is
-    /// written besides.
+    /// The initial limit. A disk that writes 50 MB/s stores this much in time, even with the
+    /// other writes.
     const FIRST_BYTES: usize = 4 << 20;
-    /// What it never falls below.
+    /// The lowest limit.
     const MIN_BYTES: usize = 1 << 20;
-    /// What it never exceeds.
+    /// The highest limit.
     const MAX_BYTES: usize = 6 << 20;
-    /// A value that took longer was late. It is a sixth of what a command may
-    /// take: when the limit doubles, and the disk is thrice as slow then, what is
-    /// in it is still answered.
+    /// A value that takes longer is late. This is a sixth of a command's timeout, so commands
+    /// still complete if the limit doubles while the disk becomes three times slower.
     const IN_TIME: Duration = Duration::from_millis(500);
 
-    /// Admits a value if it fits and its line is empty.
+    /// Admits a value if it fits and its queue is empty.
     pub fn take(&self, bytes: usize) -> Option<BytesPermit> {
         let is_first = self.0.waiting[Self::line(bytes)].load(Ordering::Relaxed) == 0;
         is_first.then(|| self.take_if_fits(bytes))?
@@ -120,7 +116,7 @@ impl AdmissionLimit {
             false => state.small_bytes + bytes <= Self::MIN_BYTES,
         };
         if !is_guaranteed && under_way_bytes > state.limit_bytes {
-            // Else a node with small values alone would never allow more.
+            // Otherwise the limit would never grow on a node that gets only small values.
             state.most_bytes = state.most_bytes.max(under_way_bytes);
             return None;
         }
@@ -128,7 +124,7 @@ impl AdmissionLimit {
         Some(BytesPermit { limit: self.clone(), bytes, since: Instant::now() })
     }
 
-    /// The bytes under way, and how many may be.
+    /// Returns the bytes in flight and the current limit.
     pub fn in_use(&self) -> (usize, usize) {
         let state = self.lock();
         (state.under_way_bytes, state.limit_bytes)
@@ -220,13 +216,13 @@ mod tests {
         assert!(is_in);
     }
 
-    /// One that allows the least.
+    /// Returns a state with the lowest limit.
     fn narrow() -> State {
         State { limit_bytes: AdmissionLimit::MIN_BYTES, ..State::default() }
     }
 
-    /// What a state allows, in MiB, once so many values of one MiB were given back
-    /// that began together and took so long.
+    /// Returns the limit in MiB after `values` values of 1 MiB, which all started at `began`,
+    /// have completed with the latency `took`.
     fn after(state: &mut State, began: Instant, values: usize, took: Duration) -> f64 {
         state.take(values * MIB);
         (0..values).for_each(|_| state.give_back(MIB, began, began + took));
@@ -238,15 +234,15 @@ mod tests {
         let (in_time, late) = (AdmissionLimit::IN_TIME, 2 * AdmissionLimit::IN_TIME);
         let (mut state, mut now) = (narrow(), Instant::now());
         let rounds = [
-            // Doubles at first, as it is not known what it can bear.
+            // The limit doubles at first, because the capacity is unknown.
             (1, in_time, 2.0),
             (2, in_time, 4.0),
-            // Halved once for all that was under way together.
+            // It is halved once for all values that were in flight together.
             (4, late, 2.0),
             // And then grows by a quarter in a round.
             (2, in_time, 2.5),
             (1, late, 1.25),
-            // Never below the least.
+            // It never falls below the minimum.
             (1, late, 1.0),
             (1, late, 1.0),
         ];

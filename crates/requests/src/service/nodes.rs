@@ -51,7 +51,7 @@ impl Service {
         Ok(Indexed::new(event, answer.index, answer.position))
     }
 
-    /// Puts a command on the node of this name to the account of room, and returns its cost there.
+    /// Checks a command on the named v2 node against the resource account, and returns its cost.
     pub(super) async fn admit_write(&self, name: &str, cost: Cost) -> Result<Cost, Refusal> {
         // A delete leaves a dead register on CASPaxos, but nothing on Raft.
         let is_raft = self.v3.is_some() || matches!(self.route, super::Route::Replica(_));

@@ -11,8 +11,8 @@ use super::scheduler::{Claim, Holder, Scheduler, Ticket};
 
 type Waiter = oneshot::Sender<Grant>;
 
-/// An amount of something. Whoever takes a part is the client of the current request. Clones
-/// share it.
+/// A limited amount of a resource. Each grant is charged to the client of the current request.
+/// Clones share the limit.
 #[derive(Clone)]
 pub struct Limit(Arc<Mutex<Scheduler<Waiter>>>);
 
@@ -99,7 +99,7 @@ impl Limit {
     /// The same on behalf of another holder than the current request's.
     pub async fn take_for(&self, holder: Holder, amount: usize) -> Result<Grant, Rejected> {
         let (waiter, granted) = oneshot::channel();
-        // Dropping a rejected waiter tells it.
+        // Dropping a rejected waiter notifies its request.
         let (ticket, _) = self.change(|scheduler| scheduler.enqueue(holder, amount, waiter));
         let _place = Place(self, ticket);
         granted.await.map_err(|_| Rejected)

@@ -9,7 +9,7 @@ use util::lock;
 use super::limit::Limit;
 use super::registry::Registry;
 
-/// The figures of each client that is connected, or has been active lately.
+/// Returns the metrics of each client that is connected, or has been active recently.
 pub fn describe(clients: &Registry, watchers: &Limit) -> Vec<Value> {
     let (now, mut connections) = (Instant::now(), HashMap::<u64, usize>::new());
     clients.sessions().iter().for_each(|it| *connections.entry(it.account().id).or_default() += 1);

@@ -37,7 +37,7 @@ pub enum Claim {
     Rejected,
 }
 
-/// The state of one limit. `W` is the way to tell a waiting request.
+/// The state of one limit. `W` is the handle that notifies a waiting request.
 pub struct Scheduler<W> {
     capacity: usize,
     /// The use above which nothing is granted.

@@ -131,7 +131,7 @@ pub struct Pace {
 }
 
 impl Pace {
-    /// A connection is slow if it takes longer than this for so many bytes.
+    /// A connection is slow if it takes longer than this to transfer `STEP_BYTES`.
     const STEP_TIME: Duration = Duration::from_secs(1);
     const STEP_BYTES: usize = 2 << 20;
 
