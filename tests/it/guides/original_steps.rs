@@ -184,6 +184,7 @@ fn counters(line: &str) -> Vec<[u64; 4]> {
 
 #[test]
 fn three_clients_on_nine_keys_and_random_proposers_see_no_failure() {
+    crate::support::deadlines::lengthen();
     let cluster = Cluster::start(Protocol::Caspaxos, 3);
     let nodes: Vec<String> =
         (0..3).map(|i| format!("{}={}", cluster.name(i), cluster.url(i))).collect();

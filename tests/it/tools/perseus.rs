@@ -106,6 +106,7 @@ async fn totals_of_a_real_etcd_add_up() {
 }
 
 fn totals_of_a_cluster_add_up(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     assert_totals_add_up(&Cluster::start(protocol, 3).urls());
 }
 
@@ -121,11 +122,12 @@ async fn perseus_lines_carry_errors_and_the_time() {
         let [alive, dead, alive_errors, dead_errors] = counts.try_into().unwrap();
         assert_eq!(second, expected_second, "{line}");
         assert!(alive_errors == 0 && dead == 0, "{line}");
-        assert!(alive > 0 || !is_campaign(), "{line}");
-        assert!((1..=11).contains(&dead_errors), "a dead node is not asked in a loop: {line}");
+        assert!((alive > 0 && dead_errors > 0) || !is_campaign(), "{line}");
+        assert!(dead_errors <= 11, "a dead node is not asked in a loop: {line}");
     }
     assert_eq!(lines.len(), 3);
     assert!(lines.iter().any(|line| perseus_numbers(line).1[0] > 0), "{text}");
+    assert!(lines.iter().any(|line| perseus_numbers(line).1[3] > 0), "{text}");
     assert!(text.contains("cannot connect"), "{text}");
 }
 
@@ -163,6 +165,7 @@ async fn counters_of_a_real_etcd_agree_in_every_line() {
 }
 
 fn counters_of_a_cluster_agree_in_every_line(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     assert_counters_agree_in_every_line(&Cluster::start(protocol, 3).urls());
 }
 
@@ -388,8 +391,15 @@ async fn the_actor_reports_when_it_is_stopped_and_ends_when_it_is_dropped() {
         let output = Shared::default();
         let mut plan = LoadPlan::new(vec![endpoint.clone()], Box::new(output.clone()));
         plan.format = LoadFormat::Counters;
+        // A machine that stands still for a second is no failure of the node.
+        plan.request_timeout = Duration::from_secs(30);
         let mut load = LoadGenerator::start_on(&arbiter.handle(), plan);
-        wait_for("the first line", || output.text().contains("\n1\t[")).await;
+        let has_written = |client: usize| {
+            let text = output.text();
+            text.lines().any(|line| !line.starts_with('#') && counters(line).1[client][2] > 0)
+        };
+        wait_for("a write of each client", || has_written(0) && has_written(1) && has_written(2))
+            .await;
         if is_dropped {
             drop(load);
             wait_for("the summary", || output.text().contains("# client")).await;

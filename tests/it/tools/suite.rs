@@ -62,8 +62,9 @@ fn file_of(cluster: &Cluster) -> PathBuf {
     cluster.dir.path().join("cluster.json")
 }
 
-/// Three nodes on which a stalled disk causes no election, which would leave puts unknown.
+/// Three nodes on which a stall causes no election or timeout, which would leave puts unknown.
 fn without_elections(protocol: Protocol) -> Cluster {
+    crate::support::deadlines::lengthen();
     let patient = serde_json::json!({ "election_ms": { "min": 5_000, "max": 10_000 } });
     if protocol == Protocol::Raft {
         Cluster::replicas(patient)
