@@ -20,5 +20,8 @@ pub fn start_load(load: &LoadActor) -> LoadHandle {
     plan.connections = load.connections.get() as usize;
     plan.duration = load.duration_seconds.map(|seconds| Duration::from_secs(seconds.get()));
     plan.format = load.format;
+    if let Some(timeout) = requests::context::context().settings.request_timeout.get() {
+        plan.request_timeout = *timeout;
+    }
     LoadGenerator::start_on(&Arbiter::new().handle(), plan)
 }
