@@ -49,7 +49,10 @@ impl Chromium {
         cleaner.args(["-c", r#"read _; sleep 1; rm -rf "$0""#]).arg(profile).process_group(0);
         cleaner.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         let cleaner = cleaner.spawn().expect("a shell");
-        let mut command = ends_with_stdin(driver);
+        // As root, Chromium would raise its priority, and starve the nodes of other tests.
+        let mut command = ends_with_stdin(require("setpriv"));
+        command.args(rustix::process::geteuid().is_root().then_some("--bounding-set=-sys_nice"));
+        command.arg(driver);
         // Browsers leave files where temporary ones are.
         command.arg("--port=0").env("TMPDIR", profile);
         let mut preferences = json!({});
