@@ -305,11 +305,15 @@ impl Replica {
         let committed = rpc.leader_commit.map(|id| id.index);
         let end = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= committed);
         let backlog = costs_of(&rpc.entries[first..end.max(first)], |_| false);
-        let backlog = backlog.into_iter().fold(Cost::default(), |sum, cost| sum + cost);
+        let mut backlog = backlog.into_iter().fold(Cost::default(), |sum, cost| sum + cost);
+        let last = rpc.entries.last().map(|entry| entry.log_id.index);
+        if last >= committed && backlog.history_bytes <= account.step_bytes() {
+            // A few missed deletes must not keep it from taking the compaction that frees it.
+            backlog.history_bytes = 0;
+        }
         let can_help = account.admit(UNNEEDED_FOLLOWER, backlog) != Err(Shortage::Memory);
         let is_quorum_full =
             self.full_quorum().is_some() || can_help && self.is_needed_for(rpc, cost);
-        let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let is_committed = last <= committed;
         let frees_many = costs.iter().any(|cost| cost.effect == Effect::FreesMany);
         let bytes = if frees_many { disk.deletion_bytes() } else { 0 };
