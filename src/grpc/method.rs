@@ -175,8 +175,12 @@ async fn only(requests: Requests) -> Result<Bytes, Error> {
 async fn receive_only(mut requests: Messages<Bytes>) -> Result<Bytes, Error> {
     match requests.try_next().await? {
         Some(request) if requests.try_next().await?.is_none() => Ok(request),
-        _ => Err(malformed("this method takes exactly one message")),
+        _ => Err(not_one_message()),
     }
+}
+
+pub fn not_one_message() -> Error {
+    malformed("this method takes exactly one message")
 }
 
 pub fn too_slow() -> Error {

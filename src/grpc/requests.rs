@@ -24,7 +24,7 @@ use tokio::time::{Instant, timeout};
 use super::call::{Messages, Requests};
 use super::codec::{PREFIX_BYTES, offload};
 use super::gzip::inflate;
-use super::method::{Method, REQUEST_TIMEOUT, Shape, too_slow};
+use super::method::{Method, REQUEST_TIMEOUT, Shape, not_one_message, too_slow};
 use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
 
@@ -166,6 +166,9 @@ impl Inbox {
         }
         RECEIVED_BYTES.inc_by(bytes as u64);
         let message = self.0.borrow_mut().take(bytes);
+        if shape != Shape::Duplex && receive(1).await? {
+            return Err(not_one_message());
+        }
         match is_compressed {
             true => Box::pin(self.decompress(message, bytes > SMALL_BYTES)).await.map(Some),
             false => Ok(Some(message)),

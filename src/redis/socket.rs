@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::kv::Refusal;
 use crate::serving::body::MEMORY_TIMEOUT;
-use crate::serving::connection::portions::tcp;
+use crate::serving::connection::portions::{reset_if_evicted, tcp};
 use crate::serving::connection::presence::has_closed;
 use crate::serving::{SEND_TIMEOUT, Stream};
 
@@ -55,6 +55,12 @@ pub(super) struct Socket {
 fn is_reset(error: &io::Error) -> bool {
     use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
     matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        reset_if_evicted(&self.stream);
+    }
 }
 
 impl Socket {

@@ -7,8 +7,11 @@
 use std::collections::{BinaryHeap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
+use util::lock;
+
 use crate::limits::clients::Holder;
 use crate::limits::memory::calls::MIN_CALLS;
+use crate::limits::memory::meter::MAX_INTERVAL;
 use crate::node::context::{Context, MAX_STREAMS};
 
 /// What the buffers of an idle connection take, with its first stream.
@@ -35,9 +38,17 @@ impl Context {
         let least_bytes = MIN_CALLS * WAITER_BYTES;
         let closable_bytes = memory.traffic.connection_bytes.saturating_sub(least_bytes);
         let excess_bytes = memory.excess_open_bytes().min(closable_bytes);
-        if excess_bytes > 0 {
-            self.close_heaviest(excess_bytes, memory.measurement.socket_bytes > 0);
+        if excess_bytes == 0 {
+            return;
         }
+        // The measurement includes closed connections until the allocator has returned their memory.
+        let (now, heap_bytes) = (self.environment.now(), self.open_bytes(0));
+        let mut closing = lock(&self.closing);
+        closing.take_if(|(began, _)| now >= *began + MAX_INTERVAL);
+        let (_, earlier_heap_bytes) = *closing.get_or_insert((now, heap_bytes));
+        let freed_bytes = earlier_heap_bytes.saturating_sub(heap_bytes);
+        let counts_sockets = memory.measurement.socket_bytes > 0;
+        self.close_heaviest(excess_bytes.saturating_sub(freed_bytes), counts_sockets);
     }
 
     fn close_heaviest(&self, mut excess_bytes: u64, counts_sockets: bool) {

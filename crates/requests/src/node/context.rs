@@ -57,6 +57,8 @@ pub struct Context {
     pub watchers: Limit,
     /// Watch streams and the calls that wait for a lock or an election. The memory bounds them.
     pub waiters: Limit,
+    /// When it last began to close connections for lack of memory, and what those open then took.
+    pub(crate) closing: Mutex<Option<(Duration, u64)>>,
     /// The other gRPC streams, such as those for renewals, which a full member must serve too.
     pub streams: Limit,
     /// The threads that encode and decode large messages.
@@ -103,6 +105,7 @@ impl Context {
             accountant: Accountant::default(),
             watchers: Limit::new(100_000),
             waiters: Limit::new(MAX_STREAMS),
+            closing: Mutex::default(),
             streams: Limit::new(MAX_STREAMS),
             codec_threads: Limit::with_unbounded_queue(4),
             backups: Limit::new(2),

@@ -94,9 +94,9 @@ impl Registers {
     ) -> Result<Swap, Refusal> {
         let bytes = value_bytes(&write)?;
         let accountant = &self.admitter.context.accountant;
-        let estimate = match (expected, &write) {
-            (Some(_), Write::Set(..) | Write::Renew(_)) => Cost::default(),
-            _ => cost_of(&key, &State::default(), &write),
+        let estimate = match expected {
+            Some(_) => Cost::default(),
+            None => cost_of(&key, &State::default(), &write),
         };
         let exact = async || match (expected, &write) {
             (Some(_), Write::Delete) => Ok(cost_of(&key, &self.read(key.clone()).await?, &write)),

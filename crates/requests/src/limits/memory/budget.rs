@@ -105,7 +105,9 @@ impl Budget {
         let others = shares.filter(|share| share.name != self.name);
         let taken_bytes = others.map(|share| share.used_bytes()).sum();
         let left_bytes = total.bytes.load(Relaxed).saturating_sub(taken_bytes);
-        let bytes = (left_bytes / divisor).max(LARGE_BYTES);
+        // What `try_keep` has granted must remain at most a quarter.
+        let least_bytes = LARGE_BYTES.max(4 * self.lasting.used() * UNIT_BYTES);
+        let bytes = (left_bytes / divisor).max(least_bytes);
         self.resize(bytes, bytes / 4 * 3);
     }
 
@@ -118,10 +120,9 @@ impl Budget {
     pub(super) fn resize(&self, limit_bytes: usize, large_bytes: usize) {
         let [units, large_units] = [limit_bytes, large_bytes].map(to_units);
         self.large_units.store(large_units, Relaxed);
-        if self.units.swap(units, Relaxed) != units {
-            self.all.set_capacity(units - self.kept_units(units));
-            self.large.set_capacity(large_units);
-        }
+        self.units.store(units, Relaxed);
+        self.all.set_capacity(units - self.kept_units(units));
+        self.large.set_capacity(large_units);
     }
 
     fn units(&self) -> usize {

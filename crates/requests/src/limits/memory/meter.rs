@@ -16,7 +16,7 @@ const CACHE_BYTES: usize = 32 << 20;
 /// The next measurement is taken before growth at this rate could use up the memory.
 const FASTEST_BYTES_PER_MS: u64 = 1 << 20;
 const MIN_INTERVAL: Duration = Duration::from_millis(20);
-const MAX_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const MAX_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The time from this measurement to the next.
 pub fn interval(measurement: &Measurement) -> Duration {
