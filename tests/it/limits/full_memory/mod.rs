@@ -211,7 +211,8 @@ async fn a_flood_is_rejected_first_and_its_memory_returns_to_the_system() {
         put(&format!("{}/modest", cluster.url(0)), b"v").status == 204 && health(&cluster) == 200
     });
     for part in ["growing most: keys", "adding most: 127.", "ends undo", "`fit`"] {
-        wait_until(part, || status(&cluster).contains(part) && cluster.log(0).contains(part));
+        wait_until(part, || status(&cluster).contains(part));
+        cluster.wait_for_log(0, part);
     }
     assert_eq!(compacted(&cluster), 0);
 
@@ -306,7 +307,8 @@ fn a_warning_names_another_process_as_the_cause() {
     let mut cluster = start(Protocol::Raft, 1, AMPLE_KIB, None);
     write_meminfo(&mut cluster, 0, AMPLE_KIB, 0);
     let part = "other processes hold the most";
-    wait_until(part, || status(&cluster).contains(part) && cluster.log(0).contains(part));
+    wait_until(part, || status(&cluster).contains(part));
+    cluster.wait_for_log(0, part);
     assert!(!cluster.log(0).contains("delete data"));
 }
 

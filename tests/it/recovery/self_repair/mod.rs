@@ -372,8 +372,9 @@ fn latent_damage_is_repaired(damaged: [usize; 2]) {
     if damaged[0] != leader {
         assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
     }
-    let is_repaired = |node| cluster.log(node).contains("the store is repaired");
-    wait_until("both are repaired", || damaged.into_iter().all(is_repaired));
+    for node in damaged {
+        cluster.wait_for_log(node, "the store is repaired");
+    }
     wait_until("the key is there", || get(&format!("{}/k", cluster.url(1))).body == b"v");
 }
 
@@ -384,8 +385,9 @@ fn acceptors_with_latent_damage_serve_while_they_are_needed() {
     wait_for_records(&cluster);
     (1..3).for_each(|node| corrupt(&data(&cluster, node)));
     assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
-    let is_needed = |node| cluster.log(node).contains("serves until intact members");
-    wait_until("both have decided", || (1..3).all(is_needed));
+    for node in 1..3 {
+        cluster.wait_for_log(node, "serves until intact members");
+    }
     assert!((1..3).all(|node| !cluster.log(node).contains("starting again")));
     crate::support::write(&format!("{}/k", cluster.url(1)), b"w");
 }

@@ -151,9 +151,9 @@ fn members_return_to_stores_that_can_be_read_again(protocol: Protocol) {
     let manifests = [0, 1, 2].map(|node| data(&cluster, node).join("store/manifest"));
     manifests.iter().for_each(|path| fs::rename(path, path.with_file_name("../away")).unwrap());
     (0..3).for_each(|node| cluster.launch(node));
-    wait_until("all wait for a repair", || {
-        (0..3).all(|node| cluster.log(node).contains("waits for a"))
-    });
+    for node in 0..3 {
+        cluster.wait_for_log(node, "waits for a");
+    }
     manifests.iter().for_each(|path| fs::rename(path.with_file_name("../away"), path).unwrap());
     (0..3).for_each(|node| cluster.wait_ready(node));
     assert_eq!(get(&format!("{}/k", cluster.url(0))).text(), "v");
