@@ -1,4 +1,4 @@
-//! The use and the limits of one member.
+//! The `Account`: a member's usage and limits for memory, disk and quota, and its memory stage.
 
 use crate::limit::{Limit, Resource, limit_of, of_majority};
 use crate::memory::{Cause, Memory};
@@ -29,14 +29,14 @@ pub struct Account {
     pub is_disk_full: bool,
     /// Its quota.
     pub quota: Usage,
-    /// What deleting all v3 keys would add to the quota.
+    /// The bytes that deleting all v3 keys would add to the quota usage.
     pub tombstone_quota_bytes: u64,
-    /// Whether it runs the compaction mode `fit`, which takes history back as room is needed.
+    /// Whether the member runs the compaction mode `fit`, which discards history to make room.
     pub fits_history: bool,
-    /// Whether it may fall behind the others when it is full, as a Raft follower does. An acceptor
-    /// may not, because a garbage collection needs each of them.
+    /// Whether the member may fall behind when it is full, as a Raft follower does. An acceptor
+    /// may not, because garbage collection needs every acceptor.
     pub may_lag: bool,
-    /// The most that any member [asks for](Account::asked_restraint).
+    /// The strongest backpressure on deletes that any member [asks for](Account::asked_restraint).
     pub peer_restraint: Restraint,
     /// The stage as of the latest [`Account::update_stage`].
     pub stage: Stage,
@@ -62,7 +62,7 @@ impl Account {
         }
     }
 
-    /// The limit that applies to the history while other programs take what they do now.
+    /// The limit on live data plus history, after subtracting what other programs currently use.
     pub fn present_limit(&self, resource: Resource) -> Option<Limit> {
         let Usage { limit_bytes, others_bytes, live_bytes, .. } = self.usage(resource);
         Some(limit_of(resource, limit_bytes?.saturating_sub(others_bytes), live_bytes))
@@ -70,8 +70,8 @@ impl Account {
 
     /// Derives the stage from the memory.
     ///
-    /// The stages that only slow a flood judge what the data claims permanently. The later ones stop
-    /// everybody, so they judge what the data holds now.
+    /// The stages below `Full` only slow heavy writers, so they use `claimed_bytes`, the long-term
+    /// need. The later stages stop all writers, so they use the memory that the data holds now.
     pub fn update_stage(&mut self) {
         let is_reached = |stage: &Stage| {
             let margin = if *stage <= self.stage { HYSTERESIS_PERCENT } else { 0 };
@@ -83,7 +83,7 @@ impl Account {
         self.stage = Stage::ALL.into_iter().rfind(is_reached).unwrap_or_default();
     }
 
-    /// The data with the room for deleting it, and without the history that `fit` takes back.
+    /// Live data, the memory set aside for deleting it, and history that `fit` will not discard.
     fn claimed_bytes(&self) -> u64 {
         let live_bytes = self.usage(Resource::Memory).live_bytes;
         live_bytes + self.memory.holdings.set_aside_bytes + self.lasting_history_bytes()
@@ -93,8 +93,8 @@ impl Account {
         if self.history_yields() { 0 } else { self.memory.holdings.history_bytes }
     }
 
-    /// Whether `fit` keeps the history's memory near its budget. If the history is halfway from
-    /// there to the wall, compaction is not keeping up, and the busiest writers must wait.
+    /// Whether `fit` keeps the history's memory near its budget. Beyond halfway from the budget to
+    /// the hard limit, compaction is not keeping up, and the busiest writers must wait.
     pub(crate) fn history_yields(&self) -> bool {
         if !self.fits_history {
             return false;
@@ -105,7 +105,7 @@ impl Account {
         history_bytes <= budget_bytes.midpoint(limit.wall_bytes - live_bytes)
     }
 
-    /// What clients can add to the memory until the first of them are rejected.
+    /// The bytes that clients can add before the heaviest are rejected. `None` without a limit.
     pub fn memory_room_bytes(&self) -> Option<u64> {
         self.memory.available_bytes()?;
         let percent = Stage::Tight.percent();
@@ -129,9 +129,9 @@ impl Account {
 
     /// Whether a follower accepts a snapshot of this size, given the size of its own snapshot.
     ///
-    /// Values stay on the disk, so the size says little about memory, and the other members' counts
-    /// are used instead. A member asks for those while its memory is low. Once that is exhausted,
-    /// only a clearly smaller state is its way back.
+    /// Values stay on disk, so the size says little about memory, and the other members' reports
+    /// are used instead. A member requests those reports while its memory is low. With exhausted
+    /// memory, it accepts only a state that is at least a quarter smaller than its own.
     pub fn takes_snapshot(&self, snapshot_bytes: u64, own_snapshot_bytes: u64) -> bool {
         let Memory { measurement, holdings, .. } = self.memory;
         let most_bytes = self.memory.backstop_bytes(Stage::Exhausted.percent());

@@ -1,27 +1,27 @@
-//! Whether a command may go on. The decisions are all made before a command is applied, so replicas
-//! never differ in what they apply.
+//! Admission control: decides whether a member has room for a command. All decisions are made
+//! before a command is applied, so replicas never differ in what they apply.
 
 use crate::account::Account;
 use crate::cost::{Cost, Effect};
 use crate::restraint::Restraint;
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
-/// In which capacity a member decides.
+/// The role of a member in handling the command that it admits or rejects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It has received the command from a client.
+    /// The member has received the command from a client.
     Entry {
-        /// Whether the client is among those that add the most.
+        /// Whether the client is among those that have recently added the most data.
         is_heavy: bool,
     },
-    /// It appends the command to the Raft log, or accepts it on CASPaxos.
+    /// The member appends the command to the Raft log, or accepts it on CASPaxos.
     Leader {
         /// Whether the members that have room are too few for a quorum.
         is_quorum_full: bool,
     },
-    /// It has received the command from its leader.
+    /// The member has received the command from its leader.
     Follower {
-        /// As for a leader.
+        /// Whether the members that have room are too few for a quorum.
         is_quorum_full: bool,
         /// Whether the others have committed the command without this member.
         is_committed: bool,
@@ -37,25 +37,25 @@ pub enum Source {
     Reserve,
 }
 
-/// Why a command may not go on.
+/// The reason for rejecting a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
-    /// It would exceed the quota.
+    /// The command would exceed the quota.
     Quota,
-    /// The memory is left to the clients that add little.
+    /// Memory is tight, and the client is among those that add the most data.
     Allowance,
-    /// It is a delete, and the memory that earlier ones have taken must be freed first.
+    /// The command is a delete, and the history left by earlier deletes must be freed first.
     History,
     /// This member's disk is full.
     Disk,
     /// This member's memory is full.
     Memory,
-    /// The disks or the memory of other members are full, and no quorum is without them.
+    /// Other members are out of disk space or memory, and the rest do not form a quorum.
     Quorum,
 }
 
 impl Account {
-    /// Decides whether a command may go on.
+    /// Admits a command, or returns the shortage for which it is rejected.
     pub fn admit(&self, role: Role, cost: Cost) -> Result<Source, Shortage> {
         match role {
             Role::Entry { is_heavy } => self.admit_at_entry(is_heavy, cost).map(|()| Source::Free),
@@ -111,8 +111,8 @@ impl Account {
         }
     }
 
-    /// A follower goes on for one stage longer than a leader, because a follower that falls behind
-    /// also misses the deletes that would free its memory.
+    /// A follower accepts data until `Exhausted`, one stage longer than a leader, because a
+    /// follower that falls behind also misses the deletes that would free its memory.
     ///
     /// If no quorum has room, it also takes the data that earlier leaders have left, because a new
     /// leader serves reads only after committing that (Raft, §8). No leader appends more of it.
@@ -126,7 +126,7 @@ impl Account {
         if cost.adds_data() && self.stage == Stage::Exhausted && !is_left_over {
             return Err(Shortage::Memory);
         }
-        // Larger members go on deleting. To fall behind them is better than to be killed.
+        // Members with more memory keep deleting. Lagging is better than running out of memory.
         if cost.history_bytes > 0 && self.is_overflowing() && !is_quorum_full {
             return Err(Shortage::Memory);
         }
@@ -139,7 +139,7 @@ impl Account {
         Err(Shortage::Disk)
     }
 
-    /// Why the member itself takes no new data, if it takes none.
+    /// The shortage that keeps this member from accepting new data, if any.
     pub fn shortage(&self) -> Option<Shortage> {
         if self.is_disk_full {
             Some(Shortage::Disk)
@@ -150,14 +150,14 @@ impl Account {
         }
     }
 
-    /// Whether it rejects the clients that add the most. A small member does not, while a majority
-    /// has ample room. Reports arrive late, so it does not wait for a majority that is close behind.
+    /// Whether the member rejects the clients that add the most data. It does if a majority is at
+    /// least `Tight`. Reports lag, so a `Tight` member also does once a majority is at least `Low`.
     pub fn limits_clients(&self) -> bool {
         let majority = self.quorum_stage.unwrap_or(self.stage);
         majority >= Stage::Tight || self.stage >= Stage::Tight && majority >= Stage::Low
     }
 
-    /// Whether it rejects any deletes of its own clients until the history is freed.
+    /// Whether the member rejects some or all of its clients' deletes until history is freed.
     pub fn holds_back_deletes(&self) -> bool {
         self.restraint() > Restraint::None
     }
@@ -166,7 +166,7 @@ impl Account {
         self.own_restraint().max(self.peer_restraint)
     }
 
-    /// Whose deletes the other members must hold back for its sake.
+    /// The backpressure on deletes that this member asks the other members to apply.
     pub fn asked_restraint(&self) -> Restraint {
         if self.may_lag { Restraint::None } else { self.own_restraint() }
     }
@@ -192,7 +192,7 @@ impl Account {
         self.memory.room_below_backstop(Stage::Exhausted.percent()) == 0
     }
 
-    /// The memory that counts against the client of a command.
+    /// The bytes of a command's memory cost that are charged to its client.
     pub fn lasting_bytes(&self, cost: Cost) -> u64 {
         match cost.effect {
             Effect::Adds if cost.history_bytes > 0 && !self.history_yields() => {

@@ -1,16 +1,16 @@
-//! What a command does to the stored data.
+//! Estimates the memory and quota that a command needs, before it is admitted.
 //!
 //! The sizes are estimates of what the indexes will allocate. They rank clients and foresee a
 //! shortage. Once a command is applied, the account counts what it has really taken.
 
 use std::ops::Add;
 
-/// What a key takes besides the copies of its name. Values stay on the disk.
+/// A key's memory, excluding the copies of its name. Values stay on disk.
 const KEY_BYTES: u64 = 128;
-/// What one more version of a v3 key takes.
+/// The memory of each further version of a v3 key.
 const VERSION_BYTES: u64 = 40;
 const LEASE_BYTES: u64 = 160;
-/// What a v3 range deletion takes besides its tombstones and the copies of its bounds.
+/// A v3 range deletion's memory, excluding its tombstones and the copies of its bounds.
 const RANGE_BYTES: u64 = 400;
 /// Each live v3 key sets this much aside for its tombstone, so that a full member can delete it.
 pub const SET_ASIDE_BYTES: u64 = 32;
@@ -31,16 +31,16 @@ pub enum Effect {
     Adds,
 }
 
-/// What a command needs.
+/// The estimated memory and quota that a command needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cost {
-    /// Its kind.
+    /// How the command changes the amount of data.
     pub effect: Effect,
     /// The memory that it takes until its data is deleted.
     pub live_bytes: u64,
     /// The memory that it takes until a compaction or a garbage collection.
     pub history_bytes: u64,
-    /// What it takes of the quota.
+    /// The bytes that count toward the quota.
     pub quota_bytes: u64,
 }
 

@@ -1,15 +1,15 @@
 //! How much history the compaction mode `fit` keeps.
 //!
-//! A voter has two budgets. Its *own* follows from its limits and its live data alone, and it acts
-//! on that by itself, because it could not follow the leader once it is full. Its *present* budget
-//! also leaves what other programs take. That one counts only as far as a majority shares it.
+//! A voter has two history budgets. Its *own* budget depends only on its limits and live data. It
+//! enforces that budget alone, because a full member could not follow the leader. Its *present*
+//! budget also subtracts what other programs use, and applies only if a majority is as short.
 //! A disk has no own budget, because its size may depend on other programs, as on ZFS.
-//! Neither depends on the traffic or on the measured memory.
+//! Neither budget depends on the traffic or on the measured memory.
 
 use crate::account::{Account, Usage};
 use crate::limit::{Resource, kept_bytes, limit_of, of_majority, own_budget};
 
-/// The history that fits, for each of [`Resource::ALL`]. It is `None` where even no history would.
+/// The bytes of history that fit each of [`Resource::ALL`]. `None` if the live data fills it.
 pub type Budget = [Option<u64>; 3];
 
 /// How much of the oldest history must go.
@@ -52,8 +52,8 @@ impl Account {
         self.fits_history && self.excess(&[Some(self.present_budget())]) != self.excess(&[])
     }
 
-    /// What a voter must discard, given the present budget of each voter. One that has not
-    /// reported may have any amount of room.
+    /// Returns how much history this voter must discard, given each voter's present budget. A voter
+    /// that has not reported is assumed to have unlimited room.
     pub fn excess(&self, voters: &[Option<Budget>]) -> Option<Excess> {
         let present = self.present_budget();
         for (at, resource) in Resource::ALL.into_iter().enumerate() {

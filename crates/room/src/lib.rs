@@ -1,4 +1,5 @@
-//! Whether a member has room for more. The crate is pure, and internal to gryadka.
+//! Decides whether a member has the memory, disk space and quota for more data. The crate does no
+//! I/O, and is internal to gryadka. Read `account.rs` first.
 //!
 //! One value, the `Account`, holds the use and the limit of a member's memory, disk and quota. Each
 //! command states its `Cost`, and `Account::admit` decides for clients, leaders and followers.
@@ -13,9 +14,9 @@
 //! | `cost` | what a command does to the stored data |
 //! | `memory` | the parts of the memory, and the pool that they leave for responses |
 //! | `stage` | how close the memory is to its limit |
-//! | `restraint` | whose deletes must wait |
-//! | `account` | the whole value, and the stage that follows from it |
-//! | `admission` | whether a command may go on |
+//! | `restraint` | backpressure on deletes |
+//! | `account` | the `Account`, and the stage that follows from it |
+//! | `admission` | whether a command is admitted |
 //! | `limit`, `history` | how much history fits under one limit, and under all of a cluster's |
 
 mod account;

@@ -1,4 +1,5 @@
-//! How much history fits under one limit.
+//! Computes how much history fits under one resource's limit. Live data plus history should stay
+//! below a *target*, which is at or below the *wall*, the hard limit at which writes are rejected.
 
 use crate::stage::Stage;
 
@@ -7,12 +8,12 @@ const QUOTA_TARGET_PERCENT: u64 = 85;
 /// the process must stay below the stage that rejects clients.
 const MEMORY_TARGET_PERCENT: u64 = 60;
 const _: () = assert!(MEMORY_TARGET_PERCENT < Stage::Tight.percent());
-/// The garbage between the records needs the rest.
+/// The rest of the disk is left for the garbage between the store's records.
 const DISK_TARGET_PERCENT: u64 = 70;
 /// The most that unpacking a snapshot adds to the two copies of the data.
 const UNPACKING_BYTES: u64 = 128 << 20;
 
-/// Something that stored data needs.
+/// A resource that stored data consumes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
     /// The limit that an operator has put on the v3 data.
@@ -24,7 +25,7 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// All of them.
+    /// All resources, in the order that a `Budget` uses.
     pub const ALL: [Resource; 3] = [Resource::Quota, Resource::Memory, Resource::Disk];
 
     /// Its name in metrics and messages.
@@ -42,14 +43,14 @@ impl Resource {
 pub struct Limit {
     /// The sum stays below this, unless the live data comes close to it.
     pub target_bytes: u64,
-    /// Writes are rejected from this sum on.
+    /// The hard limit: writes are rejected once the sum reaches it.
     pub wall_bytes: u64,
 }
 
 impl Limit {
-    /// How much history may stay beside this much live data. It may always take half of what the
-    /// live data leaves. `None` if the live data alone is at the wall, because discarding history
-    /// could not end that shortage.
+    /// The bytes of history allowed with this much live data: at least half of the room below the
+    /// hard limit. `None` if the live data alone reaches that limit, because discarding history
+    /// could not end the shortage.
     pub fn history_budget(self, live_bytes: u64) -> Option<u64> {
         if live_bytes >= self.wall_bytes {
             return None;
@@ -59,8 +60,8 @@ impl Limit {
     }
 }
 
-/// What a compaction keeps of a history that has exceeded its budget. The difference is room for
-/// the next writes, which would otherwise each need a compaction.
+/// The bytes of history that a compaction keeps once the budget is exceeded. The difference is
+/// room for the next writes, which would otherwise each need a compaction.
 pub fn kept_bytes(budget_bytes: u64) -> u64 {
     budget_bytes - budget_bytes / 16
 }
@@ -75,8 +76,8 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
         Resource::Quota => between(QUOTA_TARGET_PERCENT, 100),
         Resource::Memory => between(MEMORY_TARGET_PERCENT, Stage::Full.percent()),
         Resource::Disk => {
-            // A member that needs a snapshot cannot compact, so the room must be there beforehand.
-            // History does not make way for one if that would leave hardly any history.
+            // A member that needs a snapshot cannot compact, so room for one is kept free.
+            // The exception is when that would leave hardly any room for history.
             let bytes = largest_snapshot_bytes(capacity_bytes);
             if live_bytes < bytes / 8 * 7 {
                 Limit { target_bytes: bytes, wall_bytes: bytes }
@@ -90,8 +91,8 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
     limit
 }
 
-/// The history that a voter allows for its own sake. If its live data fills its memory, it can still
-/// follow the others for one more stage.
+/// The history budget that a voter enforces regardless of the others. If live data alone makes its
+/// memory `Full`, the hard limit moves to `Exhausted`, up to which it can still follow the leader.
 pub fn own_budget(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Option<u64> {
     let wall_bytes = percent_of(capacity_bytes, Stage::Exhausted.percent());
     let following =
@@ -111,8 +112,8 @@ fn percent_of(bytes: u64, percent: u64) -> u64 {
     (u128::from(bytes) * u128::from(percent) / 100) as u64
 }
 
-/// The most data beside which a disk can install a snapshot of the same size. That takes the data
-/// with three tenths of garbage, the snapshot, and as much again for unpacking it, up to a bound.
+/// The largest data size at which a disk can also install a snapshot of that size. It must hold
+/// the data with 30% garbage, the snapshot, and as much again for unpacking, up to a bound.
 fn largest_snapshot_bytes(disk_bytes: u64) -> u64 {
     (disk_bytes / 33 * 10).max(disk_bytes.saturating_sub(UNPACKING_BYTES) / 23 * 10)
 }

@@ -1,75 +1,77 @@
-//! The parts of a member's memory, and the pool that they leave for responses.
+//! Divides a member's memory among stored data, traffic and the *pool*, from which responses
+//! reserve. Decisions use the counted sizes. The measured size of the process is a *backstop*: a
+//! higher threshold that catches what the counts miss.
 
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
-/// However full a member is, its pool has this size, or a sixteenth of its limit if that is less.
+/// The minimum pool size, even on a full member. A sixteenth of the limit applies if that is less.
 const MIN_POOL_BYTES: u64 = 16 << 20;
 
-/// What a large write takes at its entry and at the leader, as a multiple of its size. That includes
-/// the copies which the allocator has not returned yet.
+/// A large write's memory at the receiving member and at the leader, as a multiple of its size.
+/// It includes the copies that the allocator has not returned yet.
 const REQUEST_COPIES: u64 = 16;
 
-/// What the environment says about the memory of the process.
+/// The memory limit and usage of the process, as the environment reports them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measurement {
     /// The limit of its container or machine. It is 0 while that is unknown.
     pub limit_bytes: u64,
-    /// What other processes hold under the same limit.
+    /// The memory that other processes use under the same limit.
     pub others_bytes: u64,
-    /// What a process under this limit needs without data or clients, with its caches full.
+    /// The baseline memory of a process under this limit: full caches, but no data or clients.
     pub base_bytes: u64,
-    /// What the process holds.
+    /// The memory that the process uses.
     pub used_bytes: u64,
-    /// The part of that in socket buffers, if the kernel charges those to the process.
+    /// The part of `used_bytes` in socket buffers, if the kernel charges those to the process.
     pub socket_bytes: u64,
 }
 
-/// What the stored data takes, as the indexes count it.
+/// The memory of the stored data, as the indexes count it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Holdings {
     /// The live keys of all keyspaces.
     pub key_bytes: u64,
     /// The v3 leases.
     pub lease_bytes: u64,
-    /// The countdowns of v2 and Redis keys.
+    /// The TTL timers of v2 and Redis keys.
     pub ttl_bytes: u64,
     /// Old versions and deleted keys, which a compaction or a garbage collection frees.
     pub history_bytes: u64,
-    /// What deleting all live keys would add. It is not allocated.
+    /// The memory that deleting all live keys would add. It is not allocated.
     pub set_aside_bytes: u64,
 }
 
 impl Holdings {
-    /// What only deletes can free.
+    /// The memory that only deletes can free.
     pub fn live_bytes(self) -> u64 {
         self.key_bytes + self.lease_bytes + self.ttl_bytes
     }
 
-    /// The same with the history.
+    /// The memory of the live data and the history together.
     pub fn data_bytes(self) -> u64 {
         self.live_bytes() + self.history_bytes
     }
 }
 
-/// What clients and peers hold.
+/// The memory of connections and of messages in transit, for clients and peers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// What clients hold open: connections, their socket buffers, watch streams and lock waiters.
+    /// Open connections, their socket buffers, watch streams and lock waiters.
     pub connection_bytes: u64,
     /// Requests that have arrived, and events that are queued. They do not wait for the pool.
     pub queued_bytes: u64,
-    /// What is reserved from the pool.
+    /// The bytes reserved from the response pool.
     pub pooled_bytes: u64,
 }
 
 impl Traffic {
-    /// All of it.
+    /// The total memory of the traffic.
     pub fn bytes(self) -> u64 {
         self.connection_bytes + self.queued_bytes + self.pooled_bytes
     }
 }
 
-/// What takes the most memory.
+/// The largest consumer of a member's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
     /// [`Holdings::key_bytes`].
@@ -84,36 +86,36 @@ pub enum Cause {
     Clients,
     /// [`Measurement::others_bytes`].
     OtherProcesses,
-    /// What is measured but not counted, such as the gaps that scattered deletes leave.
+    /// Memory that is measured but not counted, such as the gaps that scattered deletes leave.
     Uncounted,
 }
 
 /// The use and the limit of a member's memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
-    /// The limit, and the backstop.
+    /// The memory limit and the measured usage.
     pub measurement: Measurement,
-    /// The data.
+    /// The counted memory of the stored data.
     pub holdings: Holdings,
     /// The traffic when the measurement was taken.
     pub traffic: Traffic,
 }
 
 impl Memory {
-    /// What the process may use beside the other processes, if that is known.
+    /// The memory limit minus what other processes use, or `None` if the limit is unknown.
     pub fn available_bytes(&self) -> Option<u64> {
         let Measurement { limit_bytes, others_bytes, .. } = self.measurement;
         if limit_bytes == 0 { None } else { Some(limit_bytes.saturating_sub(others_bytes).max(1)) }
     }
 
-    /// A percentage of that. Without a limit, nothing reaches it.
+    /// A percentage of the available memory, in bytes. It is `u64::MAX` without a limit.
     pub(crate) fn bytes_at(&self, percent: u64) -> u64 {
         self.available_bytes().map_or(u64::MAX, |bytes| bytes / 100 * percent)
     }
 
-    /// The backstop: how much the whole process may hold before it counts as having reached a
-    /// percentage. The counts must leave room for what they miss. The measurement misses nothing, so
-    /// it needs only half of their distance to the limit.
+    /// The process size at which `percent` counts as reached, whatever the counts say. It lies
+    /// halfway from that percentage to the limit: the counts need a margin for what they miss,
+    /// but the measurement misses nothing.
     pub(crate) fn backstop_bytes(&self, percent: u64) -> u64 {
         self.bytes_at(percent).midpoint(self.bytes_at(100))
     }
@@ -122,22 +124,22 @@ impl Memory {
         self.backstop_bytes(percent).saturating_sub(self.unpooled_bytes())
     }
 
-    /// What remains above the backstop of the last stage.
+    /// The bytes between the backstop of the `Exhausted` stage and the limit.
     pub(crate) fn last_reserve_bytes(&self) -> u64 {
         self.bytes_at((100 - Stage::Exhausted.percent()) / 2)
     }
 
-    /// Whether this much data, or else the whole process, has reached a percentage of the limit.
+    /// Whether `data_bytes` has reached a percentage of the limit, or the process its backstop.
     pub(crate) fn reaches(&self, data_bytes: u64, percent: u64) -> bool {
         data_bytes >= self.bytes_at(percent) || self.room_below_backstop(percent) == 0
     }
 
-    /// What the process holds for its data, by the counts.
+    /// The baseline memory of the process plus the counted memory of its data.
     pub fn held_bytes(&self) -> u64 {
         self.measurement.base_bytes + self.holdings.data_bytes()
     }
 
-    /// The same with the traffic. This is the figure to compare with the measurement.
+    /// `held_bytes` plus the traffic. This is the number to compare with the measurement.
     pub fn counted_bytes(&self) -> u64 {
         self.held_bytes() + self.traffic.bytes()
     }
@@ -147,8 +149,8 @@ impl Memory {
         self.counted_bytes() >= self.bytes_at(Stage::Exhausted.percent() + HYSTERESIS_PERCENT)
     }
 
-    /// What the process holds apart from the pool: as measured, or as counted if that is more.
-    /// The pool bounds itself, and a large response must not get writes rejected.
+    /// The memory in use outside the pool: as measured, or as counted if that is more.
+    /// The pool has its own bound, and a large response must not cause writes to be rejected.
     fn unpooled_bytes(&self) -> u64 {
         let whole_bytes = self.measurement.used_bytes.max(self.counted_bytes());
         whole_bytes - self.traffic.pooled_bytes
@@ -175,22 +177,22 @@ impl Memory {
         self.pool_bytes() / REQUEST_COPIES
     }
 
-    /// What the memory allows for all messages in transit, including the queued ones.
+    /// The memory available to all messages in transit, including the queued ones.
     pub fn transit_bytes(&self) -> u64 {
         self.pool_bytes().saturating_add(self.traffic.queued_bytes).min(self.idle_pool_bytes())
     }
 
-    /// How much more clients may hold open without making the member full. It is half of the
-    /// remaining room, because the size of a stream is an estimate.
+    /// The bytes that further connections and streams may take without making the member full.
+    /// It is half of the remaining room, because the size of a stream is an estimate.
     pub fn openable_bytes(&self) -> u64 {
         let room_bytes = self.room_below_backstop(Stage::Full.percent() - HYSTERESIS_PERCENT);
         room_bytes.saturating_sub(self.traffic.pooled_bytes) / 2
     }
 
-    /// How much of what clients hold open must be closed, because it makes the member full.
+    /// The bytes of connections and streams that must be closed because they make the member full.
     ///
-    /// They may always keep what full data leaves below the backstop, so a member whose data is the
-    /// cause stays usable. Nothing is closed if the process would exceed its limit even then.
+    /// Clients may always keep the gap between `Full` and its backstop, so a member that is full of
+    /// data stays usable. Nothing is closed if the process would exceed its limit even then.
     pub fn excess_open_bytes(&self) -> u64 {
         let percent = Stage::Full.percent();
         let kept_bytes = self.backstop_bytes(percent) - self.bytes_at(percent);
@@ -213,7 +215,7 @@ impl Memory {
         MIN_POOL_BYTES.min(self.measurement.limit_bytes / 16)
     }
 
-    /// What takes the most, apart from history that `fit` takes back.
+    /// Returns the largest consumer of memory, ignoring history that `fit` will discard.
     pub(crate) fn cause(&self, lasting_history_bytes: u64) -> Cause {
         let Holdings { key_bytes, lease_bytes, ttl_bytes, .. } = self.holdings;
         // A key with a TTL also has the rows of an ordinary key, which are about as large.

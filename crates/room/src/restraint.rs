@@ -1,14 +1,14 @@
 //! Backpressure on deletes: which clients' deletes must wait.
 
-/// Whose deletes are rejected until the history is freed. Members send it to each other by number.
+/// The level of backpressure on deletes until history is freed. Members exchange it as a number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Restraint {
-    /// Nobody's.
+    /// No deletes are rejected.
     #[default]
     None,
-    /// Those of the clients that add or delete the most.
+    /// Deletes are rejected for the clients that add or delete the most data.
     Heavy,
-    /// Everybody's, except for the release of a lock.
+    /// All deletes are rejected, except for the release of a lock.
     All,
 }
 

@@ -3,7 +3,7 @@
 /// A stage ends this many percentage points below its start, so that it does not flap.
 pub const HYSTERESIS_PERCENT: u64 = 2;
 
-/// Each stage includes the ones before it. Members send them to each other by number.
+/// A level of memory pressure, which includes the lower levels. Members exchange it as a number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Stage {
     /// Nothing is restricted.
@@ -11,7 +11,7 @@ pub enum Stage {
     Ample,
     /// The member warns.
     Low,
-    /// The clients that add the most may not add more.
+    /// The clients that add the most data may not add more.
     Tight,
     /// The store counts as full.
     Full,
@@ -23,7 +23,7 @@ impl Stage {
     /// All stages, in order.
     pub const ALL: [Self; 5] = [Self::Ample, Self::Low, Self::Tight, Self::Full, Self::Exhausted];
 
-    /// The percentage of the limit at which counted data begins it.
+    /// The percentage of the limit that the counted data must reach for this stage to begin.
     pub const fn percent(self) -> u64 {
         match self {
             Self::Ample => 0,
