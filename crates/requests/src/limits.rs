@@ -1,4 +1,4 @@
-//! Whether a request may start, and what it may hold until it ends.
+//! Admission control and memory limits for requests. Read `admission.rs` first.
 //!
 //! | module | job |
 //! |---|---|
@@ -7,7 +7,7 @@
 //! | `memory` | bounds the memory of requests, responses and events |
 //! | `held_open` | bounds the memory of connections, watch streams and lock waiters |
 //! | `survey` | fills in the account, from which the crate `room` decides whether stored data fits |
-//! | `accountant` | puts each command to that account, and knows which clients add the most |
+//! | `accountant` | checks each command against that account, and ranks clients by added data |
 
 #[doc(hidden)]
 pub mod accountant;

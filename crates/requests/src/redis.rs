@@ -47,7 +47,7 @@ impl Delivery {
     /// Reserves memory for a large reply if `room_bytes` then remain, or drops the reply.
     fn reserve(&mut self, context: &Context, room_bytes: usize) {
         let Some(Ok(reply)) = &self.ended.result else { return };
-        // The replies of a group's reads share one value.
+        // Replies to reads in the same batch share one value.
         let bytes = reply.size_bytes().min(MAX_REPLY_BYTES);
         if bytes > SMALL_BYTES {
             self.memory = context.memory().read_responses.try_reserve(bytes + room_bytes);

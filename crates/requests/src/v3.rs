@@ -78,7 +78,7 @@ pub struct V3 {
     encoding: Encoding,
 }
 
-/// Whose permissions apply.
+/// The party whose permissions apply to a request.
 #[derive(Clone)]
 enum Caller {
     /// The member itself, which may do everything.

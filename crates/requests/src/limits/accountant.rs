@@ -22,11 +22,11 @@ use crate::limits::clients::{self, Allowance, DECAY_INTERVAL, Registry};
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct MemoryReport {
     stage: u8,
-    /// What its top client has added lately.
+    /// The bytes recently added by the node's top client, the client that adds the most.
     top_bytes: u64,
 }
 
-/// The same report, with the fields that release 0.7.0 does not send.
+/// A `MemoryReport` plus the fields that release 0.7.0 does not send.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct RoomReport {
     pub memory: MemoryReport,
@@ -43,11 +43,11 @@ impl From<MemoryReport> for RoomReport {
     }
 }
 
-/// The account of one node.
+/// Keeps a node's resource account, and admits or rejects its clients' commands.
 #[derive(Default)]
 pub struct Accountant {
     pub ledger: Arc<Ledger>,
-    /// The amounts of the top client here, and of the top client of the other nodes.
+    /// The bytes recently added by the top client here, and by the top client of the other nodes.
     top_bytes: AtomicU64,
     peers_top_bytes: AtomicU64,
     has_additions: AtomicBool,
@@ -58,7 +58,7 @@ pub struct Accountant {
 
 #[derive(Default)]
 struct Ranking {
-    /// It is remembered after it has disconnected.
+    /// The address and user of the client that adds the most data, even after it disconnects.
     top_client: Option<(IpAddr, Option<String>)>,
     decayed_at: Option<Duration>,
     /// Whether any addition was admitted while clients were limited, in the current and the previous
@@ -77,7 +77,7 @@ impl Accountant {
         self.account().stage >= Stage::Full
     }
 
-    /// Counts what a command of the current client may add, and rejects it if need be.
+    /// Charges a command's cost to the current client, and rejects the command if there is no room.
     pub fn admit(&self, cost: Cost) -> Result<(), Refusal> {
         if cost.live_bytes + cost.history_bytes == 0 && !cost.adds_data() {
             return Ok(());
@@ -119,7 +119,7 @@ impl Accountant {
         self.admit(cost).map(|()| cost)
     }
 
-    /// Corrects what counts against a client, once the result shows the `actual` cost of its write.
+    /// Corrects the charge to a client, once the result shows the `actual` cost of its write.
     pub(crate) fn settle(&self, admitted: Cost, actual: Cost) {
         if admitted == Cost::default() && actual != admitted {
             self.count(self.account().lasting_bytes(actual));
@@ -192,8 +192,8 @@ impl Accountant {
         }
     }
 
-    /// Whether the peers' reports could change a decision. A quiet Raft member with room asks for none.
-    /// A full acceptor takes every delete, so a CASPaxos node must always know whether to hold them back.
+    /// Whether the peers' reports could change a decision. A quiet Raft member with room needs
+    /// none. CASPaxos nodes always do: a full acceptor accepts every delete, so they must throttle.
     pub fn needs_reports(&self) -> bool {
         let account = self.account();
         let has_flood = self.has_additions.swap(false, Relaxed)
@@ -221,8 +221,8 @@ impl Accountant {
         *lock(&self.budgets) = reports.iter().map(|it| it.and_then(|it| it.budget)).collect();
     }
 
-    /// The budgets in the latest reports. Each call to [`Accountant::note_reports`] supplies them
-    /// once, so that history never goes for a shortage that has passed.
+    /// Takes the voters' history budgets. Each call to [`Accountant::note_reports`] supplies them
+    /// once, so that history is never discarded for a shortage that has passed.
     pub(crate) fn take_budgets(&self) -> Vec<Option<Budget>> {
         std::mem::take(&mut lock(&self.budgets))
     }
@@ -251,7 +251,7 @@ impl Accountant {
         let account = self.account();
         let is_low = account.stage >= Stage::Low || account.endangers_undo(Resource::Memory);
         let cause = account.cause();
-        // A modest client must not be blamed for what arrives through another node.
+        // A light client must not be blamed for data that arrives through another node.
         let is_top = self.top_bytes.load(Relaxed)
             >= (self.allowance(&account).top_bytes / 2).max(clients::MODEST_BYTES);
         let ranking = lock(&self.ranking);

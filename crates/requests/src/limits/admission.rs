@@ -18,11 +18,11 @@ use crate::node::context::{Context, MAX_TIMEOUT};
 /// How many commands a node runs at a time.
 pub const MAX_COMMANDS: usize = 4096;
 pub(crate) const MAX_LISTINGS: usize = 4;
-/// A command keeps this much of its time for running, or half if it has less than twice that. One
-/// that started later would risk an unknown outcome instead of a rejection.
+/// A command waits only while this much of its timeout remains, or half if that is less. A later
+/// start would risk an unknown outcome instead of a rejection.
 const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
 
-/// What an admitted request may use.
+/// The timeout and the permit of an admitted request.
 pub struct Admission {
     /// How long the client waits.
     pub timeout: Duration,
@@ -97,7 +97,7 @@ impl Admitter {
     ) -> Result<Admission, Refusal> {
         let arrived = Instant::now();
         let turn = async {
-            // The value first, so that those waiting for it keep no other command out.
+            // Bytes come first, so that a command that waits for them holds no command slot.
             let value = if bytes > 0 { Some(self.values.take_in_turn(bytes).await?) } else { None };
             Ok(Permit::new(self.commands.take(1).await?, value))
         };
@@ -133,7 +133,7 @@ impl Admitter {
         Ok(Permit::with_memory(turn, memory))
     }
 
-    /// Waits until an admitted request may read much.
+    /// Waits for a listing slot, which an admitted request needs for a large read.
     pub(crate) async fn admit_large_read(&self) -> Result<Permit, Refusal> {
         Ok(Permit::new(self.listings.take(1).await.map_err(|_| self.queue.reject())?, None))
     }

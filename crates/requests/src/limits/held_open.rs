@@ -14,9 +14,9 @@ use crate::limits::memory::calls::MIN_CALLS;
 use crate::limits::memory::meter::MAX_INTERVAL;
 use crate::node::context::{Context, MAX_STREAMS};
 
-/// What the buffers of an idle connection take, with its first stream.
+/// The memory of an idle connection's buffers, including its first stream.
 pub const CONNECTION_BYTES: u64 = 32 << 10;
-/// What each further watch stream or lock waiter takes.
+/// The memory of each further watch stream or lock waiter.
 const WAITER_BYTES: u64 = 11 << 10;
 
 fn held_bytes(connections: usize, waiters: usize, socket_bytes: u64) -> u64 {
@@ -25,12 +25,12 @@ fn held_bytes(connections: usize, waiters: usize, socket_bytes: u64) -> u64 {
 }
 
 impl Context {
-    /// What all clients hold open, given the size of the socket buffers.
+    /// The memory of all connections, watch streams and lock waiters, including `socket_bytes`.
     pub(super) fn open_bytes(&self, socket_bytes: u64) -> u64 {
         held_bytes(self.clients.connection_count(), self.waiters.used(), socket_bytes)
     }
 
-    /// Lets clients hold open only as much as the memory has room for.
+    /// Fits the limit on waiters to the free memory, and closes connections that exceed it.
     pub(super) fn limit_open(&self, memory: &room::Memory) {
         let waiters = self.waiters.used() as u64 + memory.openable_bytes() / WAITER_BYTES;
         self.waiters.set_capacity(waiters.clamp(MIN_CALLS, MAX_STREAMS as u64) as usize);

@@ -4,8 +4,8 @@
 //! not free.
 //!
 //! All responses, listings and pages of history take from one *pool*, which is what the stored data
-//! leaves of the memory. The account of room sets its size. Requests only make the pool smaller, and
-//! never wait for it, because they wait for their responses.
+//! leaves of the memory. The `room::Account` sets its size. Requests only make the pool smaller.
+//! They never wait for it, because they wait for their responses.
 //!
 //! All messages also share one *budget*: the configured one, or what the data leaves if that is less.
 //! Each kind of message has a *share* with its own queue, which may take a part of what the other kinds
@@ -52,13 +52,13 @@ const MAX_DEFAULT_BYTES: u64 = 1 << 30;
 /// Messages above this size are large. They never take the room that one of this size needs.
 pub(crate) const LARGE_BYTES: usize = 2 << 20;
 
-/// The shares of a node.
+/// A node's memory budgets: the pool, and one share for each kind of message.
 pub struct Memory {
     pub total_bytes: u64,
     total: Arc<Total>,
     /// All responses, listings and pages of history, until they have been sent.
     pub pool: Arc<Budget>,
-    /// What one reservation can get of the pool while nothing else is in transit.
+    /// The largest reservation that the pool can grant while nothing else is in transit.
     largest_bytes: AtomicUsize,
     /// See [`room::Memory::sure_response_bytes`].
     sure_bytes: AtomicUsize,
@@ -133,7 +133,7 @@ impl Memory {
         ]
     }
 
-    /// What is reserved now.
+    /// The bytes currently reserved in the shares and in the pool.
     pub(crate) fn traffic(&self) -> Traffic {
         let Memory { requests, backlog, renewals, watch_requests, peers, v2_watchers, .. } = self;
         let queued = [requests, backlog, renewals, watch_requests, peers, v2_watchers];
@@ -155,7 +155,7 @@ impl Memory {
         self.sure_bytes.store(memory.sure_response_bytes() as usize, Relaxed);
     }
 
-    /// What one reservation can get of the pool while nothing else is in transit.
+    /// The largest reservation that the pool can grant while nothing else is in transit.
     pub(crate) fn largest_bytes(&self) -> usize {
         self.largest_bytes.load(Relaxed)
     }

@@ -1,5 +1,5 @@
-//! Fills in a node's account of room. The server and the simulators call these functions at
-//! intervals.
+//! Updates a node's `room::Account` with the current size of its process, traffic and data. The
+//! server and the simulators call these functions periodically.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use room::{Account, Holdings, Stage, Traffic};
 use crate::limits::memory::meter;
 use crate::node::context::Context;
 
-/// What the countdown of a CASPaxos key takes, besides a copy of its name.
+/// The memory of a CASPaxos key's TTL timer, excluding a copy of the key's name.
 const TTL_BYTES: u64 = 400;
 
 impl Context {
@@ -31,11 +31,11 @@ impl Context {
         account
     }
 
-    /// Records what the data of a CASPaxos node takes, given the number of TTLs that it counts down.
+    /// Records the memory and disk usage of a CASPaxos node's data, given its number of TTL timers.
     pub fn count_registers(&self, disk: Option<&Disk>, ttls: u64) -> Account {
         let [registers, dead] = [Space::Registers, Space::Dead]
             .map(|space| disk.map(|disk| disk.index_memory(space)).unwrap_or_default());
-        // A deleted key has a register, and an entry of the same size among the dead.
+        // A deleted key has a register, and an entry of the same size in `Space::Dead`.
         let history_bytes = (2 * dead.space_bytes).min(dead.total_bytes);
         let holdings = Holdings {
             key_bytes: dead.total_bytes - history_bytes,
@@ -47,7 +47,7 @@ impl Context {
         self.count_data(holdings, |account| account.disk = usage)
     }
 
-    /// Records what the data takes, and who adds the most of it.
+    /// Records the memory of the data, and updates the ranking of the heaviest writers.
     pub(crate) fn count_data(
         &self,
         mut holdings: Holdings,

@@ -57,7 +57,7 @@ pub struct Context {
     pub watchers: Limit,
     /// Watch streams and the calls that wait for a lock or an election. The memory bounds them.
     pub waiters: Limit,
-    /// When it last began to close connections for lack of memory, and what those open then took.
+    /// When the node last began to close connections for memory, and their heap bytes at that time.
     pub(crate) closing: Mutex<Option<(Duration, u64)>>,
     /// The other gRPC streams, such as those for renewals, which a full member must serve too.
     pub streams: Limit,

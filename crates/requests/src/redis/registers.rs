@@ -22,7 +22,7 @@ const NEEDED_LEVEL: FeatureLevel = FeatureLevel::new(3);
 /// Older nodes cannot read a lease that has a deadline.
 const DEADLINE_LEVEL: FeatureLevel = FeatureLevel::new(6);
 
-/// What a proposer is asked to do with a key.
+/// An operation that a proposer runs on a key.
 pub enum Operation {
     /// A command, with the restore that it belongs to, if any.
     Command(Submission, Lifetime, Option<RestoreMark>),
@@ -235,8 +235,8 @@ fn to_state(record: Record, ttl: Option<Ttl>) -> State {
     State { value: record.value, index: record.modified_index, ttl_ms }
 }
 
-/// What a write needs of the memory. A key with a TTL has all that it can need, and deleting it
-/// frees more than that takes.
+/// A write's memory cost. It is zero for a key with a TTL: no write makes such a key need more
+/// memory, and deleting it frees more than the delete takes.
 fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
     let name_bytes = key.as_str().len();
     let exists = state.value.is_some();
@@ -252,7 +252,7 @@ fn cost_of(key: &Key, state: &State, write: &Write) -> Cost {
     }
 }
 
-/// The same for a write that has been applied.
+/// The memory cost of an applied write, given the key's states before and after it.
 fn cost_between(name_bytes: usize, before: &State, after: &State) -> Cost {
     match after.value {
         _ if before.ttl_ms.is_some() || before.index == after.index => Cost::default(),

@@ -17,7 +17,7 @@ use crate::limits::clients::amend_audit;
 /// Nested transactions share the default limit with their parent.
 const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;
 
-/// What a restore must leave intact.
+/// Options that limit what a restore may overwrite or discard.
 #[derive(Clone, Copy)]
 pub struct ImportMode {
     /// Whether keys that currently have a TTL or a lease are left unchanged.

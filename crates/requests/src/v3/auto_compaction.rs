@@ -51,8 +51,8 @@ impl V3 {
         }
     }
 
-    /// The schedule knows only the revisions since the start. Until it covers the retention, the
-    /// stored times of revisions stand in for it.
+    /// Compacts history from before this member's start. The schedule knows only later revisions,
+    /// so for one retention period the stored times of revisions are used instead.
     async fn resume_schedule(&self, retention: Duration) {
         let context = self.context();
         let started = Instant::now();

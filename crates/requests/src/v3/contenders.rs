@@ -1,4 +1,4 @@
-//! What a member remembers about its Lock and Campaign calls, until each has won or withdrawn.
+//! Tracks a member's Lock and Campaign calls (*contenders*), until each has won or withdrawn.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};

@@ -1,4 +1,4 @@
-//! The mode of automatic compaction that keeps as much history as fits.
+//! The compaction mode `fit`, which discards old history only when memory, disk or quota is short.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};

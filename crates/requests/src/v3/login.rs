@@ -19,7 +19,7 @@ use crate::node::clocks::Clocks;
 
 static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::default);
 
-/// Who may make a call while authentication is enabled.
+/// The identity that a call requires while authentication is enabled.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Requirement {
     Anyone,

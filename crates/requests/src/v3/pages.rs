@@ -23,7 +23,7 @@ use crate::v3::errors::v3_error;
 const MAX_SMALL_READS: usize = 2;
 const SMALL_BYTES: usize = 512 << 10;
 
-/// What a page takes of the pool, given its size. The transport makes a copy as it sends it.
+/// The pool memory that a page of this size needs. The transport copies it while sending.
 fn pooled_bytes(page_bytes: usize) -> usize {
     Encoding::Protobuf.pooled_bytes(page_bytes)
 }

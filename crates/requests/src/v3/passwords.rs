@@ -18,7 +18,7 @@ use crate::node::context::Context;
 
 /// One hash takes seconds at this cost, and each step doubles that.
 const MAX_COST: u32 = 16;
-/// bcrypt ignores the rest.
+/// bcrypt ignores the bytes of a password beyond this length.
 const MAX_PASSWORD_BYTES: usize = 72;
 /// Hashing uses half of the cores, up to this many.
 const MAX_THREADS: usize = 4;

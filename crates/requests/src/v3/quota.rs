@@ -35,8 +35,8 @@ impl V3 {
         (allocated_bytes, self.quota_bytes().map_or(used_bytes, |_| self.status().size_bytes))
     }
 
-    /// Raises the alarm when puts through other members exceed this member's quota. Without a new
-    /// put it stays disarmed, so that an operator can free space.
+    /// Raises the alarm when puts through other members exceed this member's quota. A disarmed
+    /// alarm is not raised again until the next put, so that an operator can free space.
     pub async fn watch_quota(self) {
         let Some(quota_bytes) = self.quota_bytes() else { return };
         let mut puts = self.status().puts;

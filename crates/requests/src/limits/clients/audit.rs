@@ -36,13 +36,13 @@ struct Log {
 }
 
 impl Log {
-    /// The counts are also written after a panic.
+    /// Ignores lock poisoning, because the counts are also written after a panic.
     fn repeats(&self) -> MutexGuard<'_, Repeats> {
         self.repeats.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Like the ordinary log, it belongs to the process.
+/// The audit log. Like the ordinary log, it is shared by all nodes of the process.
 static LOG: OnceLock<Log> = OnceLock::new();
 
 /// Sends the lines to `output`, which writes to `path` and must not block. Only the first call counts.
@@ -109,7 +109,7 @@ fn write_line(line: &impl Serialize) {
     }
 }
 
-/// Without a file of its own, the lines go to the ordinary log at the debug level.
+/// Whether auditing is on. Without an audit file, lines go to the ordinary log at debug level.
 pub fn is_on() -> bool {
     LOG.get().is_some() || log::log_enabled!(target: LOG_TARGET, log::Level::Debug)
 }
@@ -133,7 +133,7 @@ struct Change {
     key: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     range_end: Option<String>,
-    /// Whether both are in base64, because one of them is not UTF-8.
+    /// Whether `key` and `range_end` are in base64, because one of them is not UTF-8.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     base64: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -142,17 +142,17 @@ struct Change {
     is_planned: bool,
 }
 
-/// What is known about the effect on a key.
+/// The effect of a request on a key, as far as it is known.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Effect {
-    /// The line's outcome tells.
+    /// The key has changed if the line's outcome shows success.
     AsRequested,
     /// The key stays listed only if the request never learns its result.
     Planned,
     Unchanged,
 }
 
-/// What is known about a request that gets a line.
+/// The details of a request for its line in the audit log.
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entry {
@@ -175,12 +175,12 @@ pub struct Entry {
     pub login_failed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) login_user: Option<String>,
-    /// Whether a key has changed, for requests that can be done without that.
+    /// Whether a key has changed, for requests that can succeed without a change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changed: Option<bool>,
 }
 
-/// Stands for rejections that have no lines of their own.
+/// A line that reports the number of rejections that were not logged individually.
 #[derive(Serialize)]
 struct Count {
     time: String,
@@ -250,7 +250,7 @@ impl Entry {
         keys.for_each(|key| self.add_with(Effect::Planned, Action::Write, key.as_ref(), &[]));
     }
 
-    /// Replaces them with those that it has written.
+    /// Replaces the planned keys with the keys that the restore has written.
     pub fn confirm_writes(&mut self, keys: impl Iterator<Item = impl AsRef<[u8]>>) {
         self.drop_plan();
         keys.for_each(|key| self.add(Action::Write, key.as_ref(), &[]));

@@ -1,4 +1,5 @@
-//! Finds the connections that fill a limit on connections or handshakes. No I/O.
+//! Chooses which connections to close when a limit on connections or handshakes is reached. The
+//! *crowd* is the dominant set of similar connections, and its members are closed first. No I/O.
 //!
 //! Applications may share an address and a user, so the keys that they use also tell them apart.
 
@@ -21,7 +22,7 @@ pub struct Traits {
 }
 
 impl Traits {
-    /// For a handshake.
+    /// The traits of a handshake, of which only the address is known.
     pub fn of_address(address: IpAddr) -> Traits {
         Traits { values: [FixedState::default().hash_one(address), 0, 0, 0], known: 1 }
     }
@@ -33,7 +34,7 @@ impl Traits {
         }
     }
 
-    /// For a connection that has not had the time to send a request.
+    /// Drops the key traits, for a connection that has not had the time to send a request.
     pub fn without_key(self) -> Traits {
         Traits { known: self.known.min(2), ..self }
     }
@@ -52,14 +53,14 @@ pub(super) fn hash_key(key: &[u8]) -> [u64; 2] {
 /// of all connections. A prefix or a key must also have over half of those that share the rest.
 pub struct Crowd {
     traits: Traits,
-    /// Connections that share fewer of its traits stay.
+    /// Connections that share fewer than this many of the crowd's traits stay open.
     spared_below: usize,
-    /// Whether it has at least twice as many as the newcomer's like would have with one more.
+    /// Whether the crowd is at least twice the size of the new connection's set, counting it too.
     must_yield: bool,
 }
 
 impl Crowd {
-    /// The crowd that a newcomer meets.
+    /// Finds the crowd among `all` connections, and compares it with the new connection.
     pub fn among(all: impl Iterator<Item = Traits> + Clone, newcomer: Traits) -> Crowd {
         let total = all.clone().count();
         let mut crowd = Crowd { traits: Traits::default(), spared_below: 0, must_yield: false };
@@ -82,7 +83,7 @@ impl Crowd {
                 // A new connection may yet turn out to be one of the crowd.
                 let is_comparable = level == 0 || is_majority && newcomer.known == LEVELS;
                 crowd.must_yield = is_comparable && 2 * (own + 1) <= count;
-                // A majority displaces nobody else, and gives way before anybody else.
+                // A crowd that is a majority displaces no other connections, and is closed first.
                 if is_majority && (crowd.must_yield || newcomer.values[level] == value) {
                     crowd.spared_below = level + 1;
                 }
@@ -93,17 +94,17 @@ impl Crowd {
         crowd
     }
 
-    /// How many of its traits a connection shares. Those that share the most go first.
+    /// How many of the crowd's traits a connection shares. The closest matches are closed first.
     pub fn likeness(&self, member: Traits) -> usize {
         self.traits.known().iter().zip(member.known()).take_while(|(a, b)| a == b).count()
     }
 
-    /// Whether a connection stays even though it is idle.
+    /// Whether a connection stays open even if it is idle.
     pub fn spares(&self, member: Traits) -> bool {
         self.likeness(member) < self.spared_below
     }
 
-    /// Whether a connection may have to go even though it is busy.
+    /// Whether a connection may be closed even if it is busy.
     pub fn must_yield(&self, member: Traits) -> bool {
         self.must_yield && self.likeness(member) == self.traits.known
     }

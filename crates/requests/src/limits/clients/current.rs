@@ -17,20 +17,20 @@ use super::registry::{Account, Session};
 use super::scheduler::Holder;
 use super::warnings::warn;
 
-/// How much of a key the accounting and the log get.
+/// Keys are truncated to this length for the accounting and the log.
 const MAX_KEY_BYTES: usize = 200;
 
 tokio::task_local! {
     static CURRENT: Option<RefCell<Current>>;
 }
 
-/// A task serves one request at a time.
+/// The state of the one request that a task is serving.
 struct Current {
     session: Arc<Session>,
     account: Arc<Account>,
     /// The start of the request's first key.
     key: SmallVec<[u8; 48]>,
-    /// Its size and that of its response, as far as they are not counted yet.
+    /// The bytes of the request and its response that are not counted yet.
     bytes: usize,
     audit: Option<Box<audit::Entry>>,
     /// The known user whose password the request claims to have.
@@ -82,7 +82,7 @@ pub fn current_session() -> Option<Arc<Session>> {
     with(|it| it.session.clone())
 }
 
-/// A request that has not named its user yet counts for the connection's latest one.
+/// The current client and connection. An anonymous request uses the connection's latest user.
 pub fn holder() -> Holder {
     let holder = with(|Current { session, account, .. }| {
         let client = account.user.as_ref().map_or(session.client(), |_| account.id);
@@ -91,7 +91,7 @@ pub fn holder() -> Holder {
     holder.unwrap_or_default()
 }
 
-/// The traits of the current connection, which is about the current request's key from now on.
+/// Makes the current request's key the connection's key, and returns the connection's traits.
 pub fn current_traits() -> Traits {
     let traits = with(|Current { session, account, key, .. }| {
         if !key.is_empty() {
@@ -149,7 +149,7 @@ pub fn note_bytes(bytes: usize) {
     with(|it| it.bytes += bytes);
 }
 
-/// Counts messages of a stream at once, because its end may be far away.
+/// Counts a stream's messages immediately, because the stream may stay open for long.
 pub fn note_stream_bytes(requests: u64, bytes: usize) {
     with(|it| {
         let key = if requests > 0 { &it.key[..] } else { &[] };
@@ -157,7 +157,7 @@ pub fn note_stream_bytes(requests: u64, bytes: usize) {
     });
 }
 
-/// Records the seconds that leases of the client have left; none for one that has ended.
+/// Records the remaining seconds of the client's leases, by ID. Zero means that a lease has ended.
 pub fn note_leases(leases: impl IntoIterator<Item = (i64, i64)>) {
     with(|it| {
         let (mut usage, now) = (lock(&it.account.usage), Instant::now());
@@ -170,7 +170,7 @@ pub fn note_growth(bytes: u64) {
     with(|it| it.account.growth.add(&it.session.added, bytes));
 }
 
-/// Takes back what was counted for a key that turned out to exist.
+/// Undoes `note_growth` for a key that turned out to exist already.
 pub fn forget_growth(bytes: u64) {
     with(|it| it.account.growth.subtract(&it.session.added, bytes));
 }
@@ -183,7 +183,7 @@ pub fn may_grow(allowance: Allowance, bytes: u64) -> bool {
     is_admitted.unwrap_or(true)
 }
 
-/// Counts and logs that the request was rejected for lack of something.
+/// Counts and logs that the request was rejected for lack of the resource `lacking`.
 pub fn note_rejection(lacking: &str) {
     if with(|it| lock(&it.account.usage).rejections += 1).is_some() {
         warn(format_args!("the limit on {lacking} is reached; rejected a request{Described}"));
@@ -209,9 +209,9 @@ pub fn amend_audit(amend: impl FnOnce(&mut audit::Entry)) {
 pub struct Ended<'a> {
     pub api: &'static str,
     pub operation: &'a str,
-    /// As in the metrics.
+    /// The outcome, as the metrics label it.
     pub outcome: &'static str,
-    /// Zero if the client decides how long it lasts.
+    /// The request's latency, or zero if the client decides how long the request lasts.
     pub took: Duration,
 }
 

@@ -1,7 +1,7 @@
-//! How much data each client has tried to add lately, and whether it is one that adds the most.
+//! Tracks how much data each client has recently tried to add, to find the heaviest writers.
 //!
 //! The amounts are rough estimates of memory. They only rank the clients: whether anybody is
-//! rejected depends on the account of room.
+//! rejected depends on the node's `room::Account`.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,14 +11,14 @@ use std::time::Duration;
 pub const DECAY_INTERVAL: Duration = Duration::from_secs(30);
 /// A client that has added less than this is never singled out.
 pub const MODEST_BYTES: u64 = 256 << 10;
-/// The most that a quiet connection adds for each second of its life.
+/// A connection is quiet if it adds less than this for each second since it opened.
 const QUIET_BYTES_PER_SECOND: u64 = 8 << 10;
 
 pub fn decayed(bytes: u64) -> u64 {
     bytes - bytes.div_ceil(30)
 }
 
-/// An amount that fades.
+/// A count of added bytes that decays exponentially.
 #[derive(Default)]
 pub struct Added(AtomicU64);
 
@@ -40,21 +40,21 @@ impl Added {
     }
 }
 
-/// What a client may have added while memory is tight.
+/// The inputs that determine how much a client may add while memory is tight.
 #[derive(Clone, Copy)]
 pub struct Allowance {
-    /// The amount of the cluster's top client.
+    /// The bytes recently added by the cluster's heaviest writer.
     pub top_bytes: u64,
     /// The memory limit.
     pub limit_bytes: u64,
 }
 
-/// The amounts of one client.
+/// The bytes that one client has recently added.
 #[derive(Default)]
 pub struct Growth {
     pub total: Added,
     busiest_connection: Added,
-    /// What its quiet connections have added while the others were rejected.
+    /// The bytes added by the client's quiet connections while its others were rejected.
     spared: Added,
 }
 

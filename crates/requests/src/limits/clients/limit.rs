@@ -23,12 +23,12 @@ pub struct Grant {
     amount: usize,
 }
 
-/// Too many requests wait, and this one's client has the most of them.
+/// The error when too many requests wait, and this request's client has the most of them.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Rejected;
 
 impl Limit {
-    /// More than the calls of one gRPC connection, so that one client's burst fits.
+    /// The default queue length. It exceeds one gRPC connection's calls, so that a burst fits.
     pub const MAX_WAITING: usize = 16_384;
 
     pub fn new(capacity: usize) -> Limit {
@@ -96,7 +96,7 @@ impl Limit {
         self.take_for(holder(), amount).await
     }
 
-    /// The same on behalf of another holder than the current request's.
+    /// Like `take`, but charges the amount to `holder` instead of the current request's client.
     pub async fn take_for(&self, holder: Holder, amount: usize) -> Result<Grant, Rejected> {
         let (waiter, granted) = oneshot::channel();
         // Dropping a rejected waiter notifies its request.
@@ -154,7 +154,7 @@ impl Grant {
         self.amount
     }
 
-    /// Grows without waiting, unless it is as large already. A failure changes nothing.
+    /// Tries to grow to at least `amount` without waiting. A failure changes nothing.
     #[must_use]
     pub fn try_grow_to(&mut self, amount: usize) -> bool {
         let more = amount.saturating_sub(self.amount);
@@ -163,7 +163,7 @@ impl Grant {
         has_grown
     }
 
-    /// The same for a small amount that does not fit: see [`Scheduler::try_borrow`].
+    /// Like `try_grow_to`, but may use a reserve beyond the limit: see [`Scheduler::try_borrow`].
     #[must_use]
     pub fn try_borrow_to(&mut self, amount: usize, reserve: usize) -> bool {
         let more = amount.saturating_sub(self.amount);
@@ -172,7 +172,7 @@ impl Grant {
         has_grown
     }
 
-    /// Frees what it has beyond `amount`.
+    /// Releases the part of the grant that exceeds `amount`.
     pub fn shrink_to(&mut self, amount: usize) {
         let excess = self.amount.saturating_sub(amount);
         if excess > 0 {
@@ -181,8 +181,8 @@ impl Grant {
         }
     }
 
-    /// Grows by one unit of something that is kept for long: see [`Scheduler::claim`]. The log calls
-    /// it `resource`.
+    /// Grows by one unit of a long-held resource, such as a watcher: see [`Scheduler::claim`].
+    /// `resource` is its name in the log.
     #[must_use]
     pub fn claim(&mut self, clients: &Registry, resource: &str) -> bool {
         let claim = lock(&self.limit.0).claim(self.holder);

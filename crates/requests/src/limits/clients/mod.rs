@@ -1,4 +1,4 @@
-//! Who sends each request, what each client uses, and the limits that all clients share.
+//! Client identity, per-client usage, and the limits that all clients share fairly.
 //!
 //! A client is a user, if it has one, at an address. Every API runs its requests in a [`scope`], so
 //! the code below it finds the client without passing it along.

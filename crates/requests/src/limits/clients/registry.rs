@@ -15,7 +15,7 @@ use super::crowd::{Traits, hash_key};
 use super::growth::{Added, Growth};
 use super::usage::{Pace, Usage};
 
-/// How long a client without connections is remembered, and how many of those at most.
+/// How long a disconnected client is remembered, and the maximum number of such clients.
 const KEPT_FOR: Duration = Duration::from_secs(60);
 const MAX_GONE: usize = 1024;
 
@@ -46,7 +46,7 @@ impl fmt::Display for Account {
 #[derive(Default)]
 struct Accounts {
     all: HashMap<(Option<String>, IpAddr), Arc<Account>>,
-    /// The size at which those that have gone are removed next.
+    /// The table size at which disconnected clients are next removed.
     sweep_at: usize,
     /// Numbers both clients and connections. 0 is the member itself.
     last_id: u64,
@@ -89,13 +89,13 @@ pub struct Session {
     pub id: u64,
     pub peer: SocketAddr,
     pub opened_at: Instant,
-    /// Its client until a request names a user.
+    /// The client to which requests are charged until they name a user.
     pub(super) anonymous: Arc<Account>,
-    /// The client of its latest request that named one.
+    /// The client of the latest request that named a user.
     latest: Mutex<Arc<Account>>,
     /// The ID of that client, which is read far more often.
     latest_id: AtomicU64,
-    /// The hashes of the first key that it has used, or of the one that it watches. They are 0 before.
+    /// The prefix and key hashes of the connection's first or watched key; 0 until it has one.
     key: [AtomicU64; 2],
     /// It is unset unless the connection speaks Redis's protocol.
     pub redis: OnceLock<Mutex<RedisState>>,
@@ -137,12 +137,12 @@ impl Session {
         session
     }
 
-    /// The client that has used it last.
+    /// The client that last used the connection.
     pub fn account(&self) -> Arc<Account> {
         lock(&self.latest).clone()
     }
 
-    /// The ID of that client.
+    /// The ID of the client that last used the connection.
     pub fn client(&self) -> u64 {
         self.latest_id.load(Relaxed)
     }
@@ -169,19 +169,19 @@ impl Session {
         latest.clone()
     }
 
-    /// Whether its large transfers advance slowly, and pin at least half of what it holds.
+    /// Whether the connection's large transfers are slow, and pin at least half of `held_bytes`.
     pub(super) fn is_slow(&self, held_bytes: usize) -> bool {
         let pace = lock(&self.pace);
         pace.is_slow(Instant::now()) && 2 * pace.pinned_bytes >= held_bytes as u64
     }
 
-    /// Whether it may be the retry of a connection that had to give way.
+    /// Whether this connection opened soon after its client was evicted, and so may be a retry.
     pub(super) fn follows_eviction(&self) -> bool {
         let evicted_at = lock(&self.account().usage).evicted_at;
         evicted_at.is_some_and(|at| (at..at + KEPT_FOR).contains(&self.opened_at))
     }
 
-    /// Closes the connection. Returns whether that is new.
+    /// Closes the connection. Returns false if it was already closed.
     pub fn end(&self) -> bool {
         let is_new = !self.has_ended();
         self.ended.cancel();
@@ -192,7 +192,7 @@ impl Session {
         self.ended.is_cancelled()
     }
 
-    /// Resolves when it must close.
+    /// Resolves when the connection must close.
     pub fn ended(&self) -> impl Future<Output = ()> {
         self.ended.cancelled()
     }

@@ -9,7 +9,7 @@ use serde::Serialize;
 const MAX_LISTED: u64 = 20;
 const MAX_KINDS: usize = 256;
 
-/// What repeated rejections have in common. The default stands for all kinds that found no place.
+/// The fields that repeated rejections share. The default stands for all kinds beyond `MAX_KINDS`.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Kind {
@@ -36,7 +36,7 @@ impl Repeats {
         *count <= MAX_LISTED
     }
 
-    /// Returns how many of each kind were not listed. Those are not listed in the next period either.
+    /// Returns the number of unlisted rejections per kind. Those kinds stay unlisted next period.
     pub fn end_period(&mut self) -> Vec<(Kind, u64)> {
         self.0.retain(|_, count| *count > MAX_LISTED);
         let unlisted = |count: &mut u64| std::mem::replace(count, MAX_LISTED) - MAX_LISTED;

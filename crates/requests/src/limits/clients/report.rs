@@ -1,4 +1,4 @@
-//! What the operator sees of each client.
+//! Reports each client's usage to the operator, as JSON.
 
 use std::collections::HashMap;
 use std::time::Instant;

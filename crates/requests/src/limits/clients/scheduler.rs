@@ -19,7 +19,7 @@ pub struct Holder {
 /// Names a waiting request.
 pub type Ticket = (Holder, u64);
 
-/// What a client or a connection holds and waits for.
+/// The amount that a client or a connection holds, and its number of waiting requests.
 #[derive(Clone, Copy, Default)]
 struct Share {
     held: usize,
@@ -28,7 +28,7 @@ struct Share {
     turn: u64,
 }
 
-/// The decision about something that is kept for long, and so cannot be waited for.
+/// The decision on a request for a long-held resource, for which a request cannot wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Claim {
     Granted,
@@ -49,9 +49,9 @@ pub struct Scheduler<W> {
     clock: u64,
     clients: HashMap<u64, Share>,
     connections: HashMap<Holder, Share>,
-    /// Those that wait, in the order in which they are served: by what they hold, then by turn.
+    /// The waiting clients in serving order: by amount held, then by turn.
     client_order: BTreeSet<(usize, u64, u64)>,
-    /// The same, after their client.
+    /// The waiting connections, grouped by client and then ordered like `client_order`.
     connection_order: BTreeSet<(u64, usize, u64, u64)>,
     waiting: BTreeMap<Ticket, (usize, W)>,
 }
@@ -84,22 +84,22 @@ impl<W> Scheduler<W> {
         self.threshold = threshold;
     }
 
-    /// Changes the capacity. What is held stays, and no request waits for more than there is.
+    /// Changes the capacity. Grants stay valid, and waiting requests are capped at the capacity.
     pub fn set_capacity(&mut self, capacity: usize) {
         self.capacity = capacity;
     }
 
-    /// Acts as a throttle, and also shortens the queue, unless that has no bound. Whoever is in it stays.
+    /// Acts as a throttle, and also shortens a bounded queue. Queued requests are not evicted.
     pub fn narrow(&mut self, ceiling: usize) {
         self.ceiling = ceiling;
     }
 
-    /// What is held, and one for each request that waits.
+    /// The amount in use, plus one for each waiting request.
     pub fn demand(&self) -> usize {
         self.used + self.waiting.len()
     }
 
-    /// What a waiting request gets.
+    /// The amount that a waiting request will be granted.
     fn amount_of(&self, ticket: &Ticket) -> usize {
         self.waiting[ticket].0.min(self.capacity)
     }
@@ -119,7 +119,7 @@ impl<W> Scheduler<W> {
         self.clients.get(&client).map_or(0, |share| share.held)
     }
 
-    /// What one connection holds.
+    /// The amount that one connection holds.
     pub fn held_on(&self, holder: Holder) -> usize {
         self.connections.get(&holder).map_or(0, |share| share.held)
     }
@@ -138,8 +138,8 @@ impl<W> Scheduler<W> {
     /// the more of the reserve it may use, so the last of it stays for the lightest. For the client
     /// that holds the majority, that applies to its connections and to half of the reserve.
     ///
-    /// Under a throttle, the reserve begins at its threshold. Borrowers could stay above that for
-    /// ever, so they do not pass a waiter there.
+    /// Under a throttle, the reserve begins at the throttle's threshold. Borrowers could keep the
+    /// use above it forever and starve the queue, so there they may not overtake a waiting request.
     pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
         if self.threshold < self.used.min(self.capacity) && self.first().is_some() {
             return false;
@@ -156,14 +156,14 @@ impl<W> Scheduler<W> {
         fits
     }
 
-    /// Call [`Self::serve_next`] afterwards, as after every change that follows.
+    /// Releases an amount. Call [`Self::serve_next`] after this and after each method below.
     pub fn release(&mut self, holder: Holder, amount: usize) {
         self.used -= amount;
         self.update(holder, |share| share.held -= amount);
     }
 
-    /// Adds a request. If too many wait then, the newest one of the connection with the most, of the
-    /// client with the most, is rejected and returned. That may be this one.
+    /// Queues a request. If the queue overflows, returns a rejected request, possibly this one: the
+    /// newest on the connection with the most waiting, within the client with the most waiting.
     pub fn enqueue(&mut self, holder: Holder, amount: usize, waiter: W) -> (Ticket, Option<W>) {
         self.clock += 1;
         let now = self.clock;
@@ -202,9 +202,9 @@ impl<W> Scheduler<W> {
         Some((ticket.0, amount, waiter))
     }
 
-    /// Takes one unit without waiting. When none is free, whoever holds much less than the heaviest
-    /// connection may use a reserve of a tenth more. Beyond that, the heaviest must give way, and a
-    /// second tenth covers the time until it has.
+    /// Takes one unit without waiting. When none is free, a holder with at most half as much as the
+    /// heaviest may use a 10% reserve. Beyond that, the heaviest connection must be closed, and
+    /// another 10% covers the time until it has released its units.
     pub fn claim(&mut self, holder: Holder) -> Claim {
         let (reserve, mut claim) = (self.capacity / 10, Claim::Granted);
         if self.used >= self.capacity {
@@ -220,10 +220,10 @@ impl<W> Scheduler<W> {
         claim
     }
 
-    /// The connections that must give back what they hold, so that the next request fits. Only those
-    /// for which `is_slow` holds do, the heaviest first. Each has at least twice what the request's
-    /// holder would have, or else over a quarter of everything, if `may_preempt` holds for that holder.
-    /// With `spares_own`, the connections of that holder's own client stay.
+    /// The slow connections to close so that the next request fits, the heaviest first. Each holds
+    /// at least twice what the request's holder would have or, if `may_preempt` is true for that
+    /// holder, over a quarter of the total. With `spares_own`, the connections of that holder's
+    /// own client stay open.
     pub fn obstacles(
         &self,
         is_slow: impl Fn(Holder) -> bool,
@@ -269,7 +269,7 @@ impl<W> Scheduler<W> {
         (own + 1) * factor <= held
     }
 
-    /// What two holders have: their clients if those differ, and otherwise their connections.
+    /// The amounts of two holders: per client if their clients differ, otherwise per connection.
     fn holdings(&self, one: Holder, other: Holder) -> (usize, usize) {
         let held = |it: Holder| match one.client == other.client {
             true => self.held_on(it),
@@ -278,7 +278,7 @@ impl<W> Scheduler<W> {
         (held(one), held(other))
     }
 
-    /// The connection with the most, of the client with the most. Among equals it is `preferred`.
+    /// The top connection by `measure`, within the top client by `measure`. `preferred` wins ties.
     fn most(&self, preferred: Holder, measure: fn(&Share) -> usize) -> Holder {
         let clients =
             self.clients.iter().map(|(id, it)| (measure(it), *id == preferred.client, *id));

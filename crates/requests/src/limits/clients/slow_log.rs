@@ -53,7 +53,7 @@ impl SlowLog {
         *id += 1;
     }
 
-    /// The newest first.
+    /// Returns the entries, newest first.
     pub fn entries(&self) -> Vec<SlowCommand> {
         lock(&self.0).1.iter().cloned().collect()
     }

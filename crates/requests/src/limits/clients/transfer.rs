@@ -27,7 +27,7 @@ impl Transfer {
         transfer
     }
 
-    /// Says how much memory others can get only by closing the connection.
+    /// Sets the pinned memory: the bytes that only closing the connection can free.
     pub(crate) fn pin(&mut self, bytes: usize) {
         let before = std::mem::replace(&mut self.pinned_bytes, bytes as u64);
         if let Some(session) = &self.session {

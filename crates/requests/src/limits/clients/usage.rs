@@ -1,4 +1,4 @@
-//! What one client has used lately, in bounded memory. No I/O.
+//! Tracks one client's recent request rates, leases and busiest prefixes in bounded memory. No I/O.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -28,11 +28,11 @@ pub struct Usage {
     previous: Option<Counts>,
     pub active_at: Instant,
     pub rejections: u64,
-    /// When a connection of it was last closed to make room.
+    /// When one of the client's connections was last closed to make room.
     pub evicted_at: Option<Instant>,
     /// The busiest prefixes by the Space-Saving algorithm. Their counts halve with each period.
     prefixes: Vec<(Vec<u8>, u64)>,
-    /// When each lease ends that it has granted or renewed.
+    /// The expiry time of each lease that the client has granted or renewed.
     leases: BTreeMap<i64, Instant>,
 }
 
@@ -81,7 +81,7 @@ impl Usage {
         (self.rejections, self.evicted_at) = (self.rejections + 1, Some(now));
     }
 
-    /// Records that a lease has this many seconds left; none means that it has ended.
+    /// Records that a lease has this many seconds left. Zero or less means that it has ended.
     pub fn note_lease(&mut self, now: Instant, id: i64, seconds: i64) {
         if seconds <= 0 {
             self.leases.remove(&id);
@@ -121,10 +121,10 @@ impl Usage {
     }
 }
 
-/// How all large transfers of one connection advance together.
+/// The combined progress of all large transfers on one connection.
 pub struct Pace {
     transfers: usize,
-    /// The memory that only their end can free.
+    /// The memory that cannot be freed until the transfers end.
     pub pinned_bytes: u64,
     step_began: Instant,
     step_bytes: usize,

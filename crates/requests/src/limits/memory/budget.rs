@@ -1,4 +1,5 @@
-//! An amount of memory that clients share.
+//! `Budget`, a memory limit that clients share fairly. A reservation waits for its client's turn,
+//! and slow connections that keep it waiting are closed.
 
 mod reservation;
 
@@ -22,7 +23,7 @@ use crate::limits::clients::{Grant, Holder, Limit, Registry, Rejected};
 const UNIT_BYTES: usize = 1 << 10;
 /// How long a request waits before slow connections must make room, and how often it looks again.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// How long it spares the slow connections of its own client. `etcdctl` gives up after 5 s.
+/// How long a waiting request spares its own client's slow connections. `etcdctl` waits only 5 s.
 const OWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The one budget from which all kinds of messages take.
@@ -40,17 +41,17 @@ pub struct Budget {
     name: &'static str,
     clients: Arc<Registry>,
     units: AtomicUsize,
-    /// The part of them that large reservations may take.
+    /// The part of `units` that large reservations may take.
     large_units: AtomicUsize,
     /// The pool that each reservation also takes from, after it has got its part of this budget.
     pool: Option<Arc<Budget>>,
-    /// The total that it is a share of, and the divisor of what the other shares leave of that.
+    /// The shared total, and a divisor: this budget's size is what the other shares leave, divided.
     total: Option<(Arc<Total>, usize)>,
     /// Whether it keeps a part that only clients who hold little may use.
     has_room_for_small: bool,
     all: Limit,
     large: Limit,
-    /// Counts the reserved units that never have to give way.
+    /// Counts the reserved units whose holders are never evicted.
     lasting: Limit,
     /// When slow connections were last looked for: of any client, and of other clients only.
     evicted_at: Mutex<[Option<Instant>; 2]>,
@@ -105,7 +106,7 @@ impl Budget {
         let others = shares.filter(|share| share.name != self.name);
         let taken_bytes = others.map(|share| share.used_bytes()).sum();
         let left_bytes = total.bytes.load(Relaxed).saturating_sub(taken_bytes);
-        // What `try_keep` has granted must remain at most a quarter.
+        // The grants of `try_keep` must remain at most a quarter of the share.
         let least_bytes = LARGE_BYTES.max(4 * self.lasting.used() * UNIT_BYTES);
         let bytes = (left_bytes / divisor).max(least_bytes);
         self.resize(bytes, bytes / 4 * 3);
@@ -116,7 +117,7 @@ impl Budget {
         Budget { pool: Some(pool.clone()), ..self }
     }
 
-    /// Changes its size, and the part that large reservations may take. What is held stays.
+    /// Changes the budget's size and its limit for large reservations. Reservations stay valid.
     pub(super) fn resize(&self, limit_bytes: usize, large_bytes: usize) {
         let [units, large_units] = [limit_bytes, large_bytes].map(to_units);
         self.large_units.store(large_units, Relaxed);
@@ -162,8 +163,8 @@ impl Budget {
         Reservation { budget: self.clone(), all: None, large: None, pooled: None, is_pooled: true }
     }
 
-    /// The same for bytes that are made from others which the pool covers. Waiting for the pool
-    /// while holding those could deadlock.
+    /// An empty reservation that bypasses the pool, for bytes derived from data that the pool
+    /// already covers. Waiting for the pool while holding that data could deadlock.
     pub fn nothing_unpooled(self: &Arc<Self>) -> Reservation {
         Reservation { is_pooled: false, ..self.nothing() }
     }
@@ -184,7 +185,7 @@ impl Budget {
         self.reserve_with_pool(bytes, bytes, deadline).await
     }
 
-    /// The same for a message that takes `pooled_bytes` until it is built and encoded.
+    /// Like `reserve`, but takes `pooled_bytes` from the pool, to build and encode the message.
     pub(crate) async fn reserve_with_pool(
         self: &Arc<Self>,
         bytes: usize,
@@ -307,7 +308,7 @@ impl Budget {
         })
     }
 
-    /// Anything larger counts as all that large reservations may take. So even a response that
+    /// Converts bytes to units, capped at the limit for large reservations. So even a response that
     /// exceeds its share is served, one at a time, and leaves room for others.
     fn units_for(&self, bytes: usize) -> usize {
         bytes.div_ceil(UNIT_BYTES).min(self.large_units.load(Relaxed))

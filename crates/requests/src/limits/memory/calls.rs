@@ -7,9 +7,9 @@ use util::lock;
 
 use crate::limits::clients::Limit;
 
-/// What a call takes at a follower, which is more than at the leader.
+/// The memory of one call at a follower, which is more than at the leader.
 const CALL_BYTES: u64 = 8 << 10;
-/// Two whole batches always fit.
+/// The lowest limit on calls, so that two full batches always fit.
 pub(crate) const MIN_CALLS: u64 = 512;
 
 /// The limits on the calls that a node has in progress.
@@ -23,7 +23,7 @@ impl Calls {
         limit
     }
 
-    /// What the running and the waiting calls take.
+    /// The memory of the running and the waiting calls.
     pub(crate) fn bytes(&self) -> u64 {
         lock(&self.0).iter().map(|limit| limit.demand() as u64 * CALL_BYTES).sum()
     }

@@ -13,7 +13,7 @@ pub fn limit_bytes(root: &Path) -> Option<u64> {
     lowest_limit(root, &groups(root))
 }
 
-/// The same, given the [`groups`].
+/// Like `limit_bytes`, given the cgroup directories from [`groups`].
 pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     let read = |path| read_to_string(root.join(path)).unwrap_or_default();
     let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
@@ -24,9 +24,9 @@ pub fn lowest_limit(root: &Path, groups: &[PathBuf]) -> Option<u64> {
     visible.into_iter().chain(declared).min()
 }
 
-/// The memory of this process that the kernel cannot take back, and the part of it in socket buffers.
-/// That is its anonymous memory, in RAM or in swap, and the [`kernel_bytes`] of its own group, unless
-/// other processes hold the most there.
+/// Returns this process's unreclaimable memory, and the part of it in socket buffers. That is its
+/// anonymous memory, in RAM or in swap, plus the [`kernel_bytes`] of its cgroup, unless other
+/// processes hold most of that cgroup's memory.
 pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<(u64, u64)> {
     let status = read_to_string(root.join("proc/self/status")).ok()?;
     let own_bytes = (field(&status, "RssAnon:")? + field(&status, "VmSwap:").unwrap_or(0)) << 10;
@@ -35,13 +35,13 @@ pub fn used_bytes(root: &Path, groups: &[PathBuf]) -> Option<(u64, u64)> {
     Some((own_bytes + kernel_bytes(&stat), field(&stat, "sock ").unwrap_or(0)))
 }
 
-/// What cgroup v2 charges to a group for socket buffers and for the kernel's own structures.
+/// The bytes that cgroup v2 charges to a cgroup for socket buffers and kernel structures.
 fn kernel_bytes(stat: &str) -> u64 {
     let names = ["sock ", "slab_unreclaimable ", "kernel_stack ", "pagetables "];
     names.into_iter().filter_map(|name| field(stat, name)).sum()
 }
 
-/// What other processes leave of the limits to this one, which uses `used_bytes`.
+/// The memory that other processes leave to this process, including its own `used_bytes`.
 pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Option<u64> {
     let machine = read_to_string(root.join("proc/meminfo")).unwrap_or_default();
     let bytes = |name| field(&machine, name).map(|kib| kib.saturating_mul(1024));
@@ -54,14 +54,14 @@ pub fn available_bytes(root: &Path, groups: &[PathBuf], used_bytes: u64) -> Opti
         let either = |v1, v2| field(&stat, v1).or_else(|| field(&stat, v2)).unwrap_or(0);
         let all =
             either("total_rss ", "anon ") + either("total_shmem ", "shmem ") + kernel_bytes(&stat);
-        // What this process has allocated meanwhile must not count as another's.
+        // Memory that this process has allocated meanwhile must not count as another process's.
         let own_bytes = used_bytes.max(self::used_bytes(root, groups).unwrap_or_default().0);
         Some(limit.saturating_sub(all.saturating_sub(own_bytes)))
     });
     in_groups.chain(bytes("MemTotal:")).chain(reachable).min()
 }
 
-/// What ZFS gives back of its cache when memory is short. `MemAvailable` omits that.
+/// The bytes of its cache that ZFS releases when memory is short. `MemAvailable` omits them.
 fn zfs_cache_bytes(root: &Path) -> Option<u64> {
     let statistics = read_to_string(root.join("proc/spl/kstat/zfs/arcstats")).ok()?;
     // Each line has a name, a type and a value.

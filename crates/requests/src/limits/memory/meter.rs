@@ -8,7 +8,7 @@ use room::{Measurement, Stage};
 
 use super::machine;
 
-/// What a node takes without data, clients and caches: its threads, buffers and the allocator's spare pages.
+/// A node's memory without data, clients and caches: threads, buffers and spare allocator pages.
 const PROCESS_BYTES: u64 = 8 << 20;
 /// A node has two caches of up to this size: for records or registers, and for the Raft log or
 /// cached promises.

@@ -1,8 +1,8 @@
 //! A large response on its way to a client, on gRPC or HTTP/1.
 //!
 //! A quick reader gets it from memory. For a slow one, it moves to the [spool](super::spool), and
-//! only a small window stays reserved. A connection has to give way to others only for the memory
-//! that it *pins*, which is what cannot be freed in this way.
+//! only a small window stays reserved. A connection is closed for other clients' sake only if it
+//! *pins* memory, that is, holds memory that spooling cannot free.
 
 use std::io;
 use std::sync::{Arc, Mutex, Weak};
@@ -18,12 +18,12 @@ use super::{Budget, Reservation};
 use crate::limits::clients::{Holder, Transfer, holder};
 use crate::node::context::Context;
 
-/// What a transport holds of a spooled response.
+/// The bytes of a spooled response that the transport keeps in memory.
 const WINDOW_BYTES: usize = 192 << 10;
 /// Spooling a smaller response would free nothing, because HTTP/2 queues 1 MiB at once.
 const MIN_SPOOLED_BYTES: usize = (1 << 20) + WINDOW_BYTES;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A response is spooled after this time. If others wait, it is enough that it would take longer.
+/// A response is spooled after this time, or earlier if others wait and it is predicted to be late.
 const QUICK: Duration = Duration::from_secs(2);
 /// Without room in the spool, others wait for a response that takes no longer than this.
 const TOLERABLE: Duration = Duration::from_secs(25);
@@ -85,7 +85,7 @@ impl Outgoing {
         Outgoing { response, position: 0 }
     }
 
-    /// How much it has yet to hand out.
+    /// The bytes of the response that have not been returned as chunks yet.
     pub fn remaining_bytes(&self) -> usize {
         self.response.length - self.position
     }
@@ -155,12 +155,12 @@ async fn supervise(response: Weak<Response>, budget: Arc<Budget>, holder: Holder
 }
 
 impl Response {
-    /// Whether all of it takes longer than `limit`, at its speed so far.
+    /// Whether the entire response will take longer than `limit`, at its speed so far.
     fn takes_longer(&self, began: Instant, limit: Duration) -> bool {
         began.elapsed() > limit.mul_f64(lock(&self.progress).sent_bytes as f64 / self.length as f64)
     }
 
-    /// The client goes on reading from memory until the spool has it all.
+    /// Writes the response to the spool. The client reads from memory until that is complete.
     async fn spool(&self, holder: Holder) -> Option<Arc<Spooled>> {
         let Source::Memory(bytes) = lock(&self.progress).source.clone() else { return None };
         let context = self.context.clone();
@@ -178,7 +178,7 @@ impl Response {
     }
 }
 
-/// Counts as sent when the transport drops it.
+/// A chunk of a response, which counts as sent when the transport drops it.
 struct Chunk {
     bytes: Bytes,
     response: Arc<Response>,

@@ -26,7 +26,7 @@ pub enum Encoding {
 }
 
 impl Encoding {
-    /// How many thirds of its size a response takes together with its encoding.
+    /// The memory of a response plus its encoded copy, in thirds of the response's size.
     fn thirds(self) -> usize {
         match self {
             Encoding::Protobuf => 6,
@@ -34,7 +34,7 @@ impl Encoding {
         }
     }
 
-    /// What a response of this size takes of the pool until it is encoded.
+    /// The pool memory that a response of this size needs until it is encoded.
     pub(crate) fn pooled_bytes(self, bytes: usize) -> usize {
         bytes.div_ceil(3).saturating_mul(self.thirds())
     }
@@ -52,7 +52,7 @@ pub struct ReadSteps<'a> {
     encoding: Encoding,
     /// The limit that the current attempt asks for.
     pub wanted_bytes: usize,
-    /// The limit that it has got.
+    /// The limit that the current attempt was granted.
     pub limit_bytes: usize,
 }
 

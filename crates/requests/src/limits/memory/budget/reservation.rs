@@ -14,7 +14,7 @@ use crate::limits::clients::{Grant, Limit};
 pub struct Reservation {
     pub(super) budget: Arc<Budget>,
     pub(super) all: Option<Grant>,
-    /// As many units again, if it is large.
+    /// For a large reservation, the same number of units from the budget's `large` limit.
     pub(super) large: Option<Grant>,
     /// Its part of the budget's pool.
     pub(super) pooled: Option<Box<Reservation>>,
@@ -42,7 +42,7 @@ impl Reservation {
         self.try_resize_with_pool(bytes, bytes)
     }
 
-    /// The same for a message that will be copied before it is sent.
+    /// Like `try_resize`, with a separate pool size for a message that is copied before sending.
     #[must_use]
     pub(crate) fn try_resize_with_pool(&mut self, bytes: usize, pooled_bytes: usize) -> bool {
         let held_bytes = self.bytes();
@@ -62,12 +62,12 @@ impl Reservation {
         fits
     }
 
-    /// What it holds of its budget.
+    /// The bytes reserved from the budget.
     pub(crate) fn bytes(&self) -> usize {
         self.all.as_ref().map_or(0, Grant::amount) * UNIT_BYTES
     }
 
-    /// What it holds of the pool, if it takes from one.
+    /// The bytes reserved from the pool, if any.
     pub(crate) fn pooled_bytes(&self) -> Option<usize> {
         self.pooled.as_ref().map(|pooled| pooled.bytes())
     }
@@ -77,7 +77,7 @@ impl Reservation {
         self.pooled = None;
     }
 
-    /// Frees it, and waits until the deadline at most for these bytes instead.
+    /// Releases the reservation, and waits until the deadline at most for a new one of `bytes`.
     pub(in crate::limits::memory) async fn replace(
         mut self,
         bytes: usize,
@@ -110,7 +110,7 @@ impl Reservation {
         has_grown
     }
 
-    /// The same, but a client that holds little may also use the room for small messages.
+    /// Like `try_resize`, but a client that holds little may also use the room for small messages.
     #[must_use]
     pub fn try_resize_or_borrow(&mut self, bytes: usize) -> bool {
         self.try_resize(bytes) || self.try_borrow(bytes)
@@ -129,12 +129,12 @@ impl Reservation {
         has_grown
     }
 
-    /// Frees what it holds beyond `bytes`.
+    /// Releases the part of the reservation that exceeds `bytes`.
     pub fn shrink_to(&mut self, bytes: usize) {
         self.shrink_with_pool(bytes, bytes);
     }
 
-    /// The same for a message that will be copied before it is sent.
+    /// Like `shrink_to`, with a separate pool size for a message that is copied before sending.
     pub(crate) fn shrink_with_pool(&mut self, bytes: usize, pooled_bytes: usize) {
         self.shrink_own(bytes);
         self.pooled.iter_mut().for_each(|pooled| pooled.shrink_own(pooled_bytes));
