@@ -127,7 +127,7 @@ pub enum ShortcutBug {
     TransfersBlindly,
     /// A leader stays although another voter could serve members that are partitioned from it.
     StrandsFollowers,
-    /// A leader resumes however often it has lost its quorum.
+    /// A leader keeps leading however often it has lost and regained its quorum.
     AlwaysResumes,
     /// A stale store is deleted after its repair, like a corrupt one.
     DeletesStaleStores,

@@ -50,7 +50,7 @@ impl std::ops::Deref for Replica {
     }
 }
 
-/// What the handles of a replica share.
+/// The state that all handles of a replica share.
 ///
 /// Mutable state belongs to an owner with private fields, such as [`Repair`]. A new feature extends
 /// an owner, and adds no lock here.

@@ -280,7 +280,7 @@ mod tests {
     use identity::{FeatureLevel, Raise, RestoreMark, RestoreStep};
     use kv::{Command, Outcome, Record, RequestId, Scope, Verdict};
 
-    /// A state to which requests come, each in a batch of its own.
+    /// A test state machine that applies each request in a batch of its own.
     struct Replica {
         disk: Disk,
         summary: Summary,
@@ -464,8 +464,8 @@ mod tests {
         }
         let (view, _) = state.view();
         assert_eq!(records(&view, 0, "").count(), 0);
-        // The requests, its place on the ring, and how many turns there were: all of it
-        // goes into snapshots.
+        // Three rows remain, and all go into snapshots: the request table, its slot in the ring,
+        // and the slot counter.
         assert_eq!(rows(&view, 0).count(), 3);
         let before = state.hash().unwrap();
         assert_eq!(before.keys, 0);

@@ -13,7 +13,7 @@ use crate::planted::ShortcutBug;
 use crate::types::{Entry, Payload, Request};
 use kv::v2::Indexed;
 
-/// What is known about one forwarded write.
+/// The known outcome of one forwarded write.
 #[derive(Debug, PartialEq)]
 pub enum WriteOutcome {
     /// It has taken effect, with this output.

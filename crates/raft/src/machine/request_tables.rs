@@ -156,7 +156,7 @@ mod tests {
         requests
     }
 
-    /// Commits what a change makes of the disk.
+    /// Runs `work` on the request tables and commits its changes.
     fn change(disk: &Disk, work: impl FnOnce(&mut RequestTables)) {
         let mut tables = RequestTables::new(disk, 0, 3);
         work(&mut tables);
@@ -165,7 +165,7 @@ mod tests {
         disk.commit(writes, Durability::Now).unwrap();
     }
 
-    /// A key that is absent is asked for something.
+    /// Records a request for an absent key, and gives the key a slot.
     fn ask(tables: &mut RequestTables, name: &str, live: &[&str]) {
         tables.put(&key(name), one_request()).unwrap();
         tables.give_slot(&key(name), |key| Ok(live.contains(&key.as_str()))).unwrap();
@@ -200,7 +200,7 @@ mod tests {
             ask_all(&["a", "b", "c"]);
             assert!(["a", "b", "c"].iter().all(|name| remembers(&disk, name)));
             assert_eq!(rows(&disk), 7);
-            // It gives up the slot that it had.
+            // A second request moves "b" from its old slot to a new one.
             ask_all(&["b"]);
             let are_remembered = ["a", "b", "c"].map(|name| remembers(&disk, name));
             assert_eq!(are_remembered, [false, true, true]);
@@ -217,14 +217,14 @@ mod tests {
         change(&disk, |tables| ["a", "b", "c"].iter().for_each(|name| ask(tables, name, &[])));
         change(&disk, |tables| ask(tables, "d", &["a"]));
         assert!(remembers(&disk, "a"));
-        // It has no slot any more, and gets one when it is deleted.
+        // The live key has lost its slot, and gets a new one when it is deleted.
         change(&disk, |tables| assert!(tables.give_slot(&key("a"), |_| Ok(false)).unwrap() > 0));
         change(&disk, |tables| ["e", "f", "g"].iter().for_each(|name| ask(tables, name, &[])));
         let are_remembered = ["a", "e", "f", "g"].map(|name| remembers(&disk, name));
         assert_eq!(are_remembered, [false, true, true, true]);
     }
 
-    /// Else too much would be written at once.
+    /// Otherwise a commit could exceed its size limit.
     #[test]
     fn what_another_key_remembers_counts_as_written() {
         let disk = new_disk();

@@ -1,4 +1,4 @@
-//! The rows as the commands of one commit see and change them.
+//! `Transaction`: the rows as the commands of one commit see them, with their unwritten changes.
 
 use std::collections::BTreeMap;
 
@@ -207,7 +207,7 @@ impl NodesMut for Transaction<'_> {
     }
 
     fn set_record(&mut self, key: &Key, record: Record) {
-        // Indices grow over all keys, so nothing needs a tombstone.
+        // All keys share one rising index counter, so a deleted key needs no tombstone.
         let record = if record.is_live() { record } else { Record::default() };
         self.size_bytes += key.as_str().len() + record.size_bytes();
         self.effects.needs_isolation |= !record.is_live();

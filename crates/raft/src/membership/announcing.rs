@@ -73,7 +73,7 @@ impl Replica {
                 tokio::task::spawn_local(self.clone().reach_floor());
                 return Some(noted);
             }
-            // Unless it was found stale, its storage has stopped.
+            // Retry only if the store was found stale and is fenced. Otherwise storage has stopped.
             self.doubt()?.1?;
         }
         None
@@ -102,7 +102,7 @@ impl Replica {
             let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != self.settings.id);
             let (mut aware, silent): (BTreeSet<ReplicaId>, BTreeSet<ReplicaId>) =
                 others.partition(|id| noted.get(id) == Some(&own));
-            // A peer may have started between the two calls.
+            // Check again once if a peer started between the history check and the announcement.
             let is_checked = checked.all.is_empty() || aware.is_subset(&checked.all);
             if !is_checked && !std::mem::replace(&mut has_checked_again, true) {
                 continue;
@@ -229,7 +229,7 @@ impl Replica {
         from: ReplicaId,
         Announcement { generation, members }: Announcement,
     ) -> Result<Reply, String> {
-        // The caller goes on without this witness unless the response comes within its timeout.
+        // The query's timeout is short, because the caller proceeds without a late response.
         if !generation.continues(self.generations().of(from))
             && !Box::pin(self.report(from)).await.has_served
             && let Some((own, other)) =

@@ -1,4 +1,4 @@
-//! What a starting replica learns from its peers about their cluster and its members. No I/O.
+//! Collects a starting replica's knowledge of its cluster and members, from its peers. No I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -17,7 +17,7 @@ pub const MAX_ASKED: usize = 300;
 /// The peer URLs of members.
 type Urls = BTreeMap<ReplicaId, String>;
 
-/// What a replica has learned from its peers before it participates.
+/// The knowledge that a replica has gathered from its peers before it participates.
 #[derive(Default)]
 pub struct Discovery(Mutex<Learned>);
 
@@ -41,7 +41,7 @@ impl Discovery {
         lock(&self.0).signs.observe(peer, observation);
     }
 
-    /// The signs that a cluster exists.
+    /// The evidence so far that a cluster already exists, which rules out bootstrapping one.
     pub fn signs(&self) -> Signs<ReplicaId> {
         lock(&self.0).signs.clone()
     }
@@ -71,7 +71,7 @@ impl Discovery {
         lock(&self.0).announced.clone()
     }
 
-    /// Returns the previous value.
+    /// Records whether no peer responds at the configured URLs. Returns the previous value.
     pub fn set_flags_outdated(&self, are_outdated: bool) -> bool {
         std::mem::replace(&mut lock(&self.0).are_flags_outdated, are_outdated)
     }

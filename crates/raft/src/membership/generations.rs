@@ -105,7 +105,7 @@ mod tests {
         let table = [
             ((5, 1), true, (5, 1)),
             ((5, 1), false, (5, 1)),
-            // A copy of before comes to the same count with another tag.
+            // An earlier copy reaches the same count with a different tag.
             ((5, 2), false, (5, 1)),
             ((4, 1), false, (5, 1)),
             ((6, 1), true, (6, 1)),
@@ -152,7 +152,7 @@ mod tests {
         let marked = StoredGeneration { own: generation(4, 5), took_part: true };
         let opened = marked.open(6);
         assert_eq!(opened, StoredGeneration { own: generation(5, 6), took_part: false });
-        // An older copy does not come past what is known by starting often.
+        // An older copy cannot overtake the known generation by restarting often.
         let known = generation(6, 5);
         assert!(
             (7..99).fold(opened, StoredGeneration::open) == opened && !opened.own.continues(known)

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use identity::{ClusterId, ReplicaId};
 
-/// What an empty replica knows about itself and its callers.
+/// The evidence that an empty replica has about itself and its callers.
 pub struct Evidence<'a> {
     pub own: ReplicaId,
     /// The members in its flags.

@@ -230,7 +230,8 @@ impl Replica {
                 return Err(NotLeader(Some(leader)));
             }
         }
-        // The list must not promise that a member which has yet to catch up replaces this voter.
+        // List pending voters as learners, so that the member list does not suggest that a member
+        // which has yet to catch up replaces the removed voter.
         let pending = membership.nodes().filter(|(other, member)| {
             **other != id && !rest.contains(other) && member.admission() == Admission::Voter
         });
@@ -302,7 +303,7 @@ impl Replica {
         }
         let voters = membership.voter_ids().count();
         let rest: BTreeSet<ReplicaId> = membership.voter_ids().filter(|it| *it != id).collect();
-        // Of two voters neither can move with a quorum, so etcd's procedure accepts a pause.
+        // With two voters, moving either loses the quorum, so etcd's procedure accepts a pause.
         // The change itself commits, because their leader keeps an address until a call fails.
         let is_pair = self.options.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };

@@ -1,4 +1,5 @@
-//! Collects the evidence for [kinship](super::kinship), and ignores calls from a foreign cluster.
+//! Collects the evidence on [whether a calling cluster is this replica's own](super::kinship), and
+//! ignores calls from a foreign cluster.
 
 use std::time::Duration;
 

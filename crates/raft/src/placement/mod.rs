@@ -1,4 +1,4 @@
-//! Which member leads: priorities, slow disks, and transfers of leadership.
+//! Chooses which member leads, by connectivity, disk speed and priority, and transfers leadership.
 //!
 //! Read [`policy`] first: it decides. [`preferences`] remembers what members and operators want,
 //! `Placement` in [`transfers`] collects the facts, and [`handover`] carries out each transfer.

@@ -35,7 +35,7 @@ const MEMORY: Duration = Duration::from_secs(600);
 const SLOW_FACTOR: u32 = 4;
 const SLOW_MARGIN: Duration = Duration::from_millis(10);
 
-/// What the leader knows about a voter, which may be itself.
+/// The leader's view of one voter, which may be the leader itself.
 #[derive(Clone, Copy, Debug)]
 pub struct Voter {
     pub id: ReplicaId,
@@ -139,7 +139,7 @@ impl Voters<'_> {
     }
 }
 
-/// What a member remembers between its decisions.
+/// The state that the policy keeps between decisions.
 #[derive(Default)]
 pub struct Policy {
     slow_since: Option<Instant>,
@@ -155,7 +155,7 @@ pub struct Policy {
     losses: BTreeMap<ReplicaId, Incidents>,
 }
 
-/// How often something has happened, and when it last did.
+/// The number of incidents of one kind, and the time of the latest.
 #[derive(Clone, Copy, Default)]
 struct Incidents(Option<(u32, Instant)>);
 
@@ -174,7 +174,8 @@ impl Incidents {
 }
 
 impl Policy {
-    /// Every member counts the losses, because any of them may lead next.
+    /// Records the current leader. Every member counts how often each has lost the leadership,
+    /// because any of them may lead next.
     pub fn note_leader(&mut self, now: Instant, leader: ReplicaId) {
         if let Some(former) = self.leader.replace(leader).filter(|former| *former != leader)
             && !ShortcutBug::ForgetsFailures.is_planted()
@@ -207,7 +208,8 @@ impl Policy {
         }
     }
 
-    /// A voter that could serve more members than the leader, once that has lasted.
+    /// Returns a voter that reaches more voters than the leader does. Some such voter must have
+    /// existed for `NOTICE_ELECTIONS` election timeouts, and for the backoff of failed transfers.
     fn better_connected(&mut self, now: Instant, voters: &Voters<'_>) -> Option<ReplicaId> {
         let is_better = |it: &&Voter| {
             it.unreached < voters.leader.unreached

@@ -1,4 +1,5 @@
-//! What a replica remembers about which member should lead, and for how long. No I/O.
+//! Stores the inputs for choosing a leader, each valid for a limited time: the followers' reported
+//! priorities and connectivity, and an operator's choice. No I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,7 +36,7 @@ impl Standing {
 /// The inputs for choosing a leader.
 #[derive(Default)]
 pub struct Preferences {
-    /// What followers have reported, and when.
+    /// Each follower's latest report, and when it arrived.
     standings: BTreeMap<ReplicaId, (Standing, Instant)>,
     /// The term that an operator has chosen this replica to lead, and when.
     pin: Option<(u64, Instant)>,

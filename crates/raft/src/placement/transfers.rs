@@ -134,8 +134,9 @@ impl Placement {
         self.with_voters(&metrics, |voters| voters.replacement(committed).map(|it| it.id))?
     }
 
-    /// Hands leadership to the [replacement](Placement::replacement). A bad link may keep that from
-    /// catching up by the deadline. If it still responds then, it campaigns with the log that it has.
+    /// Hands leadership to the [replacement](Placement::replacement). A bad link may keep that
+    /// follower from catching up by the deadline. If it still responds then, it is asked to
+    /// campaign with the log that it has.
     pub async fn make_way(&self, deadline: Instant) {
         let (me, vote) = (self.id, self.consensus.vote());
         let Some(to) = self.replacement() else { return };

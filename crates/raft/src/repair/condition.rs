@@ -22,7 +22,7 @@ use crate::planted::ShortcutBug;
 use identity::ClusterId;
 use identity::start::Response;
 
-/// What the process must do for a replica that has stopped.
+/// The action that the process must take for a replica that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remedy {
@@ -33,7 +33,8 @@ pub enum Remedy {
 }
 
 impl Remedy {
-    /// What the process has learned, for its [plan](identity::start::plan). `cluster` is the store's.
+    /// Converts the remedy to the input of the [plan](identity::start::plan). `cluster` is the
+    /// cluster that the store belongs to.
     pub fn response(self, cluster: Option<ClusterId>) -> Response {
         match self {
             Remedy::Distrust => Response::Diverged,
@@ -49,9 +50,10 @@ impl Remedy {
 pub enum Condition {
     #[default]
     Intact,
-    /// It waits for an admission, or for the reports of all voters.
+    /// The replica waits for a leader to readmit it, or for the reports of all voters.
     Fenced(Doubt),
-    /// It follows a leader until its log has reached the floor.
+    /// The replica follows a leader until its log reaches `floor`, the position that it must hold
+    /// before it may campaign.
     CatchingUp {
         doubt: Doubt,
         floor: Option<Position>,
@@ -66,17 +68,18 @@ pub enum Condition {
 pub enum Event {
     /// The store is new, but a member knows this replica by an earlier store.
     Lost,
-    /// No cluster has confirmed that loss. The witness may have the wrong data itself.
+    /// No cluster has confirmed the loss, and the member that reported it may have the wrong data.
     LossUnconfirmed,
-    /// A member knows a later state of its store.
+    /// Another member knows a later generation of this replica's store.
     Stale(Cause),
-    /// Its store contradicts the cluster.
+    /// The replica's store contradicts the cluster's history or state.
     Diverged(Cause),
     /// The replica cannot be a member, and only an operator may decide about its data.
     Rejected(Cause),
     /// The leader permits the repair: the others form a quorum, and its own store is verified.
     QuorumConfirmed,
-    /// The replica was admitted or has resumed, and has durably entered the required term.
+    /// A leader has readmitted the replica, or the reports of all voters let it return without one.
+    /// It has durably entered the required term.
     Admitted {
         doubt: Doubt,
         floor: Option<Position>,
@@ -86,7 +89,7 @@ pub enum Event {
     FloorReached,
 }
 
-/// What a replica's store says about its repair when the process starts.
+/// The repair state that a replica's store holds when the process starts.
 pub struct InitialCondition {
     pub condition: Condition,
     /// The last entry of the log.
@@ -105,8 +108,8 @@ pub enum StoredDoubt {
 }
 
 impl StoredDoubt {
-    /// The doubt of a store that has just been opened. `has_admission` says that its log has the entry
-    /// that admitted it.
+    /// Returns the reason, if any, to distrust a store that has just been opened. `has_admission`
+    /// says that the log has the entry that admitted the store.
     pub fn at_start(
         stored: Option<StoredDoubt>,
         (is_torn, has_admission): (bool, bool),

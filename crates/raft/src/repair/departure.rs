@@ -1,9 +1,9 @@
 //! Decides when a member whose scrub has found corruption may leave for its [repair](super).
 //!
 //! The member still serves, and the repair reads all the leader's data. Corruption there would take
-//! a second member out. So it leaves only as a follower, after a clean scrub of the leader, and
-//! once the leader has given it the [turn](super::turns). A leader of release 0.4.0 gives that
-//! without the other checks, so the member makes them too.
+//! a second member out. So the member leaves only as a follower, after a clean scrub of the leader,
+//! and with the leader's permission (the [turn](super::turns)). A leader of release 0.4.0 grants
+//! the turn without checking the other conditions, so the member checks them too.
 
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
@@ -26,7 +26,8 @@ impl Replica {
         self.repair.scrub_wanted().await;
     }
 
-    /// Whether this corrupt member may leave now. If not, this takes the next step towards that.
+    /// Returns whether this corrupt member may leave for its repair now. If not, it takes the next
+    /// step: it hands over leadership, or asks the leader for a scrub.
     #[doc(hidden)]
     pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
         Box::pin(async move { self.try_to_be_spared().await.unwrap_or(false) })
@@ -42,7 +43,7 @@ impl Replica {
         }
         let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
         if reports.values().any(|it| it.doubt.is_some()) || !roster.is_quorum(serves) {
-            // The wait may be long, and the scrub must be recent.
+            // The wait may be long, so request a new scrub afterwards: the result must be recent.
             self.repair.set_asked_to_scrub(None);
             return None;
         }
@@ -55,7 +56,7 @@ impl Replica {
         }
         let (term, timeout) = (self.term(), LEADER_TIMEOUT + self.report_timeout());
         self.ask(cluster, to, RepairCall::Confirm(me), timeout).await.ok()?;
-        // The next leader knows nothing of this turn.
+        // The turn is valid only in this term, because the next leader does not know of it.
         Some(self.term() == term)
     }
 

@@ -1,4 +1,4 @@
-//! Members compare digests of their states at one entry, which finds what checksums cannot.
+//! Detects diverged states, which checksums cannot: members compare digests at the same log entry.
 
 use std::io;
 use std::sync::Arc;

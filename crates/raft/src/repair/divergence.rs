@@ -1,13 +1,14 @@
-//! A replica asks its peers whether it is the member that its directory names, and whether it shares
-//! their [history](super::history).
+//! Stops a replica that runs on another member's data directory, whose [history](super::history)
+//! contradicts that of a quorum, or that has bootstrapped a second cluster by mistake. This file
+//! queries the peers, and `history.rs` has the rules for the last two cases.
 //!
 //! A copy of a member's directory has that member's ID and a newer generation. If it announced
 //! itself, the others would mistake the real member for a stale copy. So before it announces
 //! anything, a replica calls its own registered URL. It stops if another process responds there
 //! under its ID, or if nobody does and its flags give it another member's URL.
 //!
-//! A running replica compares histories again for as long as it has applied no entry of the current
-//! term. It also follows up the announcements of another cluster that lists it.
+//! A running replica repeats the comparison of histories while it has applied no entry of the
+//! current term. If another cluster announces it as a member, it queries that cluster's voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -29,9 +30,10 @@ use identity::{ClusterId, ReplicaId};
 use util::lock;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long a replica whose flags give another URL tries to reach itself at the registered one.
+/// How long a replica tries to reach itself at its registered URL, if its flags give another URL.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many election timeouts to wait for the most complete copy.
+/// For this many election timeouts after its start check, a replica elects only candidates that
+/// have every entry that its peers have applied (rule 1 in `history.rs`).
 const FLOOR_ELECTIONS: u32 = 10;
 
 /// The peers that have responded to a starting replica.
@@ -43,10 +45,11 @@ pub struct CheckedPeers {
 }
 
 impl Replica {
-    /// Fails with the reason if this replica must not announce itself. It may have stopped then.
+    /// Checks this replica's identity and history before it announces its generation. An error says
+    /// why it must not announce yet. The check may also have stopped the replica.
     pub(crate) async fn check_start(&self, timeout: Duration) -> Result<CheckedPeers, String> {
         let me = self.settings.id;
-        // Its log may end with its own removal, which is not committed yet.
+        // The log may end with this replica's uncommitted removal. Then use the committed members.
         let listing =
             self.newest_members().await.filter(|it| it.membership().get_node(&me).is_some());
         let committed = || StoredMembership::clone(&self.metrics().committed_membership_config);
@@ -95,7 +98,7 @@ impl Replica {
             Some(there) if there.life == self.settings.seed => return Ok(()),
             Some(_) => {}
             None if url == given || (has_waited && !has_others_url) => return Ok(()),
-            // Without a peer, its member list may be out of date.
+            // Stop only if a peer has responded, because the local member list may be out of date.
             None if has_waited && reports.len() > 1 => {}
             None => {
                 return Err(format!(
@@ -108,7 +111,7 @@ impl Replica {
         Err(cause.to_string())
     }
 
-    /// This replica's report and a peer's, if the peer responds in time.
+    /// Returns this replica's report and the peer's report, if the peer responds in time.
     pub(crate) async fn reports_with(
         &self,
         peer: ReplicaId,
@@ -121,7 +124,7 @@ impl Replica {
         Some((self.report(peer).await, other))
     }
 
-    /// Stops this replica if a quorum has another history.
+    /// Collects the peers' reports, and stops this replica if a quorum contradicts its history.
     async fn compare_histories(&self, cluster: ClusterId, timeout: Duration) -> (Roster, Reports) {
         let (roster, reports) = self.gather_reports_within(cluster, timeout).await;
         if is_forked(self.settings.id, &roster, &reports) && !ShortcutBug::IgnoresForks.is_planted()
@@ -131,7 +134,7 @@ impl Replica {
         (roster, reports)
     }
 
-    /// Fails if a position in a leader's log contradicts what is applied here.
+    /// Fails if a position in a leader's log contradicts this replica's last applied entry.
     pub(crate) fn check_history(
         &self,
         entry @ (term, index): Position,
@@ -148,7 +151,8 @@ impl Replica {
         self.state.summary().applied.last.map(position_of)
     }
 
-    /// Whether it may campaign now. A voter first skips terms if that is due.
+    /// Returns whether this replica may campaign now. A voter first skips terms if rule 2 in
+    /// `history.rs` requires that.
     pub(crate) async fn prepare_campaign(&self, is_voter: bool) -> bool {
         let last = lock(&self.log).last.map(position_of);
         if self.doubt().is_some() || !self.repair.is_electable(last.max(self.applied_position())) {
@@ -164,14 +168,15 @@ impl Replica {
         }
     }
 
-    /// Runs until the replica stops.
+    /// Checks periodically for a forked history or a second cluster, until the replica stops.
     pub(crate) async fn watch_for_divergence(self, cluster: ClusterId) {
         let mut was_behind = false;
         while !self.peers.has_ended() {
             self.tick(INTERVAL).await;
             let Suspicions { is_contradicted, other_cluster } = self.repair.take_suspicions();
             let is_behind = self.applied_position().is_some_and(|(term, _)| term < self.term());
-            // An earlier release would reject the votes that share a batch with the question.
+            // Compare only at the repair level: an earlier release would reject the request for a
+            // report, and with it the votes in the same batch.
             if is_contradicted || (is_behind && was_behind && self.has_repair_level()) {
                 self.compare_histories(cluster, self.report_timeout()).await;
             }
@@ -188,12 +193,13 @@ impl Replica {
             .get_node(&me)
             .zip(present.url(me))
             .is_some_and(|(member, url)| member.is_at(url));
-        // A cluster that shares only this member's URL and ID is not its earlier one.
+        // Sharing this member's URL and ID does not prove that the other cluster is its earlier
+        // one. The cluster name or the configured members must match too.
         let given = &self.settings.members;
         let is_listed = |(id, url): (&ReplicaId, &String)| {
             listed.get_node(id).is_some_and(|it| *id != me && it.is_at(url))
         };
-        // All clusters of `gryadka-etcd` have the same name.
+        // The name proves nothing for `gryadka-etcd`, whose clusters all have the same name.
         let has_own_name = self.options.trusts_callers && !self.options.ignores_address;
         let is_related = has_own_name || given.len() == 1 || given.iter().any(is_listed);
         if !is_meant || !is_related || !self.has_bootstrapped_empty(own) {

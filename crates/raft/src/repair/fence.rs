@@ -1,4 +1,6 @@
-//! How a fenced member gets readmitted, or resumes. The [module](super) has the safety argument.
+//! Returns a fenced member, which may have lost data and must not vote, to its cluster. Either a
+//! leader readmits it, or it *resumes*: it derives a safe term and log position from the reports of
+//! all voters. The [module](super) has the safety argument.
 
 use std::time::Duration;
 
@@ -28,7 +30,7 @@ use util::lock;
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How long a member may take to report, unless the election timeout is longer.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
-/// How long the leader may take, besides asking for reports.
+/// How long the leader may take to serve a repair call, excluding the time to collect reports.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a member below its floor checks whether the other logs still reach that floor.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +40,8 @@ const OWN_ENTRIES: &str = "it may hold writes that the most complete copy lacks;
                            docs/run/disasters.md for how to choose between them";
 
 impl Replica {
-    /// Why its store is not trusted, if it is not, and what it waits for before it can fetch data.
+    /// Returns why this replica's store is distrusted, if it is. While the replica is fenced, the
+    /// string says what it is waiting for.
     #[doc(hidden)]
     pub fn doubt(&self) -> Option<(Doubt, Option<String>)> {
         let condition = self.repair.condition();
@@ -158,7 +161,8 @@ impl Replica {
         self.open_fence(cluster, doubt, (term, Some((term, index))), count).await
     }
 
-    /// Makes the doubt and the term durable. With a `count`, the generation jumps far beyond it.
+    /// Lifts the fence, after making the doubt and the term durable. With a `count`, the store's
+    /// generation jumps `SKIPPED_GENERATIONS` beyond that count.
     async fn open_fence(
         &self,
         cluster: ClusterId,
@@ -195,7 +199,8 @@ impl Replica {
         lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term)
     }
 
-    /// Enters a term with its vote spent. That fails while the lease of an earlier leader lasts.
+    /// Enters a term and uses up this replica's vote in it. Returns false if the vote is rejected,
+    /// as it is while the lease of an earlier leader lasts.
     pub(super) async fn enter_term(&self, term: u64) -> Result<bool, String> {
         if self.durable_term() < term {
             let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.log).last);

@@ -1,5 +1,5 @@
-//! Whether members share one history. No I/O and no clock; [`divergence`](super::divergence) asks
-//! them.
+//! The rules that detect a fork: members that have applied different entries at one index. No I/O
+//! and no clock; [`divergence`](super::divergence) collects the members' reports.
 //!
 //! Raft assumes that no member forgets. A restore of all members from copies breaks that, and
 //! generations do not distinguish copies that were taken within a second. A majority may then start
@@ -33,7 +33,8 @@ use identity::{ClusterId, Nonce, ReplicaId};
 /// The fewest terms that rule 2 skips, and the range of the random part.
 const SKIPPED_TERMS: u64 = 1000;
 
-/// A term that no lost history is likely to have used. `life` is random.
+/// Returns a term above `highest` that no lost history is likely to have used. `life` is the random
+/// ID of this run of the process.
 pub fn unused_term(highest: u64, life: u64) -> u64 {
     highest.saturating_add(SKIPPED_TERMS + life % SKIPPED_TERMS)
 }
@@ -59,8 +60,9 @@ pub fn contradicts(one: &Report, other: &Report) -> bool {
     excludes(first, second) || end.is_some_and(|end| end.0 != term)
 }
 
-/// Whether a witness may call another member's store stale. Until a leader has added to its log, it
-/// may be a fork, and know generations that the cluster has left behind.
+/// Whether `witness` may declare another member's store stale. If their histories conflict, it may
+/// only once its log has changed since its start. Before that it may itself be a fork, which knows
+/// generations that the cluster has abandoned.
 pub fn may_refute(witness: &Report, other: &Report) -> bool {
     witness.has_served || !contradicts(witness, other)
 }
@@ -71,10 +73,10 @@ pub fn is_forked(me: ReplicaId, roster: &Roster, reports: &Reports) -> bool {
     roster.is_quorum(|id| *id != me && reports.get(id).is_some_and(objects))
 }
 
-/// What rules 1 and 2 ask of the elections after a member's start.
+/// The constraints that rules 1 and 2 put on the elections after a member's start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FirstElection {
-    /// The log of a candidate must not end before this.
+    /// The log of a candidate must not end before this position.
     pub floor: Option<Position>,
     /// The term that the member enters before it campaigns, unless it has had a leader by then.
     pub term: Option<u64>,
@@ -96,10 +98,12 @@ impl FirstElection {
     }
 }
 
-/// Whether a member that has bootstrapped belongs to another cluster, whose `voters` have been asked.
+/// Whether a member has bootstrapped its present cluster although it belongs to cluster `other`.
+/// `voters` holds the responses of that cluster's voters.
 ///
-/// A witness knows the member with an earlier store, and has never been in its present cluster.
-/// The witnesses must be half of the other cluster, and as many as the present one has voters.
+/// A witness is a voter that knows the member by an earlier store, and has never been in the
+/// present cluster. The witnesses must be at least half of `voters`, and at least as many as the
+/// present cluster has voters.
 pub fn is_second_cluster(
     (me, nonce, present): (ReplicaId, Nonce, &Members),
     other: ClusterId,

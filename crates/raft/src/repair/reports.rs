@@ -1,5 +1,6 @@
-//! The messages about a store that may have lost data, and the rules by which such a member resumes
-//! without a leader's admission. No I/O. The [module](super) has the safety argument.
+//! The messages about a store that may have lost data, and the rules by which such a member
+//! *resumes*: it returns without a leader's admission, once all voters have reported their logs.
+//! No I/O. The [module](super) has the safety argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ pub const SKIPPED_GENERATIONS: u64 = 1 << 20;
 /// The term and index of an entry. A log that ends at a higher one is more complete.
 pub type Position = (u64, u64);
 
-/// What a replica does about a store that may have lost data.
+/// The policy for a store that may have lost data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum SelfRepair {
@@ -32,18 +33,18 @@ pub enum SelfRepair {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Doubt {
-    /// It may lack its last writes.
+    /// The end of the store's log was truncated, so it may lack its last writes.
     Torn,
-    /// It is new, and replaces one that is gone or set aside.
+    /// The store is new, and replaces a store that was lost or set aside.
     Emptied,
-    /// It is an older copy.
+    /// The store is an older copy.
     Stale,
-    /// It is unusable. The replica runs on an in-memory stand-in for the store.
+    /// The store is unusable. The replica runs on an in-memory placeholder.
     Damaged,
 }
 
 impl Doubt {
-    /// The doubt of a replica whose process has started it in this way.
+    /// The reason, if any, to distrust the store of a replica that was started in this mode.
     pub fn in_mode(mode: Mode) -> Option<Doubt> {
         match mode {
             Mode::StandIn => Some(Doubt::Damaged),
@@ -132,7 +133,7 @@ pub struct Report {
     pub(crate) is_suspect: bool,
     /// A random number that identifies this run of its process (its incarnation).
     pub(crate) life: u64,
-    /// Whether its log has changed since then.
+    /// Whether the member's log has changed since its process started.
     pub(crate) has_served: bool,
     pub(crate) term: u64,
     pub(crate) last: Option<Position>,
@@ -141,9 +142,9 @@ pub struct Report {
     /// entry whose term it knows.
     pub(crate) term_ends: Vec<Position>,
     pub(crate) roster: Roster,
-    /// The count of the caller's generation, as far as it knows.
+    /// The highest generation count of the caller's store that this member knows.
     pub(crate) known_count: u64,
-    /// The incarnations with which it has resumed from copies.
+    /// The incarnations (`life`) of the members with which this one has resumed from copies.
     pub(crate) resumed_with: BTreeSet<u64>,
     /// The index of its latest comparison, and its digest there.
     pub(crate) digest: Option<(u64, u64)>,

@@ -21,7 +21,7 @@ use crate::types::StoredMembership;
 use identity::{ClusterId, ReplicaId};
 use util::lock;
 
-/// A handover that fails delays writes, so it is not tried more often.
+/// The minimum time between a corrupt leader's handover attempts, because each delays writes.
 const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The condition of a replica's store, and the progress of its own and of others' repairs.
@@ -51,7 +51,7 @@ struct Memory {
     roster: Roster,
     /// The cluster of `roster`. A replica without a cluster may query several in turn.
     roster_cluster: Option<ClusterId>,
-    /// The incarnations with which it has resumed from copies.
+    /// The incarnations (`Report::life`) of the members with which this one resumed from copies.
     resumed_with: BTreeSet<u64>,
     scrubs: Scrubs,
     turn: Turn,
@@ -119,7 +119,8 @@ impl Repair {
 
     /// Applies an event. This is the only way in which the condition changes.
     pub fn handle(&self, event: Event) {
-        // A copy may be older than the level. A leader below it confirms no repair.
+        // Below the repair level a leader confirms no repair, so `Copies` acts as `Off`. `On` stays
+        // in effect, because the store may be a copy from before the level was raised.
         let policy = match self.policy {
             SelfRepair::Copies if !self.has_level() => SelfRepair::Off,
             policy => policy,
@@ -176,8 +177,9 @@ impl Repair {
         std::mem::take(&mut lock(&self.memory).is_newly_admitted)
     }
 
-    /// Stops the replica because an entry admits another store in place of its own. Returns whether
-    /// it has: a copy that was made during a repair is admitted again under the nonce that it had.
+    /// Stops the replica because `entry` admits another store in place of its own, and returns
+    /// true. Entries up to this store's own admission are ignored: a copy that was made during a
+    /// repair is admitted again under the nonce that it had.
     pub fn stop_if_replaced_at(&self, entry: Position) -> bool {
         let is_replaced = Some(entry) > lock(&self.memory).admission;
         if is_replaced {

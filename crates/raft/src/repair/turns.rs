@@ -21,7 +21,7 @@ use identity::ReplicaId;
 
 /// How long a fenced member keeps the turn without asking again or fetching data.
 const FENCED_TURN: Duration = Duration::from_secs(2);
-/// The same for a member that is leaving, and has to restart before it asks again.
+/// How long a leaving member keeps the turn. It has to restart before it asks again.
 const LEAVING_TURN: Duration = Duration::from_secs(30);
 /// How long the result of a scrub stays valid.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);

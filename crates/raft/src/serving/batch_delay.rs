@@ -16,16 +16,16 @@ const WINDOW_FRACTION: f64 = 2.0 / 3.0;
 const MAX_WINDOW: Duration = Duration::from_millis(5);
 /// The share of commands that must arrive within the window. Random arrivals reach 2/3 at most.
 const MIN_SHARE: f64 = 0.8;
-/// How much of its weight an observation keeps with each entry.
+/// The factor by which the arrival counts decay with each entry, so that recent ones dominate.
 const DECAY: f64 = 0.9;
 
-/// What a leader has observed about the arrival of commands.
+/// A leader's statistics on how soon commands arrive after responses.
 #[derive(Default)]
 pub struct BatchDelay {
     window_end: Option<Instant>,
     /// How many more commands are expected within the window.
     expected: usize,
-    /// The decaying counts of commands that arrived within a window, and of all.
+    /// Decaying counts: the commands that arrived within a window, and (`arrived`) all commands.
     returned: f64,
     arrived: f64,
 }

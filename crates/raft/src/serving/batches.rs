@@ -17,7 +17,7 @@ use crate::replica::Replica;
 use identity::ReplicaId;
 use kv::Refusal;
 
-/// A batch goes into one entry whole, so it is small compared to an entry's limits.
+/// A batch is never split across entries, so it is small compared to an entry's limits.
 const MAX_COMMANDS: usize = 64;
 const MAX_BYTES: usize = 64 << 10;
 const _: () = assert!(MAX_COMMANDS < writes::MAX_COMMANDS && MAX_BYTES < writes::ENTRY_BYTES);
@@ -27,7 +27,7 @@ const SLACK_DIVISOR: u32 = 64;
 const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
 const WITHDRAWN: &str = "the client had gone, or this member was paused, before a leader was found";
 
-/// Commands for [`Replica::execute_all`], and what the caller keeps for each.
+/// Commands for [`Replica::execute_all`], each with the caller's own data.
 #[non_exhaustive]
 pub struct CommandBatch<T> {
     /// The commands.
@@ -190,8 +190,9 @@ impl Replica {
         }
     }
 
-    /// Whether a full follower gets the entry at `index`, which holds the last of these commands. It
-    /// rejects new data while a quorum has room, and takes a delete only if it has the entries before that.
+    /// Waits to see whether a full follower appends the entry at `index`, which holds the last of
+    /// these commands. Such a follower rejects new data while a quorum has room, and accepts a
+    /// delete only if it has all earlier entries.
     async fn takes_entry(&self, commands: &[Command], index: u64, deadline: Instant) -> bool {
         let may_grow = commands.iter().any(|it| matches!(it, Command::V3(it) if it.may_grow()));
         let is_rejected = may_grow && self.full_quorum().is_none();

@@ -91,7 +91,7 @@ impl Replica {
     ) -> impl Future<Output = Option<PeerResponse>> + use<> {
         let (peers, url) = (self.peers.clone(), self.consensus.url_of(id));
         let timeout = 3 * self.settings.election.1;
-        // Heartbeats must not wait behind it.
+        // This uses the `Members` lane, so that heartbeats do not wait behind the request.
         async move { peers.request(id, &url?, Lane::Members, &request, timeout).await.ok() }
     }
 

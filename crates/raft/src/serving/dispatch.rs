@@ -1,4 +1,4 @@
-//! Where the messages of other replicas arrive. Forwarded commands are batched again here.
+//! The entry point for messages from other replicas. Forwarded commands are batched again here.
 
 use std::time::Duration;
 

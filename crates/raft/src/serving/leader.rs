@@ -120,7 +120,7 @@ impl Replica {
         })
     }
 
-    /// The same, given which voters are running.
+    /// As `full_quorum`, but counts only the voters for which `runs` is true towards the quorum.
     pub(super) fn full_quorum_among(
         &self,
         runs: impl Fn(ReplicaId) -> bool,
@@ -153,7 +153,7 @@ impl Replica {
         append_groups(queue, InFlight::COMMANDS, patience, delay_until, append).await;
     }
 
-    /// The same for renewals, which do not wait for one another.
+    /// Appends the queued renewals of leases and TTLs. Their entries do not wait for one another.
     pub(crate) async fn append_renewals(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
         let append = |group| {
             let replica = self.clone();
@@ -162,9 +162,9 @@ impl Replica {
         append_groups(queue, InFlight::RENEWALS, || self.entry_patience(), || None, append).await;
     }
 
-    /// How long commands collect behind a partly filled entry that is not yet applied. Behind one
-    /// that is stuck, they must find out who leads now. If the quorum is distant, waiting for the
-    /// entry would add up to a round trip.
+    /// The longest that commands wait behind a partly filled entry that is not yet applied. It is
+    /// an election timeout, since that entry may be stuck and the leader may have changed. With a
+    /// distant quorum it is a fraction of the round trip, which the wait would otherwise add.
     fn entry_patience(&self) -> Duration {
         match self.quorum_distance() {
             Some(distance) if distance >= DISTANT => distance / ENTRIES_PER_ROUND_TRIP,

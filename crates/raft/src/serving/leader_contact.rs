@@ -1,4 +1,4 @@
-//! What a follower knows about its exchange with the leader. No I/O.
+//! Tracks when a follower last heard from its leader, and which entries it acknowledged. No I/O.
 
 use std::sync::Mutex;
 use std::time::Duration;

@@ -40,7 +40,7 @@ impl LeaseTimers {
         self.reset_from(leases.iter().copied());
     }
 
-    /// The same for leases that are read one by one.
+    /// As `reset`, but takes the leases from an iterator.
     #[doc(hidden)]
     pub fn reset_from(&self, leases: impl Iterator<Item = Lease>) {
         self.with(|lessor, now| lessor.reset_from(leases, now));

@@ -18,8 +18,8 @@ use crate::planted::ShortcutBug;
 /// A leader first hands over after this many consecutive outages.
 const TOLERATED: u32 = 3;
 const MAX_DOUBLINGS: u32 = 3;
-/// An outage counts again after this many election timeouts in which a follower could take over.
-/// Another follower may have a hung disk, while the heartbeats keep the first one from voting.
+/// An ongoing outage counts again after this many election timeouts in which a follower could take
+/// over. Another follower may have a hung disk, while heartbeats keep the first one from voting.
 const REPEAT_ELECTIONS: u32 = 2;
 /// Outages are consecutive if fewer election timeouts than this lie between them.
 const ROW_ELECTIONS: u32 = 20;
@@ -29,7 +29,7 @@ const MEMORY_ELECTIONS: u32 = 2_000;
 /// The outages of a member's terms as the leader.
 #[derive(Default)]
 pub struct Outages {
-    /// When the ongoing outage counts again.
+    /// When the ongoing outage will be counted as a further outage.
     repeats_at: Option<Instant>,
     in_a_row: u32,
     latest: Option<Instant>,

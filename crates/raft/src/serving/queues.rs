@@ -1,4 +1,4 @@
-//! Where reads and writes wait to be batched.
+//! The queues in which reads and writes wait to be batched.
 
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;

@@ -17,18 +17,18 @@ use kv::{Key, MAX_VALUE_BYTES, Refusal, RequestTable};
 use tree::Kind;
 use util::lock;
 
-/// What the refreshes in flight may write to a full disk together. A larger one goes alone.
+/// The total bytes that TTL refreshes in flight may write to a full disk. A larger one runs alone.
 pub const REFRESH_BYTES: u32 = 1 << 20;
 /// Refreshes leave this much of the reserve to the deletes that can free the disk.
 const KEPT_FOR_DELETES_BYTES: u64 = 1 << 20;
 /// The largest put that [unblocks a compaction](Replica::unblocks_compaction).
 const MAX_UNBLOCKING_BYTES: usize = 16 << 10;
-/// What an entry and its rows take besides names and values, roughly.
+/// The approximate size of an entry and its rows, excluding names and values.
 const OVERHEAD_BYTES: u64 = 256;
 /// A write with a request id rewrites its key's table, which may hold two values per request.
 const TABLE_BYTES: usize = 2 * RequestTable::MAX_REQUESTS * RequestTable::MAX_VALUE_BYTES;
 
-/// What a command needs. A delete of a raw or v2 key leaves no history on Raft.
+/// The resource cost of a command. A delete of a raw or v2 key leaves no history on Raft.
 fn cost_of(command: &Command) -> Cost {
     match command {
         Command::Submit(_, submission) => Cost::of(submission.command.cost(0).effect),
@@ -44,7 +44,7 @@ fn cost_of(command: &Command) -> Cost {
     }
 }
 
-/// What each command of some entries needs. Only one of them can unblock a compaction.
+/// The cost of each command in these entries. At most one counts as unblocking a compaction.
 fn costs_of(entries: &[Entry], unblocks: impl Fn(&mvcc::Proposal) -> bool) -> Vec<Cost> {
     let (mut costs, mut has_unblocked) = (Vec::new(), false);
     for entry in entries {
@@ -79,7 +79,7 @@ pub struct Share<'a> {
     _permit: Option<SemaphorePermit<'a>>,
 }
 
-/// A leader's account, and the replicas without which it has no quorum although they are full.
+/// A leader's resource account, and the full replicas that it needs for a quorum.
 pub(super) struct LeaderRoom {
     account: Account,
     full_quorum: Option<BTreeSet<ReplicaId>>,
@@ -95,7 +95,7 @@ impl LeaderRoom {
             (Shortage::Disk, _) => {
                 format!("no space is left on the disk of the leader, replica {leader}")
             }
-            // A probe does not say which of the two is full.
+            // A probe does not say whether the disk or the memory is full.
             (Shortage::Quorum, Some(full)) => {
                 format!("no space is left on the disk of replicas {full:?}, or in their memory")
             }
@@ -105,7 +105,7 @@ impl LeaderRoom {
 }
 
 impl Replica {
-    /// The room of this replica and the shortage in it, if it leads and takes no new data.
+    /// Returns the resource state and the shortage, if this replica leads and rejects new data.
     pub(super) fn shortage_as_leader(&self) -> Option<(LeaderRoom, Shortage)> {
         if self.leader() != Some(self.settings.id) {
             return None;
@@ -116,8 +116,8 @@ impl Replica {
         Some((room, shortage))
     }
 
-    /// Lets a leader append a command, or says who lacks the room. The caller holds the share until
-    /// the command is applied.
+    /// Permits a leader to append a command, or fails with an error that names the full replicas.
+    /// The caller holds the returned `Share` until the command is applied.
     ///
     /// A shortage passes if stores can free enough garbage, or if the leader can hand over to a
     /// majority with room. The command then waits, but only for half of its time, so that a
@@ -229,7 +229,7 @@ impl Replica {
             && matches!(proposal.command(), Ok(mvcc::Command::Put(_) | mvcc::Command::Txn(_)))
     }
 
-    /// What a refresh writes at most.
+    /// An upper bound on the bytes that a TTL refresh writes.
     fn refresh_bytes(&self, write: &Write) -> u64 {
         let table_bytes = if write.request_id.is_some() { TABLE_BYTES } else { 0 };
         let bytes = 2 * write.name.len() + write.size_bytes() + table_bytes;
@@ -269,19 +269,19 @@ impl Replica {
         self.full_quorum_among(|id| self.quorum.reachability.reaches(Instant::now(), id)).is_some()
     }
 
-    /// The account with what has been applied since the last survey.
+    /// The resource account, with its memory usage updated since the last periodic measurement.
     pub(super) fn recounted_account(&self) -> Account {
         let mut account = self.state.disk().account();
         let holdings = self.state.holdings();
-        // Only a survey counts all that leases take.
+        // Only the periodic measurement counts all memory of leases, so keep its value if higher.
         let lease_bytes = account.memory.holdings.lease_bytes.max(holdings.lease_bytes);
         account.memory.holdings = Holdings { lease_bytes, ..holdings };
         account.update_stage();
         account
     }
 
-    /// The account that judges a message. A follower that catches up outruns its surveys, which
-    /// matters once its memory is low.
+    /// The account to check a leader's message against. A follower that catches up grows faster
+    /// than it is measured, so its memory usage is recounted once memory is low.
     pub(super) fn account_for(&self, rpc: &AppendRequest) -> Account {
         let account = self.state.disk().account();
         let committed = rpc.leader_commit.map(|id| id.index);
@@ -289,7 +289,7 @@ impl Replica {
         if catches_up && account.stage > Stage::Ample { self.recounted_account() } else { account }
     }
 
-    /// Whether a follower takes entries.
+    /// Whether this follower has the disk space and memory to accept the entries of a message.
     pub(super) fn has_room_for(&self, rpc: &AppendRequest, account: &Account) -> bool {
         // Only a follower that rejects some entries needs to look at them.
         if !rejects_entries(account) {
@@ -341,14 +341,14 @@ impl Replica {
             && self.reaches_no_quorum_with_room()
     }
 
-    /// Whether a follower takes a snapshot of this size.
+    /// Whether this follower has the memory to accept a snapshot of this size.
     pub(super) fn has_memory_for_snapshot(&self, total_bytes: u64) -> bool {
         self.state.disk().account().takes_snapshot(total_bytes, self.own_snapshot_bytes())
     }
 
     /// About the size of a snapshot of this replica's state. Short rows take far more in the store.
     fn own_snapshot_bytes(&self) -> u64 {
-        /// What the store adds to a row.
+        /// The store's overhead per row.
         const ROW_BYTES: u64 = 15;
         let overhead_bytes =
             lock(&self.log).sizes.bytes() + self.state.row_count() as u64 * ROW_BYTES;

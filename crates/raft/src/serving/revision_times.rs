@@ -14,7 +14,7 @@ use crate::support::levels::LEVEL_6;
 const INTERVAL: Duration = Duration::from_millis(250);
 
 impl Replica {
-    /// The timestamp command that precedes this group in its entry, if one is due.
+    /// The timestamp command to put before `group`, the commands of one entry, if one is due.
     pub(super) fn time_for(&self, group: &[WaitingWrite]) -> Option<(Command, Timed)> {
         let now = Timed(self.term(), Instant::now());
         let is_recent = |last: Timed| last.0 == now.0 && now.1 < last.1 + INTERVAL;

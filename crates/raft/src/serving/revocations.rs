@@ -1,4 +1,4 @@
-//! What a leader remembers about the writes that it has revoked.
+//! The IDs of forwarded writes that a leader has promised not to append (see `revoking.rs`).
 
 use std::collections::BTreeMap;
 

@@ -21,7 +21,7 @@ use util::lock;
 
 /// How long a deposed leader may take to respond to calls that it has already served.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
-/// A full replica records only one in this many generations of a member: one in ten minutes.
+/// A full replica records only one in this many generations of a member, or one per ten minutes.
 const MARKS_MISSED: u64 = 600;
 /// How long recording a member's publication may take.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);

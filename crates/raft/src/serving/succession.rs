@@ -1,4 +1,4 @@
-//! When a replica asks its [placement](crate::placement) whether to give up leadership.
+//! Gives up leadership on request, or when the [placement](crate::placement) finds a better leader.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::placement::policy::{Advice, Policy};
 use crate::replica::Replica;
 use identity::ReplicaId;
 
-/// How often a leader appends an empty entry while a preferred voter's disk is slow or unknown.
-/// The interval is a tenth of the time for which that has lasted, within these bounds.
+/// How often a leader appends an empty entry to measure a preferred voter whose disk is slow or
+/// unmeasured. The interval is a tenth of the time spent measuring so far, within these bounds.
 const MIN_MEASURE_INTERVAL: Duration = Duration::from_millis(500);
 const MAX_MEASURE_INTERVAL: Duration = Duration::from_secs(30);
 

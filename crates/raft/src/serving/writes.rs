@@ -195,7 +195,7 @@ mod tests {
         const STUCK_AFTER: Duration = Duration::from_secs(1);
         let (sender, queue) = mpsc::unbounded_channel();
         let tasks = tokio::task::LocalSet::new();
-        // A client hears of it when its command is taken. No entry is ever applied.
+        // A command's channel closes when an entry takes it. No entry is ever applied.
         tasks.spawn_local(append_groups(
             queue,
             InFlight::COMMANDS,

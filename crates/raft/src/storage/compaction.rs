@@ -34,11 +34,11 @@ const REST_BYTES: u64 = 8 << 20;
 /// Entries are kept for a member only while this much is free, plus a quarter of the state's size.
 const AMPLE_BYTES: u64 = 256 << 20;
 
-/// What is known about another member's log.
+/// How much of the log another member is known to have.
 pub enum Standing {
-    /// It has the entries up to this one.
+    /// The member has the entries up to this index.
     Has(u64),
-    /// It may need any entry.
+    /// The member may need any entry.
     Unknown,
 }
 
@@ -189,8 +189,8 @@ mod tests {
     use disk::{Disk, Durability, SimulatedDirectory, Space, Writes};
     use identity::OwnCluster;
 
-    /// Of entries 1 to 10 of 1,000 bytes each, with a snapshot up to the eighth. The state
-    /// has so many bytes.
+    /// The policy for a log with entries 1 to 10 of 1,000 bytes each, a snapshot up to entry 8, and
+    /// a state of `state_bytes`.
     fn retention(keep_entries: u64, keep_bytes: u64, state_bytes: usize) -> Retention {
         let directory = tempfile::tempdir().unwrap();
         let snapshots =

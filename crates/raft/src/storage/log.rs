@@ -46,9 +46,9 @@ pub struct LogIndex {
     pub sizes: LogSizes,
     /// When the sync in progress began.
     pub writing_since: Option<Instant>,
-    /// The same for a write that is being staged, which may have to wait for space.
+    /// When staging of the current write began. Staging may have to wait for disk space.
     pub(crate) staging_since: Option<Instant>,
-    /// How long the latest entries took to become durable, and when the last ones did.
+    /// The latencies of the latest syncs of entries. `synced_at` is when the last one finished.
     pub(crate) sync_times: Recent,
     pub(crate) synced_at: Option<Instant>,
 }

@@ -14,7 +14,7 @@ use crate::storage::log_tail::LogTail;
 use disk::{Disk, Durability, Space, StoreError, Writes};
 use util::lock;
 
-/// Other members may commit an entry long before such a sync ends.
+/// With syncs this slow, other members may commit an entry long before the local sync ends.
 const VERY_SLOW_SYNC: Duration = Duration::from_millis(10);
 
 /// The work to do once the staged writes are durable.

@@ -14,9 +14,10 @@ use disk::{Disk, Durability, Space, Staged, StoreError, Writes};
 
 /// How long the readers of the old state get to finish. Slower ones keep it in memory.
 const READER_TIMEOUT: Duration = Duration::from_secs(10);
-/// They also keep its space, so they get longer if the disk may not hold one more state.
+/// The timeout if the disk may not fit another state, because readers keep the old one's space.
 const TIGHT_DISK_READER_TIMEOUT: Duration = Duration::from_secs(240);
-/// No release can decode this, so a release that cannot unpack never serves a partial state.
+/// Stored as the state number during unpacking. No release can decode it, so a release that cannot
+/// unpack never serves a partial state.
 const INVALID_STATE_NUMBER: &[u8] = &[u8::MAX];
 
 /// The numbers of the two states of an unfinished installation.

@@ -20,7 +20,8 @@ impl Store {
         }
     }
 
-    /// Reclaims some compacted versions. It shares its group's fsync, so removals never pile up.
+    /// Reclaims some compacted versions. They share the fsync of their batch of jobs, so removals
+    /// never pile up.
     pub(super) fn reclaim(
         &mut self,
         done: oneshot::Sender<bool>,
