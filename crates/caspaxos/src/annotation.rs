@@ -1,4 +1,4 @@
-//! What a value records about its last change from feature level 2 on: the action and the TTL.
+//! Annotations: the action and the TTL of a value's last change, stored from feature level 2 on.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -85,7 +85,7 @@ pub struct Annotation {
     pub lease: Option<Lease>,
 }
 
-/// What a command does to the lifetime of its key.
+/// The effect of a command on its key's TTL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Lifetime {
@@ -115,9 +115,9 @@ pub struct Leases {
     pub before: Option<Lease>,
     /// After the command.
     pub after: Option<Lease>,
-    /// What was left of `before` on the proposer's clock when it responded.
+    /// The time left on the lease `before`, by the proposer's clock when it responded.
     pub remaining_before: Option<Ttl>,
-    /// Likewise for `after`.
+    /// The time left on the lease `after`, at the same moment.
     pub remaining_after: Option<Ttl>,
 }
 

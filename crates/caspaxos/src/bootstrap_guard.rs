@@ -1,11 +1,11 @@
 //! Keeps a wiped acceptor from bootstrapping a second cluster. It uses no I/O and no clock.
 //!
 //! A proposer asks only the acceptors in its deployment file, and the cluster may have gained others
-//! since. The proposers of that cluster still call this acceptor, under a later epoch. While there
-//! is such a [sign](identity::signs), the acceptor rejects requests to bootstrap.
+//! since. The proposers of that cluster still call this acceptor, under a later epoch. Such calls
+//! are [evidence](identity::signs) of that cluster, so the acceptor rejects requests to bootstrap.
 //!
 //! A call does not say which proposer sends it. If several acceptors bootstrap, the caller may be
-//! the last of their own nodes to be wiped, so the sign ends when the calls do.
+//! the last of their own nodes to be wiped, so the evidence expires when the calls stop.
 //!
 //! A lone acceptor that has bootstrapped and is then polled by its earlier cluster stops serving.
 //! A restore, a recovery and any change of the acceptors raise the epoch, and rule that out.
@@ -16,17 +16,18 @@ use super::{Call, Epoch, Fence, Membership, MembershipRequest, Request};
 use identity::ClusterId;
 use identity::signs::{Observation, Obstacle, Signs};
 
-/// How long after the last call several acceptors may bootstrap.
+/// Several acceptors may bootstrap once no other cluster has called for this long.
 const QUIET_TIME: Duration = Duration::from_secs(3);
-/// A live cluster polls the status in this many different seconds, without a long gap.
+/// Another cluster counts as live once it has polled the status in this many different seconds,
+/// with no gap longer than `QUIET_TIME`.
 const POLLS: u32 = 3;
 
-/// What an acceptor has heard from other clusters since its process started.
+/// Tracks the calls that an acceptor has received from other clusters since its process started.
 #[derive(Default)]
 pub struct BootstrapGuard {
     signs: Signs<ClusterId>,
     called_at: Duration,
-    /// The number of seconds with a poll, and the last of them.
+    /// The number of different seconds in which a status poll arrived, and the latest such second.
     polls: (u32, Option<u64>),
 }
 

@@ -86,7 +86,7 @@ pub enum Observed {
 }
 
 impl Observed {
-    /// An upper bound for what it adds to a message, in bytes.
+    /// An upper bound on the reply's size in a message, in bytes.
     pub(crate) fn size_bytes(&self) -> usize {
         const ANNOTATION_BYTES: usize = 128;
         match self {
@@ -110,7 +110,7 @@ pub(crate) struct Feed {
     id: Option<u64>,
     hints: VecDeque<Hint>,
     end: u64,
-    /// Recording stops here, where every reader would find a gap anyway.
+    /// The sequence number at which recording stops, because every reader would find a gap anyway.
     stops_at: Option<u64>,
 }
 

@@ -102,7 +102,8 @@ impl CollectedKeys {
         before.is_some_and(|before| before <= age.0)
     }
 
-    /// A watermark that follows the age `before`. All ages after `since` were watermarks too.
+    /// Encodes a watermark (an age that names no keys, see `proposer/sweeping.rs`) that follows the
+    /// age `before`. All ages after `since` were watermarks too.
     ///
     /// Releases up to 0.3.0 cannot count watermarks. They read this as a collection of two unused
     /// keys, so a proposer of theirs that has missed one gives up its unsettled attempts.
@@ -174,7 +175,7 @@ mod tests {
         let watermark = CollectedKeys::of_watermark(Age(9), Age(2));
         assert_eq!(watermark.watermark_since(), Some(Age(2)));
         assert!(watermark.are_next_after(Age(2)) && !watermark.are_next_after(Age(1)));
-        // It compares its own age with the first number.
+        // An older proposer compares its own age with the first number.
         assert_eq!(watermark.0[0], 9);
         assert_eq!(CollectedKeys(vec![7]).watermark_since(), None);
     }

@@ -317,12 +317,12 @@ mod tests {
             Some(ListPage { entries, more_after })
         };
         let mut any = Listing { scope: Scope::Any, ..listing };
-        // The first one has missed the deletion of a.
+        // Acceptor a1 has missed the deletion of "d/a".
         any.on_page(a1.clone(), page(vec![entry("d/a", 1, Some("old"))], Some("d/a"))).unwrap();
         assert!(!any.is_complete());
         any.on_page(a2.clone(), page(vec![entry("d/a", 2, None)], Some("d/b"))).unwrap();
         assert!(!any.is_complete() && any.bytes == 0);
-        // What comes late of a key that is settled changes nothing.
+        // A late entry for a settled key changes nothing.
         any.on_page(a3, page(vec![entry("d/a", 1, Some("old"))], Some("d/a"))).unwrap();
         assert!(!any.is_complete() && any.bytes == 0);
         any.on_page(a1, page(vec![entry("d/c", 1, Some("c"))], Some("d/c"))).unwrap();

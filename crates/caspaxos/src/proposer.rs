@@ -241,7 +241,8 @@ impl Proposer {
         }
     }
 
-    /// The acceptors that have rejected a write for lack of room, and have not taken a mark since.
+    /// The acceptors that have rejected a write for lack of space, and have not advanced their
+    /// store's generation since.
     #[doc(hidden)]
     pub fn full_acceptors(&self) -> &[AcceptorId] {
         &self.context.full

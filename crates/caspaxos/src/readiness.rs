@@ -1,8 +1,8 @@
-//! Whether a node that reaches a quorum is also ready, so that another node may be stopped.
+//! Decides whether a node that reaches a quorum is also ready, so that another may be stopped.
 //!
 //! Its own acceptor must count towards quorums. And after its start, the other nodes should reach
-//! that acceptor: DNS may give them its previous address for a while, and until that ends it cannot
-//! make up for the loss of another acceptor.
+//! that acceptor: DNS may give them its previous address for a while, and meanwhile the acceptor
+//! cannot make up for the loss of another. A peer that cannot reach it *objects*.
 //!
 //! No broken peer has a veto. A peer that is down or has no quorum does not object. The others'
 //! objections expire, unless the acceptors that do not object are too few for a quorum.
@@ -40,7 +40,7 @@ pub struct Objector {
     pub acceptor: Option<AcceptorId>,
 }
 
-/// What the peers have said about this node's acceptor since the node started.
+/// Whether the peers have reached this node's acceptor since the node started.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub enum Reach {
     NotAsked,
@@ -54,8 +54,8 @@ pub enum Reach {
 }
 
 impl Reach {
-    /// The state after all peers were asked. They are asked only while the acceptor counts, because
-    /// before a majority has confirmed it, nobody may be there to object.
+    /// Returns the state after all peers were asked. They are asked only while the acceptor counts
+    /// towards quorums, because until a majority has confirmed it, no peer may be up to object.
     pub fn after(
         &self,
         now: Instant,
@@ -92,8 +92,8 @@ pub struct ReachRequest {
 }
 
 impl ReachRequest {
-    /// The response of a node of that cluster, to which these acceptors have just responded. It is
-    /// `None` if that node has no quorum, because the fault is then likely to be its own.
+    /// Whether the responding node reaches the store, given the `statuses` that it has just polled.
+    /// Returns `None` if it reaches no quorum either, because the fault is then likely its own.
     pub fn response(
         &self,
         configuration: &Configuration,

@@ -11,8 +11,9 @@
 //! 3. **Admit** its new store to the accept list, by its nonce. Its promises do not count yet.
 //! 4. **Rescan** with [`rewrite`], which gives it each value, and return it to the prepare list.
 //!
-//! From the first step to the last the configuration names it as its [`Patient`]. So any proposer
-//! can finish the repair, and no second one begins. Another change of the lists ends the repair.
+//! From the first step to the last, the configuration names the acceptor under repair (the
+//! [`Patient`]). So any proposer can finish the repair, and no second one begins. Any other change
+//! of the acceptor lists ends the repair.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,7 @@ use super::{
 use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
 
-/// The entry of [`Configuration::addresses`] that holds the [`Patient`].
+/// The entry of [`Configuration::addresses`] that names the acceptor under repair ([`Patient`]).
 const ENTRY: &str = "#repair";
 
 /// A key in [`AcceptorStatus::known`] that means a scrub has found corruption, or may soon.
@@ -41,12 +42,12 @@ pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
 pub struct Patient {
     pub id: AcceptorId,
     pub address: Option<AcceptorAddress>,
-    /// Its former positions in the lists.
+    /// Its positions in the prepare list and the accept list before the repair removed it.
     prepare: Option<usize>,
     accept: Option<usize>,
 }
 
-/// What a repair needs next.
+/// The next action of a repair.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
     Nothing,
@@ -55,7 +56,7 @@ pub enum Next {
     /// Perform this step. If it has `is_rescanned` set, rescan all keys first.
     Step(ConfigurationStep),
     Wipe(Patient),
-    /// These acceptors get this fence, so that the cluster resumes from copies.
+    /// Send this fence to these acceptors, so that the cluster restarts from copies of its stores.
     Resume(Fence, Vec<AcceptorId>),
     /// An operator must decide, for this reason. The proposer runs no round meanwhile, because old
     /// copies that have passed as current would overwrite newer data.
@@ -72,12 +73,14 @@ pub struct Repairer {
 }
 
 impl Repairer {
-    /// `statuses` are those of the acceptors and the patient, asked for since the previous call.
+    /// Returns the next action. `statuses` come from the configuration's acceptors and the acceptor
+    /// under repair, and must have been requested after the previous call.
     pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
         let before = std::mem::replace(&mut self.previous, statuses);
         let mut copies = self.previous.clone();
         copies.retain(|id, it| it.cluster == Some(ours) && now.acceptors().any(|it| it == id));
-        // Within one survey, a witness may have been asked after the acceptor's next mark.
+        // An acceptor counts as stale only if the previous survey refutes it too. Within one
+        // survey, a witness may have been asked after the acceptor's generation advanced.
         let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
         let mut stale = refuted_by(copies.values(), &copies);
         stale.retain(|id| earlier.contains(id));
@@ -217,8 +220,8 @@ fn refuted_by<'a>(
     statuses.iter().filter(is_refuted).map(|(id, _)| id.clone()).collect()
 }
 
-/// The acceptors that get the fence of a new resumption. Those that serve go on doing so until one
-/// of the others has saved its safety copy, and get the fence after the next survey.
+/// The acceptors that first get the fence of a new resumption: the unconfirmed ones, if any. The
+/// others keep serving until one of those has saved its safety copy, and follow a survey later.
 fn first_to_resume(copies: &Statuses) -> Vec<AcceptorId> {
     let all_serve = copies.values().all(|it| it.is_confirmed);
     let first = copies.iter().filter(|(_, it)| all_serve || !it.is_confirmed);
@@ -304,7 +307,8 @@ impl Configuration {
         serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
     }
 
-    /// Takes the patient that a step names, or else that of `before` if the lists are the same.
+    /// Copies the entry for the acceptor under repair from the step's addresses (`named`), or else
+    /// from `before` if the acceptor lists are unchanged.
     pub(crate) fn inherit_patient(
         &mut self,
         before: &Configuration,
@@ -317,7 +321,8 @@ impl Configuration {
     }
 }
 
-/// The cluster of an acceptor that serves and needs no repair, and the names of all its acceptors.
+/// If this acceptor is a serving member and no repair is in progress, returns its cluster and the
+/// names of all acceptors.
 pub fn whole_in(own: &Membership) -> Option<(ClusterId, BTreeMap<u64, String>)> {
     let (now, id) = (own.fence.configuration.as_ref()?, own.id.as_ref()?);
     let is_whole =

@@ -1,4 +1,5 @@
-//! How a cluster resumes when all acceptors have come back from copies of different moments.
+//! *Resumption*: how a cluster returns to service after all acceptors were restored from copies of
+//! their stores that were taken at different times.
 //!
 //! The newer copies refute the older ones, and too few are left to repair those. A write that was
 //! acknowledged before the earliest copy is on a quorum of the copies. A later one may be on only one.
@@ -51,7 +52,8 @@ pub struct Resumption {
 }
 
 impl Configuration {
-    /// A resumption ends when the quorums change, or when the former ones return after a rescan.
+    /// Carries over the resumption of `before`, unless the quorums have changed, or a rescan has
+    /// finished and the prepare quorum has its original size.
     pub(crate) fn inherit_resumption(&mut self, before: &Configuration, is_rescanned: bool) {
         let has_ended = (&self.prepare, &self.accept) != (&before.prepare, &before.accept)
             || is_rescanned
@@ -67,8 +69,9 @@ impl Configuration {
 }
 
 impl Resumption {
-    /// Whether a value is to be ignored when all acceptors have promised, and only these hold its key.
-    /// The others then show that no accept quorum has it, so ignoring it is safe in any case.
+    /// Whether to ignore a value if all acceptors have promised and only `holders` have its key.
+    /// That needs enough later copies without the key to show that no accept quorum has the value.
+    /// Ignoring it is then safe in any case.
     pub(crate) fn ignores(&self, now: &Configuration, holders: &[AcceptorId]) -> bool {
         let newest = holders.iter().filter_map(|id| self.ages.get(id)).max();
         let later =
@@ -79,7 +82,7 @@ impl Resumption {
             && now.accept.is_out_of_reach_without(&Vec::from_iter(later))
     }
 
-    /// The step that ends it, after a rescan.
+    /// The step that ends the resumption after a rescan, by restoring the prepare quorum's size.
     pub(crate) fn last_step(&self, now: &Configuration) -> ConfigurationStep {
         let prepare = Quorum { size: self.prepare, ..now.prepare.clone() };
         let (accept, addresses) = (now.accept.clone(), BTreeMap::new());

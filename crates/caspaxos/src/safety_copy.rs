@@ -1,11 +1,13 @@
-//! When an acceptor saves a copy of its store, because self-repair is about to overwrite it.
+//! Decides when an acceptor must back up its store before self-repair overwrites it. The backup is
+//! a *safety copy*. It is needed before a repair wipes a stale store, and before a *resumption*, in
+//! which the cluster restarts from old copies of its stores (`resumption.rs`).
 //!
-//! Generations show that stores contradict one another, but not which of them the operator wants.
-//! The newest store of a resumption may be the only one with a delete. A store that looks stale may
-//! be the right one, put back after the others have gone on from old copies.
+//! Store generations show that stores contradict one another, but not which the operator wants. In
+//! a resumption, the newest store may be the only one that records a delete. And a store that looks
+//! stale may be the right one, put back after the others have continued from old copies.
 //!
 //! Both a resumption and a repair raise the store's fence before they change any register. So the
-//! acceptor saves the copy before it follows such a fence, and rejects the fence if it cannot.
+//! acceptor saves the copy before it adopts such a fence, and rejects the fence if saving fails.
 //! Nothing deletes a safety copy automatically.
 
 use crate::planted::{Planted, is_planted};
@@ -17,7 +19,7 @@ use crate::{
 /// Why a store is about to be overwritten.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Cause {
-    /// The cluster resumes from copies, or has done so without this store.
+    /// The cluster is restarting from old copies of its stores, or has done so without this store.
     Resumption,
     /// The store is stale, and will be emptied.
     Repair,
@@ -33,7 +35,7 @@ pub fn announced_by(call: &Call) -> Option<&Configuration> {
     }
 }
 
-/// Why the acceptor `id` must save a copy before it serves this call, if it must.
+/// Returns why acceptor `id` must save a copy before it serves this call, or `None` if it need not.
 pub fn cause(
     id: &AcceptorId,
     status: &AcceptorStatus,
@@ -47,9 +49,11 @@ pub fn cause(
     }
     let skipped = next.epoch.0 - current.epoch.0;
     let is_resumption = match current.resumption() {
-        // Rival proposers may begin one resumption with different epochs, which are closer.
+        // A resumption is in progress. Rival proposers may begin it with different epochs, but
+        // those differ by less than `SKIPPED_EPOCHS`, so only a full jump is a new resumption.
         Some(_) => skipped >= SKIPPED_EPOCHS,
-        // The store may have seen more steps than the copies from which the others resumed.
+        // Half of a jump is enough, because this store's epoch may be ahead of the copies from
+        // which the others resumed.
         None => next.resumption().is_some() || skipped >= SKIPPED_EPOCHS / 2,
     };
     let is_patient = |it: &Configuration| it.patient().is_some_and(|patient| patient.id == *id);

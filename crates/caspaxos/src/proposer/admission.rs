@@ -15,7 +15,7 @@ use super::super::{AcceptorId, AcceptorStatus, Configuration, Fence, MembershipR
 use super::context::Context;
 use identity::{ClusterId, Nonce};
 
-/// What a step has learned about its newcomers.
+/// The stores of the acceptors that a step adds, and the configurations that may name them.
 #[derive(Clone, Debug, Default)]
 pub struct Admission {
     stores: BTreeMap<AcceptorId, Store>,

@@ -77,7 +77,7 @@ impl Proposer {
             }
             Reply::Unconfirmed(claim) => self.make_sure_of(from, claim.clone(), false),
             Reply::Marked(store_version) => {
-                // Only a mark shows that it has space again, because a full acceptor takes deletes.
+                // Only a mark shows that the acceptor has space again: a full one accepts deletes.
                 full.retain(|id| id != from);
                 self.make_sure_of(from, (*store_version).into(), true);
             }
@@ -107,8 +107,8 @@ impl Proposer {
         if configuration.is_none() && !is_older {
             return false;
         }
-        // The fence may have rejected a mark. And before a sweep removes a tombstone, copies from
-        // before the deletion must be known as old, even if the proposer that wrote it has crashed.
+        // Request a new mark, because the fence may have rejected one. Also, copies from before a
+        // deletion must be detectable before its tombstone is swept, even if its proposer crashed.
         context.has_written |=
             configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {

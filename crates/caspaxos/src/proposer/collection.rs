@@ -68,7 +68,7 @@ pub struct Collection {
     left: usize,
 }
 
-/// What a collection needs next.
+/// The next action that a collection needs from its proposer.
 pub enum CollectionProgress {
     /// It needs more replies.
     Waits,

@@ -17,12 +17,12 @@ use super::settings::Counts;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
-/// How many later watermarks must be complete before one is due.
+/// A watermark's tombstones may be swept only after this many later watermarks are complete.
 pub const GRACE_WATERMARKS: u64 = 3;
 /// No proposer counts this far: a million ballots a second take 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
 
-/// What rounds report to the observer, in order.
+/// A result that a round reports to the observer. Reports arrive in order.
 #[derive(Clone, Debug)]
 pub enum Report {
     /// The version is chosen, and no older than those reported before.

@@ -199,7 +199,7 @@ impl Proposer {
         }
     }
 
-    /// What happened to watchers since the last call.
+    /// Removes and returns the notices for watchers that have accumulated since the last call.
     pub fn take_notices(&mut self) -> Vec<Notice> {
         self.observer.as_mut().map_or(Vec::new(), |it| std::mem::take(&mut it.watching.notices))
     }
@@ -211,7 +211,7 @@ impl Proposer {
         let (change, cursor) = self.observer.as_mut()?.watching.next(id, now)?;
         let node = |version: &Version| self.node(now, change.key.clone(), version.clone());
         let (action, mut previous) = (change.after.action(), change.before.as_ref().map(node));
-        // Its timer is gone, so it would show the full TTL.
+        // An expired key's timer is gone, so its previous node would show the full TTL.
         if action == v2::Action::Expire {
             previous = previous.map(|node| node.with_ttl(Some(Ttl::from_millis(0))));
         }

@@ -231,7 +231,7 @@ mod tests {
         found_by(0, configuration, answers)
     }
 
-    /// What a proposer finds that was of a cluster before; 0 for one that was of none.
+    /// The finding of a proposer that belonged to cluster `previous`, or to none if that is 0.
     fn found_by(
         previous: u64,
         configuration: &Configuration,
@@ -257,12 +257,12 @@ mod tests {
         assert!(why(found(&three(), &some)).contains("no answer from acceptor a3"));
         let all = [("a3", empty(3)), ("a1", empty(1)), ("a2", empty(2))];
         let Ok(Finding::Founds(cluster)) = found(&three(), &all) else { panic!("all are empty") };
-        // The others of those who found it come to the same while it is done.
+        // Other proposers derive the same ID while the bootstrap is in progress.
         let number = cluster.number();
         let half = [("a3", empty(3)), ("a1", of(number, 1, three())), ("a2", empty(2))];
         assert_eq!(found(&three(), &half), Ok(Finding::Founds(cluster)));
-        // The last one is admitted when others serve already, unless its nonce is
-        // another one than when it was founded.
+        // The last initial member is admitted even if the others already serve, unless its nonce
+        // has changed since the bootstrap.
         let most = |nonce| {
             let founder = |nonce| of(number, nonce, three());
             [("a1", founder(1)), ("a2", founder(2)), ("a3", empty(nonce))]
@@ -291,7 +291,7 @@ mod tests {
         let told = why(found(&three(), &[a1.clone(), a2.clone(), ("a3", empty(3))]));
         assert!(told.contains("cluster 0000000000000007"), "{told}");
         assert!(told.contains("cluster 0000000000000008"), "{told}");
-        // A quorum is one, whatever a third one is.
+        // A quorum decides, whichever cluster the third acceptor belongs to.
         let quorum = [a1, a2, ("a3", of(7, 3, three()))];
         assert_eq!(found(&three(), &quorum), belongs(7));
     }
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn who_was_of_a_cluster_takes_no_other_and_founds_none() {
-        // Its list of acceptors is that of the other cluster.
+        // The proposer was given the other cluster's list of acceptors.
         let theirs = configuration(1, "b1 b2", 2);
         let quorum = [("b1", of(8, 1, theirs.clone())), ("b2", of(8, 2, theirs.clone()))];
         assert_eq!(found(&theirs, &quorum), belongs(8));
@@ -326,7 +326,7 @@ mod tests {
             "{told}"
         );
         assert!(why(found_by(7, &three(), &all[..2])).contains("no answer from acceptor a3"));
-        // Its own it takes, and the newest configuration that is told there.
+        // The proposer joins its own cluster, with the newest configuration reported there.
         let newer = configuration(4, "a3 a4", 2);
         let own = [("a3", of(7, 3, newer.clone())), ("a4", of(7, 4, newer))];
         let stranger = ("a1", of(8, 1, configuration(9, "a1", 1)));

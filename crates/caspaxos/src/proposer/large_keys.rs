@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::{Ballot, Instant};
 use kv::{Cache, Key, Weighed};
 
-/// A value of this size occupies a link of 1 Mbit/s for an eighth of a second.
+/// The size from which a value counts as large. It occupies a 1 Mbit/s link for 1/8 of a second.
 const LARGE_BYTES: usize = 16 << 10;
 /// The memory limit for these records.
 const MEMORY_BYTES: usize = 4 << 20;
@@ -68,7 +68,7 @@ impl LargeKeys {
         !self.0.is_empty() && self.0.contains(key)
     }
 
-    /// What is known of the key, if it is large and its phases take long.
+    /// Returns the key's record, if its value is large and its phases are slow.
     pub fn slow(&mut self, key: &Key) -> Option<LargeKey> {
         if self.0.is_empty() {
             return None;
@@ -98,7 +98,7 @@ impl LargeKeys {
         }
     }
 
-    /// Changes what is known of the key, if it is large.
+    /// Updates the key's record, if its value is large.
     pub fn update(&mut self, key: &Key, change: impl FnOnce(&mut LargeKey)) {
         if !self.0.is_empty()
             && let Some(mut known) = self.0.take(key)

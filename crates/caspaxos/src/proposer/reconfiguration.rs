@@ -63,7 +63,7 @@ pub struct Reconfiguration {
     expected: Option<Bytes>,
 }
 
-/// What a step needs next.
+/// The next action that a configuration step needs from its proposer.
 pub enum Progress {
     /// It needs more replies.
     Waits,

@@ -14,9 +14,10 @@ use super::Proposer;
 use super::context::Context;
 use crate::{Fence, MembershipRequest, Request, TombstoneFloor};
 
-/// How far a watermark lies above the ballots that were seen, to cover those that were not.
+/// How far a watermark's counter lies above the ballots that were seen, to cover unseen ballots.
 pub const WATERMARK_LEAP: u64 = 1 << 22;
-/// More than rounds and watermarks add to a counter between copies that pass as current.
+/// How far a starting proposer advances its counter. It exceeds the counter's growth, by rounds and
+/// watermarks, between any two copies that both pass as current.
 const SKIPPED_BALLOTS: u64 = 4 * WATERMARK_LEAP;
 
 impl Proposer {

@@ -53,7 +53,7 @@ struct Item {
     removed: Vec<AcceptorId>,
 }
 
-/// What to do with a key that all acceptors have reported.
+/// The decision about a key that all acceptors have reported.
 #[derive(PartialEq, Eq, Debug)]
 enum Verdict {
     Remove,

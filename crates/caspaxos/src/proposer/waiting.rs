@@ -28,7 +28,7 @@ pub enum Asker {
     Nobody,
 }
 
-/// What a command does beyond its effect on the record.
+/// The effects of a command beyond its change to the record.
 #[derive(Clone, Debug)]
 pub enum Intent {
     /// A change leaves no annotation, as at feature level 1.
@@ -219,7 +219,7 @@ impl Pending {
     fn settle(&mut self, base: &Lineage, context: &Context) -> Option<Result<Outcome, Failure>> {
         let with_fate = |fate| self.attempts.iter().find(|it| base.fate_of(it.change) == fate);
         if let Some(included) = with_fate(Fate::Included) {
-            // It need not be the last attempt.
+            // The included attempt need not be the last one, so report its own leases.
             self.leases = included.leases.clone();
             return Some(Ok(included.outcome.clone()));
         }
@@ -266,8 +266,8 @@ impl Waiting {
         self.0.iter().all(|pending| pending.submission.is_read())
     }
 
-    /// Whether they leave no trace unless they change the record: each is a client's, has not been
-    /// tried, and has no request ID to remember.
+    /// Whether the commands need no write unless they change the record: each comes from a client,
+    /// has not been tried, and has no request ID to remember.
     pub fn may_need_no_write(&self) -> bool {
         self.0.iter().all(|pending| {
             matches!(pending.asker, Asker::Client(_))
@@ -291,7 +291,7 @@ impl Waiting {
         is_unchanged
     }
 
-    /// Whether one of them ends or renews a TTL, or is another task of the proposer itself.
+    /// Whether a waiting command ends or renews a TTL, or is another task of the proposer itself.
     pub fn has_urgent(&self) -> bool {
         self.0.iter().any(|pending| {
             !matches!(pending.asker, Asker::Client(_)) || pending.lifetime().is_refresh()

@@ -9,7 +9,7 @@ use kv::Outcome;
 /// Acceptors of one round. The usual three need no allocation.
 pub type Acceptors = SmallVec<[AcceptorId; 3]>;
 
-/// What a round is doing.
+/// The current phase of a round.
 #[derive(Clone, Debug, Default)]
 pub enum Phase {
     /// No round is running, because no command is waiting.
@@ -17,8 +17,8 @@ pub enum Phase {
     Idle,
     /// A read without a write (rule 10).
     Reading(Reading),
-    /// Phase one, with the highest ballot that was accepted so far and its value. While the cluster
-    /// resumes from copies, `holders` are those that have accepted anything.
+    /// Phase one, with the highest ballot that was accepted so far and its value. During a
+    /// resumption from copies, `holders` lists the acceptors that have accepted any value.
     Preparing {
         ballot: Ballot,
         promised: Vec<AcceptorId>,
@@ -97,7 +97,7 @@ impl Work {
 pub struct Reading {
     /// How many of the waiting commands the read will answer.
     pub asking: usize,
-    /// Whether those are changes, which it can answer only if the key has no register.
+    /// Whether those commands are writes, which a read can answer only if the key has no register.
     pub needs_absence: bool,
     /// The acceptors that have replied.
     pub answered: Acceptors,

@@ -19,9 +19,10 @@ use super::round::Round;
 use super::work::Phase;
 use kv::Key;
 
-/// A rival needs two phases, and may share a link with what is left of a lost round.
+/// How many phase times to wait for a rival. It needs two phases, and may share a link with the
+/// remaining traffic of a lost round.
 const RIVAL_PHASES: u32 = 3;
-/// Each lost round adds a phase to that, up to this many.
+/// Each lost round adds one phase to `RIVAL_PHASES`, up to this many.
 const MAX_ADDED_PHASES: u32 = 3;
 
 impl Proposer {
@@ -81,7 +82,8 @@ impl Round<'_> {
         }
     }
 
-    /// Records how long the current phase has taken. One that was lost may have ended early.
+    /// Records how long the current phase has taken. A lost phase may have ended early, so it can
+    /// only raise the estimate.
     pub(super) fn note_phase_time(&mut self, is_complete: bool) {
         let took = self.context.now - self.work.began_at;
         self.context.large_keys.update(self.key, |it| match is_complete {

@@ -16,9 +16,9 @@ use kv::Key;
 
 const SNAPSHOT_BYTES: usize = 16 << 20;
 const BOOKMARK_BYTES: usize = 8 << 20;
-/// The most states per index, and the most clients counted per state. Both bound the repeats.
+/// The most states per index, and the most clients counted per state. Both limit repeated events.
 const MAX_CLAIMS: usize = 4;
-/// How long a state waits for its clients once its index stands for a newer state too.
+/// How long a state is kept for its clients after its index was also sent for a newer state.
 const GRACE: Duration = Duration::from_secs(30);
 
 /// A key of a listing.
@@ -29,7 +29,7 @@ pub struct Listed {
     pub index: u64,
 }
 
-/// An index that was sent to a client, and its meaning.
+/// An index that was sent to a client, and the directory state that it stood for.
 #[derive(Clone)]
 pub struct Bookmark {
     pub index: u64,
@@ -141,13 +141,13 @@ impl Bookmarks {
         claims.any(|claim| claim.state.digest == bookmark.state.digest && claim.is_awaited(now))
     }
 
-    /// What `wait_index` means on this connection. Clients pass an index or its successor.
+    /// The bookmark for `wait_index` on this connection. Clients pass an index or its successor.
     pub fn of_connection(&self, connection: u64, name: &str, wait_index: u64) -> Option<Bookmark> {
         let bookmark = self.by_connection.get(&(name.into(), connection))?;
         matches!(wait_index.checked_sub(bookmark.index), Some(0 | 1)).then(|| bookmark.clone())
     }
 
-    /// What `wait_index` means for a client on a new connection.
+    /// The bookmark for `wait_index` for a client on a new connection.
     pub fn of_index(&self, name: &str, wait_index: u64, now: Instant) -> Option<Bookmark> {
         [wait_index.saturating_sub(1), wait_index].into_iter().find_map(|index| {
             let claims = self.by_index.get(&(name.into(), index))?;

@@ -53,7 +53,7 @@ impl Digest {
     }
 }
 
-/// What a client knows of a directory.
+/// The state of a directory as a client knows it.
 #[derive(Debug)]
 pub struct State {
     pub digest: Digest,

@@ -52,7 +52,7 @@ struct Candidate {
     /// The index of the first one that was seen.
     index: u64,
     lease: Option<Lease>,
-    /// From then on the lease has certainly run out.
+    /// The time from which the lease has certainly expired.
     overdue_at: Instant,
     /// When its timer fires; `None` without a lease.
     due: Option<Instant>,
@@ -208,7 +208,7 @@ impl Expiry {
         }
     }
 
-    /// Votes under one configuration do not count in another.
+    /// Forgets which acceptors hold each version: their votes do not count in a new configuration.
     pub fn forget_holders(&mut self) {
         let candidates = self.keys.values_mut().flat_map(|tracked| &mut tracked.candidates);
         candidates.for_each(|candidate| candidate.holders = 0);

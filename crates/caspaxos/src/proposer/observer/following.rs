@@ -16,7 +16,7 @@ use kv::Key;
 const MAX_SCANS: usize = 128;
 const PAGE_BYTES: u32 = 64 << 10;
 
-/// What a reply revealed.
+/// The information that a reply to a poll or a scan has revealed.
 pub enum News {
     Hints(Coverage, Vec<Hint>),
     /// Changes of watched keys may have been missed at this acceptor.

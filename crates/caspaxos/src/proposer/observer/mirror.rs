@@ -19,7 +19,7 @@ const MAX_TOMBSTONES: usize = 16_384;
 /// Identifies a watcher; chosen by the caller.
 pub type WatcherId = u64;
 
-/// What is watched.
+/// The key or the subtree that a watch covers.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Scope {
     Key(Key),

@@ -1,4 +1,4 @@
-//! Decides where a watch starts.
+//! Decides where a watch starts, from the index or cursor that its client has last seen.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::{Age, Instant};
 use kv::Key;
 use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 
-/// What a watcher has seen.
+/// The last state that a watcher has seen.
 #[derive(Clone)]
 pub enum Position {
     /// The written index that it has seen of its key; `None` if the current version is new to it.

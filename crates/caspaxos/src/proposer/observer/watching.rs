@@ -19,7 +19,7 @@ use kv::{Key, Refusal};
 /// The most keys and prefixes that stay mirrored without a watcher.
 const MAX_LINGERING: usize = 16_384;
 
-/// What happened to a watcher.
+/// A change in a watcher's status, for the proposer's caller.
 #[derive(Clone, Debug)]
 pub enum Notice {
     /// The watch is established and may have events, or it is rejected and gone.
