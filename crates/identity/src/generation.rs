@@ -149,7 +149,7 @@ mod tests {
         assert!(first.claim().continues(known));
         let second = opened(first, 2);
         assert!(!second.serves() && second.claim().continues(known));
-        // It ended before it served, when some knew of it and some did not.
+        // The store stopped before it served, when only some members had recorded its generation.
         let again = opened(second.clone(), 3);
         assert_eq!(again.current(), Generation { count: 3, tag: 3 });
         assert!(again.claim().continues(known) && again.claim().continues(second.current()));

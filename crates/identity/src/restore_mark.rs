@@ -4,8 +4,9 @@ use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
-/// The high half is a count that rises when a restore ends. The low half identifies the backup
-/// that holds clients off, or is 0. So a delayed start cannot undo an end.
+/// The restore state of a cluster. The high 32 bits are a count that rises when a restore ends. The
+/// low 32 bits identify the backup whose restore blocks clients, or are 0. So a delayed request to
+/// start a restore cannot undo its end.
 ///
 /// A mark is also the identity of the run that raised it: see [`RestoreStep`](super::RestoreStep).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
-//! Whether a member without data may bootstrap a cluster. No I/O and no clock.
+//! Decides whether a member without data may bootstrap a cluster. No I/O and no clock.
 //!
-//! Its flags describe the cluster's first start, and may be years out of date. So it looks for signs
-//! of an existing cluster, and any one of them stops the bootstrap:
+//! Its flags describe the cluster's first start, and may be years out of date. So it looks for
+//! *signs*: evidence that the cluster already exists. Either of these prevents the bootstrap:
 //!
 //! - a peer responds as a member of a cluster, or calls in the name of one. The sign stays when
 //!   the peer goes away, and ends only when that peer responds without a cluster;
@@ -17,10 +17,10 @@ use std::time::Duration;
 
 /// How long a member listens for calls if its flags list only itself.
 pub const LISTEN_TIME: Duration = Duration::from_secs(1);
-/// Bounds what callers can make a member remember. One sign is enough to stop it.
+/// The most peers whose signs are remembered. One sign is enough to prevent the bootstrap.
 const MAX_SIGNS: usize = 300;
 
-/// What an empty member has seen of a peer.
+/// An empty member's observation of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Observation {
     /// The peer has responded or called as a member of a cluster.
@@ -46,7 +46,7 @@ pub enum Obstacle<Peer> {
     Disputed,
 }
 
-/// The signs of an existing cluster.
+/// The evidence that a cluster already exists: the peers that are members or unresponsive.
 #[derive(Clone, Debug)]
 pub struct Signs<Peer>(BTreeMap<Peer, Observation>);
 
@@ -73,7 +73,8 @@ impl<Peer: Ord> Signs<Peer> {
         self.0.iter().filter(|(_, seen)| **seen == Observation::Member).map(|(peer, _)| peer)
     }
 
-    /// `None` if a member may bootstrap after it has listened for this long.
+    /// Returns why a member may not bootstrap after it has `listened` for calls this long, or
+    /// `None` if it may. `is_alone` says that its flags list no other member.
     pub fn obstacle(&self, is_alone: bool, listened: Duration) -> Option<Obstacle<&Peer>> {
         let member = self.members().next().map(Obstacle::Member);
         let listening = (is_alone && listened < LISTEN_TIME).then_some(Obstacle::Listening);

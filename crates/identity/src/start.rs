@@ -1,4 +1,4 @@
-//! What a member does with its data directory, at its start and in a repair. No I/O and no clock.
+//! Plans how a member uses its data directory, at its start and in a repair. No I/O and no clock.
 //!
 //! The servers and the simulators read the directory into [`Facts`], ask [`plan`], and execute its
 //! actions in order. The last action may yield a [`Response`], with which they ask again. A crash
@@ -31,7 +31,7 @@ const KEPT: &str = "kept-";
 /// Prefixes the directory of a store whose cluster is unknown. It is never deleted.
 const UNIDENTIFIED: &str = "unidentified-";
 
-/// What a data directory holds.
+/// The contents of a data directory, as far as the plan depends on them.
 pub struct Facts {
     pub record: Record,
     /// The ID of the store's log. The rest of the store may be unreadable.
@@ -63,7 +63,7 @@ pub struct Flags {
     pub replaces_cluster: bool,
 }
 
-/// What the member has just learned from its store or its peers.
+/// The input to `plan`: the latest news about the member's store or from its peers.
 #[derive(Clone, Debug)]
 pub enum Response {
     /// The member has just started.
@@ -83,7 +83,8 @@ pub enum Response {
     Readable,
     /// The others have a quorum without the store. If it is readable, this is its cluster.
     QuorumConfirmed(Option<ClusterId>),
-    /// The member counts in this cluster, perhaps after a new store `was_admitted`.
+    /// The member is healthy and counts towards this cluster's quorums. `was_admitted` says that
+    /// the cluster has just admitted its new store.
     Whole { cluster: ClusterId, members: BTreeMap<ReplicaId, String>, was_admitted: bool },
 }
 
@@ -108,7 +109,7 @@ pub enum Action {
 /// How a member runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
-    /// The member resumes, once a quorum has confirmed that its store is current.
+    /// The member continues with its existing store, once a quorum confirms that it is current.
     Resume,
     /// The member asks its peers, and then calls [`choose`].
     AskPeers,

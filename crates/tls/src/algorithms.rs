@@ -16,7 +16,7 @@ use rustls::sign::{Signer, SigningKey, public_key_to_spki};
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
-/// Takes a key, a digest and a signature.
+/// Verifies a signature. Its arguments are the key, the digest and the signature.
 type Verify = fn(&[u8], &[u8], &[u8]) -> Option<()>;
 
 /// Uses ring, because rustls's other provider takes half as long to build as everything else.

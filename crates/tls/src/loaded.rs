@@ -1,4 +1,4 @@
-//! The contents of the files, in the form that new connections use.
+//! The parsed certificates, keys and CAs, in the form that new connections use.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

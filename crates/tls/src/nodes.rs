@@ -15,12 +15,12 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    /// True in tools, which verify a server as any TLS client does.
+    /// Whether no names are known. That is so in tools, which verify a server as any client does.
     pub fn is_empty(&self) -> bool {
         self.users.is_empty() && self.nodes.is_empty()
     }
 
-    /// False for a user certificate. The caller verifies the chain and the name.
+    /// Whether a certificate is a node's, not a user's. The caller verifies the chain and the name.
     pub fn is_node(&self, leaf: &CertificateDer<'_>) -> bool {
         let Some(parsed) = parse(leaf) else { return false };
         let own = AltNames::of(leaf);

@@ -1,4 +1,4 @@
-//! The cryptography provider.
+//! The cryptography provider for rustls: ring, plus the algorithms and keys of `algorithms.rs`.
 
 use std::sync::Arc;
 

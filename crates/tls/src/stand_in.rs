@@ -23,7 +23,7 @@ use super::fields::parse;
 
 const SEQUENCE: u8 = 0x30;
 const UTC_TIME: u8 = 0x17;
-/// As a GeneralizedTime. A UTCTime lacks the century.
+/// The start of 1970, encoded as a GeneralizedTime. A UTCTime omits the century.
 const EPOCH: &[u8] = b"19700101000000Z";
 const TRUE: [u8; 3] = [0x01, 0x01, 0xff];
 /// `[0] EXPLICIT INTEGER 2`.

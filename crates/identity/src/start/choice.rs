@@ -1,7 +1,7 @@
-//! What a member with a new store does, given its peers' responses.
+//! Decides from its peers' responses how a member with a new store starts.
 //!
 //! 1. **One peer cannot make a member exit**, because that peer may have the wrong directory itself.
-//! 2. **A member bootstraps only without any [sign](crate::signs) of an existing cluster.**
+//! 2. **A member bootstraps only if there is no [evidence](crate::signs) of an existing cluster.**
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub struct Responses {
     pub exclude_it: usize,
 }
 
-/// What a member has learned from its peers.
+/// The results of a member's survey of its peers.
 pub struct Peers<'a, Peer> {
     pub responses: Responses,
     pub signs: &'a Signs<Peer>,

@@ -1,4 +1,5 @@
-//! The step before [`plan`](super::plan) where volumes outlive their members, as in Kubernetes.
+//! Decides whether a data directory belongs to a current member, a former one or another cluster.
+//! This runs before [`plan`](super::plan) where volumes outlive their members, as in Kubernetes.
 //!
 //! A volume belongs to a member by that member's ID. URLs change, so they prove nothing here.
 
@@ -6,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::{ClusterId, ReplicaId};
 
-/// What a data directory says about its member. A part that cannot be read is `None`.
+/// The identity that a data directory records. A field that cannot be read is `None`.
 #[derive(Clone, Copy, Debug)]
 pub struct Stored {
     pub cluster: Option<ClusterId>,
@@ -23,7 +24,7 @@ pub struct Listing {
     pub place: Place,
 }
 
-/// What the cluster lists under the name of this host.
+/// The member, if any, that the cluster lists under the name of this host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     Nothing,
