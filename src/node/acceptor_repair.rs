@@ -1,5 +1,9 @@
-//! The wrappers in which a node runs an embedded acceptor's store. Proposers
-//! [drive](crate::caspaxos::repair) a repair.
+//! Connects an embedded acceptor's store to self-repair, which proposers
+//! [drive](crate::caspaxos::repair).
+//!
+//! If the store is corrupt, `StandIn` replies in its place until a proposer orders a wipe.
+//! Otherwise `Followed` wraps the store. It rejects calls that would create a second cluster, keeps
+//! `repair.json` current, and reports suspected corruption in its status replies.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -19,7 +23,7 @@ use crate::operations::health_checks::is_suspect;
 use crate::rpc::RepeatedWarning;
 use crate::store::{AcceptorStore, EmbeddedStore, Protected, StoreError};
 
-/// A placeholder for a corrupt store, until a proposer wipes it.
+/// A placeholder for a corrupt store. A proposer's request to wipe it restarts the process.
 pub struct StandIn(pub Repair, pub Nonce);
 
 impl AcceptorStore for StandIn {
@@ -33,7 +37,8 @@ impl AcceptorStore for StandIn {
     }
 }
 
-/// An intact store. Keeps the repair record current, and reports the cluster it counts in.
+/// Wraps an intact store. It keeps the repair record current, and publishes the cluster towards
+/// whose quorums the acceptor counts.
 pub struct Followed {
     store: Protected<EmbeddedStore, SafetyCopies>,
     repair: Option<Repair>,
@@ -79,7 +84,7 @@ impl Followed {
         let epoch = membership.fence.configuration.as_ref()?.epoch;
         let (cluster, members) = (Some(epoch) != self.recorded).then(|| whole_in(membership))??;
         let repair = repair.clone();
-        // Deleting a store must not hold up calls.
+        // This may delete a store that was set aside, so it gets a thread and delays no calls.
         let note = move || repair.note_whole(cluster, members, false);
         self.recorded = std::thread::Builder::new().spawn(note).ok().map(|_| epoch);
         Some(())

@@ -60,7 +60,7 @@ pub fn start_own_acceptor(
         let is_member = store.membership().cluster.is_some();
         Ok((store, is_member))
     };
-    // Only the proposers, which know the other acceptors, can detect that it had an earlier store.
+    // Only proposers, which know the other acceptors, can detect that this one has lost a store.
     let store: Box<dyn AcceptorStore> = match repair.start(disk, open, unopened)?.0 {
         None => {
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
@@ -330,7 +330,7 @@ impl Links {
                 }));
                 let copies = SafetyCopies::new(id.clone(), &self.data_dir);
                 let store = match is_transient {
-                    // A transient store may be stale after each restart, so copies would pile up.
+                    // A transient store gets no safety copies: it may be stale after each restart.
                     true => self.problems.observe(id, store),
                     false => self.problems.observe(id, Protected::new(id.clone(), store, copies)),
                 };

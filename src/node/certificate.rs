@@ -1,4 +1,4 @@
-//! What a deployment requires of its node's certificate.
+//! Checks that a node's certificate has the usages and host names that its deployment needs.
 
 use std::net::IpAddr;
 

@@ -56,7 +56,7 @@ impl HealthWatch {
 
     async fn describe_start(&self, inquirer: &Inquirer) -> Start {
         let state = &self.state;
-        // Whether clients are admitted, as during a restore, does not depend on this start.
+        // Check only the quorum: a start succeeds even while a restore blocks clients.
         let read = state.service.check_quorum(quorum_timeout()).await;
         let obstacle = match &read {
             Ok(()) => state.check_store().await.err(),

@@ -77,7 +77,7 @@ pub fn listen_for_peers(
     Ok(Some(serve(bind_named("peer", address)?, entrance, site, &Pool::local())))
 }
 
-/// What the listeners for clients and operators share.
+/// The state that the listeners for clients and operators share.
 pub struct Clients<'a> {
     deployment: &'a Deployment,
     pool: &'a Pool,

@@ -128,15 +128,15 @@ impl MemoryWatch {
             seen_at: now,
         });
         warned.seen_at = now;
-        // Each cause has its own remedy.
+        // Warn once per cause, because each cause has its own remedy.
         if warned.causes.insert(memory.growing) {
             log::warn!("{node}: {warning}");
         }
     }
 }
 
-/// A start and a compaction free many buffers, which would otherwise add a third to the memory of
-/// a long history until the next regular release.
+/// Returns freed memory to the system often during a start or a compaction. Both free many buffers,
+/// which would otherwise add a third to the memory of a long history until the regular release.
 async fn release_promptly(replica: Replica) {
     let started_at = Instant::now();
     loop {
@@ -173,7 +173,7 @@ impl Peer {
         self.report
     }
 
-    /// A report must not outlast the shortage for which it was requested.
+    /// Drops the report and any request, so that neither outlasts the shortage that prompted it.
     fn forget(&mut self) {
         (self.request, self.report) = (None, None);
     }

@@ -23,9 +23,11 @@ use crate::store::{Disk, OpenError, StoppedStore};
 const POLL: Duration = Duration::from_millis(250);
 /// The shortest and the longest pause before a store that failed is verified again.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(300));
-/// `EX_UNAVAILABLE` of sysexits. The systemd unit restarts a node after other disk errors.
+/// The exit code that keeps systemd from restarting the node (`EX_UNAVAILABLE` of sysexits). The
+/// unit does restart it after other disk errors.
 const CONDEMNED_STATUS: i32 = 69;
-/// Set to 1, this selects that exit code. Earlier releases' units and scripts expect `DISK_STATUS`.
+/// The environment variable that selects `CONDEMNED_STATUS` if it is 1. The units and scripts of
+/// earlier releases expect `DISK_STATUS`.
 const STAY_DOWN: &str = "GRYADKA_STAY_DOWN";
 
 /// Runs the startup and the self-repair of a node's store.

@@ -201,7 +201,8 @@ fn open_store(
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
     let store = Store::open(opened, Nonce(rand::random()), None);
     let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
-    // Unlike messages in transit, a catch-up does not give way to the stored data.
+    // Unlike the budget for messages in transit, the budget for catching up does not shrink as the
+    // stored data grows. So it is capped at a quarter of the available memory.
     let limit_bytes = context().accountant.account().memory.available_bytes().unwrap_or(u64::MAX);
     store.state().set_memory_budget(context().memory().total_bytes.min(limit_bytes / 4));
     let is_member = store.cluster().is_some();

@@ -148,7 +148,7 @@ fn report_expiry(node: &str, end: SystemTime) {
 }
 
 impl Security {
-    /// For a node whose [`EtcdFront`] has the certificates.
+    /// No certificates and no users, for a node whose [`EtcdFront`] has the certificates.
     pub fn none(node: &str) -> Security {
         Security { node: node.to_owned(), nodes: Vec::new(), tls: None, users: None }
     }
@@ -166,7 +166,7 @@ impl Security {
                 Err(error) if certificate::purpose(deployment) == Purpose::Peer => {
                     return Err(unusable(error));
                 }
-                // Its clients may trust a different CA.
+                // This is not fatal without peers, because clients may trust a different CA.
                 Err(error) => log::error!("{node}: {error}"),
             }
         }

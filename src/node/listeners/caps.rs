@@ -40,9 +40,9 @@ impl Descriptors {
         self.cap_with(0, None)
     }
 
-    /// Watchers get the descriptors left after every cap, and after one more cap for rejections.
-    /// Other connections may borrow unused ones if memory allows. Fault injection holds a second
-    /// descriptor per connection.
+    /// A cap with extra room for watchers. They get the descriptors left after every cap, and after
+    /// one more cap for rejections. Other connections may borrow unused ones if memory allows.
+    /// Fault injection holds a second descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
         let remaining = self.0.saturating_sub((CAPS + 1) * self.connections());
         self.cap_with((remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS), metrics)
@@ -79,8 +79,9 @@ pub struct Cap {
 }
 
 impl Cap {
-    /// Counts an accepted socket, unless too many are open: the cap, those beyond it, and a share of
-    /// the unused descriptors for connections that are being rejected or closed.
+    /// Counts an accepted socket, or returns `None` if too many are open. The limit is the cap,
+    /// plus the connections admitted beyond it, plus a share of the unused descriptors for
+    /// connections that are being rejected or closed.
     pub fn count_socket(&self) -> Option<CountedSocket> {
         let (connections, cap) = (&self.connections, self.connections.cap());
         let share = self.spare.saturating_sub(connections.beyond_cap_anywhere()) / CAPS;

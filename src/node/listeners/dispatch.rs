@@ -159,8 +159,9 @@ impl Entrance {
         }
     }
 
-    /// CASPaxos has no gRPC, and keeps the bookmarks of its watches by connection. A member that is
-    /// joining or stopping serves no HTTP/2, but must respond to probes.
+    /// Whether to prefer HTTP/1 for a new connection. CASPaxos does, because it has no gRPC and
+    /// tracks watch positions by connection. So does a member that is joining or stopping: it
+    /// serves no HTTP/2, but must respond to probes.
     fn prefers_http1(&self, grpc: &grpc::Server) -> bool {
         let is_away =
             self.has_joined.as_ref().is_some_and(|it| !*it.borrow() || grpc.is_stopping());
@@ -326,7 +327,7 @@ async fn is_http2(stream: &mut Stream) -> io::Result<bool> {
     }
 }
 
-/// HTTP begins with the name of a method, and TLS with a control character.
+/// Whether a connection is plaintext: HTTP begins with a method name, TLS with a control character.
 fn is_plain([first]: [u8; 1]) -> bool {
     first.is_ascii_uppercase()
 }

@@ -1,4 +1,5 @@
-//! etcd's two rules about host names.
+//! etcd's two host checks: a request's `Host` header must be allowed, and a peer must connect from
+//! a host that its certificate names.
 
 use std::net::IpAddr;
 

@@ -43,7 +43,7 @@ const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an idle connection is kept open.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
 
-/// What the client APIs use on one thread. Requests on different threads then share few
+/// One thread's own state for the client APIs, so that requests on different threads share few
 /// reference counts.
 pub struct Apis {
     pub state: web::Data<ClientState>,
@@ -52,7 +52,7 @@ pub struct Apis {
     pub grpc: Rc<grpc::Server>,
 }
 
-/// What a listener serves.
+/// The routes that a listener serves.
 pub enum Routes {
     Clients(PerThread<Apis>, &'static [Route]),
     Peers(Box<dyn Fn(&mut web::ServiceConfig) + Send + Sync>),
@@ -107,7 +107,7 @@ impl Site {
     }
 }
 
-/// What a thread needs for each request before and after its handler.
+/// One thread's state for the checks and metrics that surround each request's handler.
 struct Checks {
     site: Arc<Site>,
     apis: Option<Rc<Apis>>,

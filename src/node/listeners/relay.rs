@@ -41,7 +41,7 @@ const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 /// Serves an HTTP/1 connection until it closes.
 pub type Http1 = Rc<dyn Fn(Portions, SocketAddr) -> LocalBoxFuture<'static, ()>>;
 
-/// What the requests of one connection share.
+/// The state that the relayed requests of one connection share.
 pub struct Relay {
     pub http1: Http1,
     pub cap: Cap,

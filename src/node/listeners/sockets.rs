@@ -67,8 +67,8 @@ impl Drop for Socket {
     }
 }
 
-/// Both kinds of stream use the same system calls, so the servers need only one type. Setting
-/// TCP's options fails, which they tolerate.
+/// Wraps a Unix stream as a `TcpStream`, so that the servers need only one type. Both use the same
+/// system calls. Setting TCP options on it fails, which the servers tolerate.
 pub fn as_tcp(stream: UnixStream) -> io::Result<TcpStream> {
     TcpStream::from_std(OwnedFd::from(stream.into_std()?).into())
 }
