@@ -110,7 +110,7 @@ struct Member {
     awaited_bytes: AtomicU64,
     /// See [`health::Quota::rejected_bytes`].
     rejected_bytes: AtomicU64,
-    /// The last revision without a stored time, and since when this member has had it.
+    /// The last revision without a stored time, and when this member first saw it.
     untimed: Mutex<Option<TimeMark>>,
 }
 

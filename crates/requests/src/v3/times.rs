@@ -1,7 +1,7 @@
 //! The times of revisions, including the last one before a conversion or an upgrade.
 //!
-//! That revision has no stored time. Each member remembers since when it has had it, so that the
-//! first write after it can be undone by time too.
+//! That revision has no stored time. Each member remembers when it first saw the revision, so that
+//! the first write after it can be undone by time too.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ impl V3 {
         Ok(times)
     }
 
-    /// Runs until a revision has a stored time.
+    /// Records when each revision without a stored time first appears, until a revision has one.
     pub async fn watch_untimed_revisions(self) {
         loop {
             match self.times(TimesRequest::default()) {

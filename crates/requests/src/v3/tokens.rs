@@ -99,7 +99,7 @@ impl Tokens {
     }
 }
 
-/// IDs are either small or random, so their lowest bytes seldom agree.
+/// The byte that identifies a member's clock. IDs are small or random, so it seldom collides.
 fn tag(member: ReplicaId) -> u8 {
     member as u8
 }

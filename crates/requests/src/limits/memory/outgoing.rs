@@ -23,7 +23,7 @@ const WINDOW_BYTES: usize = 192 << 10;
 /// Spooling a smaller response would free nothing, because HTTP/2 queues 1 MiB at once.
 const MIN_SPOOLED_BYTES: usize = (1 << 20) + WINDOW_BYTES;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A response is spooled after this time, or earlier if others wait and it is predicted to be late.
+/// A response is spooled after this time, or earlier if others wait and it would take longer.
 const QUICK: Duration = Duration::from_secs(2);
 /// Without room in the spool, others wait for a response that takes no longer than this.
 const TOLERABLE: Duration = Duration::from_secs(25);
