@@ -1,4 +1,5 @@
-//! Evaluates the requests that wait for one key, in order, on a copy of its value.
+//! Evaluates the requests that wait for one key, in order, on a copy of its value. Their changes
+//! become one write, which must be committed before any reply is sent.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -38,7 +39,7 @@ struct Observed {
     changes: Vec<Option<KeyChange>>,
 }
 
-/// The reply to a request that was withdrawn.
+/// The reply to a *withdrawn* request: one that was canceled without taking effect.
 #[doc(hidden)]
 pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
     b"TRYAGAIN the command was not applied, because it waited too long or its client had gone",
@@ -53,7 +54,7 @@ pub struct Evaluation {
     pub write: Option<Write>,
 }
 
-/// A script needs more than [`Budget::QUICK`](crate::Budget::QUICK).
+/// The error for a script that needs more than [`Budget::QUICK`](crate::Budget::QUICK).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TooLong;
 
@@ -146,7 +147,7 @@ impl Batch {
             Some(Ok(Evaluation { replies, .. }))
                 if self.requests().iter().any(Request::reads_ttl) =>
             {
-                // Only `before` has the remaining time.
+                // The cached evaluation saw the full TTL. Only `before` has the remaining time.
                 let as_before = |position, effect| match replies.get(position) {
                     None => Verdict::Wait,
                     Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
@@ -299,8 +300,8 @@ fn is_same(one: &State, other: &State) -> bool {
         == (other.index, &other.value, other.ttl_ms.is_some())
 }
 
-/// Runs all members of a group. `first_ttl` receives how many of them together only give the key
-/// its first TTL, and the draft after those.
+/// Runs all requests of a group (see `Request::join`). If the leading requests together only
+/// give the key its first TTL, `first_ttl` receives their number and the draft after them.
 fn run_group(
     group: &Request,
     draft: &mut Draft,

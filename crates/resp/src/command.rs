@@ -1,4 +1,4 @@
-//! What each command does to a key, and what it replies.
+//! Redis's commands on a single key: the effect of each on the key, and its reply.
 
 use bytes::Bytes;
 

@@ -1,10 +1,11 @@
 //! Commits a batch so that each request takes effect at most once.
 //!
-//! A batch without scripts is a change that the proposer applies to the current value. A batch with
-//! scripts is first evaluated on a copy. If it stores a value, it is such a change too, and is
-//! evaluated again if the key has changed; a renewal or a delete is a compare-and-swap. Without a
-//! write, a read suffices. The requests take effect together, at an instant within a register
-//! operation that began after they all arrived, which makes them linearizable.
+//! A batch without scripts is a change function, which the proposer applies to the current value.
+//! A batch with scripts is first evaluated on a copy. If it stores a value, it also runs as a
+//! change function, and is evaluated again if the key has changed. If it only renews or deletes,
+//! it is a compare-and-swap. Without a write, a read suffices. The requests take effect together,
+//! at an instant within a register operation that began after they all arrived, which makes them
+//! linearizable.
 
 use kv::Refusal;
 
@@ -109,7 +110,7 @@ async fn commit_together(
         Failed { requests: batch.tried(), refusal }
     };
     if !batch.has_script() {
-        // Clients that poll a held lock would otherwise take the key from its holder's node.
+        // Reading first keeps clients that poll a held lock from preempting its holder's ballot.
         let stays = |guess: State| batch.evaluate_commands(&guess).write.is_none();
         if batch.requests().iter().all(Request::is_read_only) || guess.is_some_and(stays) {
             let state = read(register).await.map_err(all)?;

@@ -16,7 +16,7 @@ pub struct State {
 }
 
 /// The pair that `WATCH` compares: whether the key exists, and its index. The index alone is not
-/// enough: an absent key reports the floor of collected keys, which its next value may share.
+/// enough: an absent key reports garbage collection's index floor, which its next value may share.
 pub(crate) type Version = (bool, u64);
 
 impl State {
@@ -37,7 +37,7 @@ pub enum Lifetime {
     Permanent,
     /// After this many milliseconds, at least 1.
     Millis(u64),
-    /// When its running countdown ends. Writing back the remaining time would not do: each node
+    /// When the key's current TTL ends. Writing back the remaining time would be wrong: each node
     /// counts from when it first sees a TTL, so a busy key would hardly age.
     Keep,
 }
@@ -144,7 +144,7 @@ pub(crate) struct Draft {
     replacements: u64,
     /// Whether the latest deletion was due to an absolute deadline.
     has_expired: bool,
-    /// Where the value came from, if that is known.
+    /// The request that stored the value, if that is known.
     pub origin: Option<Origin>,
     /// The request that is running.
     pub writer: Option<Origin>,

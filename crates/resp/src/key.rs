@@ -14,7 +14,7 @@ use crate::reply::Reply;
 
 /// The prefix of the register names of all Redis keys.
 pub const KEY_PREFIX: &str = "redis/";
-/// The empty key, which would otherwise name the directory.
+/// The escaped form of the empty key, which would otherwise name the directory.
 const EMPTY: &str = "%";
 /// How many databases there are, as in Redis's default configuration.
 pub(crate) const DATABASES: u8 = 16;

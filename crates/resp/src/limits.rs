@@ -1,4 +1,4 @@
-//! The bounds on what clients can make a node hold or compute.
+//! Limits on the memory and CPU time that Redis clients can make a node use.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ pub(crate) const MAX_WORDS: usize = 1024;
 /// The size charged for a word or a reply element, in addition to its contents.
 pub(crate) const WORD_OVERHEAD_BYTES: usize = 32;
 pub(crate) const MAX_CLIENT_NAME_BYTES: usize = 1024;
-/// Also bounds the name of a channel.
+/// The longest glob pattern or channel name.
 pub(crate) const MAX_PATTERN_BYTES: usize = 512;
 pub(crate) const MAX_SUBSCRIPTIONS: usize = 64;
 pub(crate) const MAX_TRANSACTION_COMMANDS: usize = 1024;
-/// Each script of a group has a budget of its own.
+/// The most scripts in a group of pipelined requests, because each has a budget of its own.
 pub(crate) const MAX_GROUP_SCRIPTS: usize = 4;
-/// Redis rejects a TTL whose deadline overflows. This leaves room for dates until 2109.
+/// The longest TTL. Redis rejects a deadline that overflows; this allows for dates until 2109.
 pub(crate) const MAX_TTL_MS: i64 = i64::MAX - (1 << 42);
 
 pub(crate) const MAX_SCRIPT_BYTES: usize = 64 << 10;
@@ -27,11 +27,11 @@ pub(crate) const MAX_CACHED_SCRIPT_BYTES: usize = 8 << 20;
 pub(crate) const MAX_REPLY_DEPTH: usize = 32;
 
 pub(crate) const MAX_QUEUED_BYTES: usize = 64 << 20;
-/// One busy key leaves room for the others.
+/// Half of the node's limit, so that one busy key leaves room for the others.
 pub(crate) const MAX_QUEUED_BYTES_PER_KEY: usize = MAX_QUEUED_BYTES / 2;
 /// The size charged for a queued request, in addition to its words.
 pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
-/// The proposer evaluates a batch on its event loop.
+/// Batches are bounded because the proposer evaluates them on its event loop.
 pub(crate) const MAX_BATCH_BYTES: usize = 2 << 20;
 /// How many evaluations of a batch may end in a conflict.
 pub(crate) const MAX_ATTEMPTS: usize = 64;

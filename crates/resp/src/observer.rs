@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-/// What a request did to its key.
+/// The effect of a request on its key.
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum KeyChange {
@@ -31,7 +31,8 @@ impl KeyChange {
 pub struct Observer(Arc<Mutex<Option<KeyChange>>>);
 
 impl Observer {
-    /// The reported change, final once the reply is other than [`WITHDRAWN`](crate::WITHDRAWN).
+    /// The change that the request made. It is final when the request has its reply, unless that
+    /// reply is [`WITHDRAWN`](crate::WITHDRAWN).
     pub fn get(&self) -> Option<KeyChange> {
         *self.0.lock().expect("a panic ends the process")
     }

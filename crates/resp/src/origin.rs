@@ -4,8 +4,9 @@
 //! for all connections together, because clients reconnect and use pools. A write through another
 //! node or API changes the index, even if it stores equal bytes, and the origin is then unknown.
 //!
-//! In two cases the value itself serves as evidence, because its key would otherwise stay forever:
-//! a counter that has only grown since, and the exact result of a write whose outcome was unknown.
+//! In two cases the value itself identifies its origin, because its key would otherwise never
+//! expire: a counter that has only grown since this node wrote it, and the exact value of a write
+//! whose outcome was unknown.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -30,7 +31,7 @@ pub(crate) struct Origin {
 pub(crate) struct Sender {
     /// The origin assigned to any value that the request stores.
     pub origin: Origin,
-    /// A request that started before this time is older.
+    /// When the request was sent. Any request that started earlier is known to precede it.
     pub sent_at: Duration,
     pub origins: Arc<Origins>,
 }

@@ -10,17 +10,17 @@ use crate::command::parse_integer;
 use crate::limits::{MAX_ANONYMOUS_REQUEST_BYTES, MAX_INLINE_BYTES, MAX_REQUEST_BYTES, MAX_WORDS};
 use crate::reply::Reply;
 
-/// A type, a 64-bit number and a line break.
+/// The longest header line: a type byte, a 64-bit number and a line break.
 const MAX_HEADER_BYTES: usize = 23;
 
 /// Why a connection must close.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProtocolError {
-    /// A web page can make a browser send HTTP to any port, with commands in the body.
+    /// The input is HTTP. A web page can make a browser send it, with commands in the body.
     #[error("this port serves Redis's protocol, not HTTP")]
     Http,
-    /// A browser can also send a TLS handshake that contains commands.
+    /// The input is binary. A browser can send a TLS handshake that contains commands.
     #[error("control character in an inline command; is the client using TLS?")]
     Binary,
     /// The number of words is malformed.

@@ -1,11 +1,12 @@
 //! A connection's commands on keys, from their arrival to their replies.
 //!
 //! This is a state machine without I/O, which the server and the simulator both drive. They report
-//! what the client and the node do, and carry out each [`Start`] and [`Output`].
+//! the client's and the node's events, and carry out each [`Start`] and [`Output`].
 //!
-//! Neighbouring commands on one key form a group, which commits as one request. A group starts when
-//! a command on another key follows or the input runs out, and when the window has room for it.
-//! `rules.rs` decides whether its write takes effect. Replies are sent in command order.
+//! Consecutive commands on one key form a *group*, which commits as one request. The *open* group
+//! still accepts commands. It starts when a command on another key follows or the input runs out,
+//! provided that the flow-control window (`window.rs`) has room. `rules.rs` decides whether its
+//! write takes effect. Replies are sent in command order.
 
 mod node;
 mod order;
@@ -56,7 +57,7 @@ impl<Tag> Default for Group<Tag> {
     }
 }
 
-/// A group whose request has been handed out.
+/// A group whose request has been passed to the caller to run.
 struct Started<Tag> {
     parts: Vec<(Tag, Option<Reply>)>,
     weight: Weight,
@@ -76,7 +77,7 @@ pub struct Pipeline<Tag> {
     node: Arc<Node>,
     open: Group<Tag>,
     started: VecDeque<Started<Tag>>,
-    /// The number of the first group in `started`.
+    /// The sequence number of the first group in `started`.
     first: u64,
     /// How many groups in `started` put a script in the cache.
     loading: usize,
@@ -98,7 +99,7 @@ impl<Tag> Pipeline<Tag> {
         }
     }
 
-    /// Whether there is a group to [start](Pipeline::start).
+    /// Whether any commands have been added since the last [start](Pipeline::start).
     pub fn has_open_group(&self) -> bool {
         !self.open.parts.is_empty()
     }
@@ -108,7 +109,7 @@ impl<Tag> Pipeline<Tag> {
         !self.started.is_empty()
     }
 
-    /// The size of the open group.
+    /// The memory of the request that is being assembled, in bytes.
     pub fn open_bytes(&self) -> usize {
         self.open.request.as_ref().map_or(0, Request::size_bytes)
     }
@@ -146,7 +147,7 @@ impl<Tag> Pipeline<Tag> {
         self.open.weight.is_full()
     }
 
-    /// Whether the open group may start. The first one always may.
+    /// Whether the open group may start. It always may if no other group is in flight.
     pub fn has_room(&self) -> bool {
         let runs_alone = |last: &Started<Tag>| last.key.is_none() && last.ended.is_none();
         self.started
@@ -154,7 +155,7 @@ impl<Tag> Pipeline<Tag> {
             .is_none_or(|last| !runs_alone(last) && self.window.takes(self.open.weight))
     }
 
-    /// Starts the open group. Returns its request, unless it has ended without one.
+    /// Starts the open group, and returns its request. `None` if the group ends without running.
     pub fn start(&mut self) -> Option<Start> {
         let Group { request, parts, mut weight, loads_script } = std::mem::take(&mut self.open);
         let began = self.node.clock.now();
@@ -255,8 +256,8 @@ impl<Tag> Pipeline<Tag> {
         self.rules.on_reply(result, took);
     }
 
-    /// The result of `WAIT`, once all earlier commands have replies: how many copies of their writes
-    /// there are besides the first. A write is done when `quorum` acceptors hold it.
+    /// The reply to `WAIT`: how many copies the connection's writes have besides the first, which
+    /// is `quorum - 1`. It is 0 while commands are in flight, or after an unknown outcome.
     pub fn confirmed_replicas(&mut self, quorum: usize) -> Reply {
         let is_open =
             self.has_open_group() || self.has_started() || self.rules.report_unknown_outcome();
@@ -265,7 +266,7 @@ impl<Tag> Pipeline<Tag> {
 
     /// Reports that the connection is about to wait for input. `has_input` returns whether input
     /// has arrived that is not in the pipeline yet. If the connection is still waiting, call this
-    /// again after the returned delay, and also when a process pause has settled.
+    /// again after the returned delay, and also at `Pause::settled_at` after a process pause.
     pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
         let has_open_group = self.has_open_group();
         self.rules.on_waiting(|| has_open_group || has_input())
@@ -292,7 +293,7 @@ pub enum Response {
     Dropped,
 }
 
-/// The responses of a group, each with its tag.
+/// The responses to consecutive commands on one key, each with its tag.
 pub struct Replies<Tag> {
     /// The time since the group started.
     pub took: Duration,

@@ -22,7 +22,7 @@ pub struct Queues<Waiter> {
 
 struct Queue<Waiter> {
     waiting: VecDeque<(Request, Waiter)>,
-    /// Includes the batch in flight.
+    /// The memory of the key's requests, including the batch in flight.
     bytes: usize,
     in_flight_bytes: usize,
 }

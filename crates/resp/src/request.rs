@@ -80,7 +80,7 @@ pub struct Request {
     /// Present for a write that a pipeline has started.
     pub(crate) sender: Option<Sender>,
     pub(crate) observer: Option<Observer>,
-    /// The other requests in its group.
+    /// The later requests that `join` has merged with this one into a *group*.
     followers: Vec<Request>,
     follower_bytes: usize,
 }
@@ -178,7 +178,7 @@ impl Request {
     }
 
     /// Whether the request transfers the key's stored value, which may have any size. A counter is
-    /// small, and a plain `SET` is weighed by its own value.
+    /// small, and a plain `SET` is charged for the value that it carries.
     pub(crate) fn moves_stored_value(&self) -> bool {
         let Some(Step::Command(first)) = self.steps.first() else { return self.key.is_some() };
         let is_plain_set =
@@ -263,7 +263,7 @@ impl Request {
         self.members().any(Request::runs_lua)
     }
 
-    /// Like [`Request::has_script`], without the rest of its group.
+    /// Like [`Request::has_script`], but ignores the requests that were joined to this one.
     pub(crate) fn runs_lua(&self) -> bool {
         self.steps.iter().any(|step| !matches!(step, Step::Command(_)))
     }

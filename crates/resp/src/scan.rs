@@ -7,11 +7,11 @@ use crate::key::prefix_of;
 use crate::limits::MAX_PATTERN_BYTES;
 use crate::syntax::{Rejection, integer, is, syntax_error};
 
-/// Selects keys of a database.
+/// A parsed `SCAN`, which selects keys of a database.
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct Scan {
-    /// Where to resume, or 0 to start a scan.
+    /// The cursor from the previous reply, or 0 to start a scan.
     pub cursor: u64,
     /// About how many keys to examine.
     pub count: usize,

@@ -214,7 +214,7 @@ impl Session {
         self.subscriptions.count() > 0
     }
 
-    /// The pushes that an announcement causes on this connection.
+    /// The push messages that this connection receives for a Sentinel announcement.
     #[doc(hidden)]
     pub fn messages(&self, channel: &'static str, text: &Bytes) -> Vec<Reply> {
         self.subscriptions.messages(channel, text)

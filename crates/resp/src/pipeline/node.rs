@@ -10,7 +10,7 @@ use kv::Refusal;
 use crate::Reply;
 use crate::origin::Origins;
 
-/// The time source of the write rules. Requests call it on the threads that evaluate them.
+/// The time source of the rules in `rules.rs`. It is called on the threads that evaluate requests.
 pub trait Clock: Send + Sync + RefUnwindSafe {
     /// The time since any fixed moment. It also passes while the process is paused.
     fn now(&self) -> Duration;
@@ -36,9 +36,9 @@ pub struct Node {
     pub(super) clock: Box<dyn Clock>,
     /// Whether a connection's commands on different keys commit concurrently.
     pub(super) is_key_order: bool,
-    /// The weight of all groups that have started and have no reply yet.
+    /// The load of all requests in flight, in units of one small command (see `window.rs`).
     pub(super) weight: AtomicUsize,
-    /// Above this weight, each connection's window shrinks to its minimum.
+    /// At or above this load, each connection's flow-control window shrinks to its minimum.
     pub(super) max_weight: usize,
     /// How many connections there have been.
     pub(super) connections: AtomicU64,

@@ -12,11 +12,11 @@ use std::task::{Poll, Waker};
 
 use kv::{Key, Refusal};
 
-/// The writes of one connection, by the numbers of their groups.
+/// The writes of one connection, by their sequence numbers in its pipeline.
 #[derive(Default)]
 pub(super) struct WriteOrder {
     unfinished: Mutex<Unfinished>,
-    /// The latest write with an unknown outcome, or 0. It is set before that write is finished.
+    /// The number of the latest write with an unknown outcome, or 0. Set before that write ends.
     latest_unknown: AtomicU64,
 }
 

@@ -1,4 +1,4 @@
-//! Decides whether a write runs, waits or is withdrawn.
+//! Decides whether a pipelined write runs, waits or is *withdrawn* (canceled without effect).
 //!
 //! Many libraries release a lock with a plain `DEL`, which frees the next holder's lock if it runs
 //! late. Others take a lock or count a request with one command, and set the TTL with a second. The
@@ -12,8 +12,9 @@
 //!    gets more time while its client waits, unless the write is a release.
 //! 3. A release, which deletes its key or shortens its TTL, is withdrawn if its client has gone.
 //! 4. A deletion waits for the earlier writes of its connection.
-//! 5. A release is withdrawn if one of those has an unknown outcome, since it may yet take effect
-//!    under the next holder's lock. That holds until the client has had time to learn of it.
+//! 5. A release is withdrawn if an earlier write of its connection has an unknown outcome, since
+//!    that write may yet take effect under the next holder's lock. This applies until the client
+//!    has had time to learn of the unknown outcome.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -105,8 +106,8 @@ pub(super) struct Rules {
     /// Input that is not in the pipeline yet was sent after this time, unless the process has been
     /// paused. `None` while it may have waited through a pause or behind a timeout.
     fresh_since: Option<Duration>,
-    /// The number of the latest write whose unknown outcome the client knew of when it sent that
-    /// input.
+    /// The number of the latest write whose unknown outcome the client knew of when it sent the
+    /// input that is not in the pipeline yet.
     learned: u64,
     /// The number of a later write with an unknown outcome, and when the client will know of it.
     learning: Option<(u64, Duration)>,
@@ -148,8 +149,8 @@ impl Rules {
         }
     }
 
-    /// Whether `WAIT` must confirm nothing. That ends with the first write after such a reply, because
-    /// a pool keeps the connection for its next user.
+    /// Whether `WAIT` must reply 0 because of an unknown outcome. The first write after such a
+    /// reply clears the condition, because a pool keeps the connection for its next user.
     pub fn report_unknown_outcome(&mut self) -> bool {
         self.reported = self.shared.order.latest_unknown();
         self.reported > self.left_behind
@@ -160,7 +161,8 @@ impl Rules {
         self.fresh_since(now).is_none() && !request.may_set_ttl()
     }
 
-    /// Applies the rules to each evaluation of a write. Returns its turn in key-order mode.
+    /// Applies the rules to each evaluation of a write. Returns its `Turn` if the connection's
+    /// keys commit concurrently.
     pub fn govern(
         &mut self,
         request: &mut Request,

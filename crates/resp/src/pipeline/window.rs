@@ -1,9 +1,9 @@
-//! Bounds the work that a connection has in flight.
+//! Flow control: bounds the work that a connection has in flight.
 //!
-//! A command weighs 1, plus more for the bytes that it sends or may return. Most commands, such as
-//! `EXPIRE`, also transfer the stored value, whose size is estimated from recent values. Until
-//! there is an estimate, only a few such commands start, and their number then doubles with each
-//! round trip, as in TCP's slow start.
+//! Work is measured as *weight*: 1 per command, plus 1 per 4 KiB that it sends or may return. A
+//! *group* is a run of commands on one key. Most commands, such as `EXPIRE`, also transfer the
+//! stored value, whose size is estimated from recent values. Until there is an estimate, only a few
+//! such commands start, and their number then doubles with each round trip, as in TCP's slow start.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -21,10 +21,10 @@ const MIN_WEIGHT: usize = 16;
 const READ_WEIGHT: usize = 4;
 /// The initial limit on groups that transfer a stored value of unknown size.
 const FIRST_MOVERS: usize = 16;
-/// After this long without commands, earlier values say nothing about the next ones.
+/// After this long without commands, slow start begins again, because value sizes may differ.
 const IDLE_TIME: Duration = Duration::from_secs(1);
 
-/// The weight of a group.
+/// The load that a group adds to its connection's window, in units of one small command.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Weight {
     own: usize,
@@ -91,7 +91,7 @@ impl Window {
         weight.on_node = weight.own + movers * (self.value_bytes / BYTES_PER_WEIGHT);
         self.own += weight.own;
         self.movers += movers;
-        // In connection order, nothing waits for room, and the counter would only be contended.
+        // If keys commit one at a time, the node's total is unused and would only cause contention.
         if self.node.is_key_order {
             self.on_node += weight.on_node;
             self.node.weight.fetch_add(weight.on_node, Relaxed);

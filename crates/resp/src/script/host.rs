@@ -41,7 +41,7 @@ impl Context {
     }
 }
 
-/// The functions that the prelude builds on. It checks the types of their arguments.
+/// The table of Rust functions that `prelude.lua` builds on. The prelude checks argument types.
 pub(super) fn host(
     lua: &Lua,
     meter: &Rc<Meter>,

@@ -1,4 +1,4 @@
-//! A reusable Lua state.
+//! Compiles and runs scripts in a reusable Lua state, within each request's budget.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -21,10 +21,10 @@ use crate::reply::Reply;
 use crate::request::Eval;
 
 const CHUNK_NAME: &str = "@user_script";
-/// Small, because one instruction can compare megabytes.
+/// The instructions between budget checks: few, because one instruction can compare megabytes.
 const HOOK_INSTRUCTIONS: u32 = 16;
 const COMPILED_BYTES_PER_INSTRUCTION: usize = 4;
-/// These keep the heap small, and so each collection short.
+/// These limits keep Lua's heap small, and so each garbage collection short.
 const MAX_COMPILED_SCRIPTS: usize = 256;
 const MAX_COMPILED_BYTES: usize = 128 << 10;
 const MAX_GARBAGE_BYTES: usize = 256 << 10;
@@ -181,7 +181,7 @@ impl Interpreter {
         Ok(reply)
     }
 
-    /// Returns what Lua's `pcall` does. Memory is limited only while the script runs.
+    /// Calls the script, and returns the results of `pcall`. Memory is limited only while it runs.
     fn call(&self, function: Function, eval: &Eval) -> mlua::Result<(bool, Value)> {
         for (name, words) in [("KEYS", &eval.keys), ("ARGV", &eval.arguments)] {
             let table = self.lua.create_table_with_capacity(words.len(), 0)?;

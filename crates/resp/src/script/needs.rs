@@ -7,7 +7,7 @@ use crate::reply::Reply;
 
 const MAX_TEXT_BYTES: usize = 300;
 
-/// The latest such error of one connection. Clones share it.
+/// A connection's latest error about an unsupported feature. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UnmetNeed(Arc<Mutex<Option<Vec<u8>>>>);
 
