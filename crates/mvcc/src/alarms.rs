@@ -6,7 +6,7 @@ use prost::Message;
 
 use crate::rows::{ALARMS, RowWrite, Rows, corrupt};
 
-/// Clients may raise alarms for any member ID.
+/// The limit on active alarms, which is needed because clients may raise them for any member ID.
 const MAX_ALARMS: usize = 1024;
 
 /// The active alarms, oldest first. Their row is absent while there are none.

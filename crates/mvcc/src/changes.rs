@@ -1,10 +1,10 @@
-//! What watchers and the lessor learn from the state machine.
+//! Notifications from the state machine to watchers and the lessor.
 
 use etcd_proto::Event;
 
 use crate::command::Lease;
 
-/// What one batch of commands changed.
+/// The changes made by one batch of commands.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Changes {
@@ -27,10 +27,10 @@ pub struct Changes {
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.
 pub trait Observer: Send + Sync {
-    /// These changes have become readable. No client has received a response to them from here.
+    /// Reports changes that have become readable, before this replica responds to their clients.
     fn changed(&mut self, changes: Changes);
 
-    /// The whole state was loaded or replaced.
+    /// Reports that the entire state was loaded or replaced.
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>);
 
     /// Like `reset`, without a copy of all leases, for which a full member has no memory.

@@ -289,7 +289,7 @@ impl Proposal {
         tagged.command().map(|_| tagged)
     }
 
-    /// Adds the principal. This must be the last step; without it, a proposal is anonymous.
+    /// Adds the principal, with no cryptography. Call it last; without it, a proposal is anonymous.
     pub fn signed(&self, principal: &Principal) -> Self {
         let principal = principal.encode_length_delimited_to_vec();
         Proposal {
@@ -312,7 +312,8 @@ impl Proposal {
         Principal::decode(self.split().0).map_err(|_| Error::InvalidAuthToken)
     }
 
-    /// Whether it is signed, or changes users, roles or alarms. Older releases cannot apply it.
+    /// Whether it has a principal or changes users, roles or alarms, which older releases cannot
+    /// apply.
     pub fn needs_access_control(&self) -> bool {
         self.encoded.first().is_some_and(|key| *key == PRINCIPAL_KEY || CONTROL_KEYS.contains(key))
     }

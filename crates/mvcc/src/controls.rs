@@ -8,7 +8,7 @@ use crate::alarms::Alarms;
 use crate::auth::{Auth, Slot};
 use crate::rows::{RowWrite, Rows};
 
-/// Clones share whatever has not changed since.
+/// The users, roles and alarms. Clones share each component until it changes.
 #[derive(Clone, Default)]
 pub struct Controls {
     pub auth: Arc<Auth>,

@@ -1,10 +1,10 @@
-//! How many keys a range had at a position, without visiting them.
+//! Counts the keys that a range had at a position in history, without reading each key.
 //!
-//! A tree divides the keyspace into parts. Each node has the number of live keys in its part, and
-//! what that number was before its latest changes. Only creations and deletions change it, and
-//! larger parts remember more changes. If a node has forgotten a position, its children are used;
-//! if a leaf has too, its part is scanned. So a count takes logarithmic time, plus
-//! work in proportion to the creations and deletions in its range since that position.
+//! A tree divides the keyspace into subranges. Each node has the number of live keys in its
+//! subrange, and that number's values before its latest changes. Only creations and deletions
+//! change it, and larger nodes remember more changes. If a node has forgotten a position, its
+//! children are used; if a leaf has too, its keys are scanned. So a count takes logarithmic time,
+//! plus work in proportion to the creations and deletions in its range since that position.
 
 use std::collections::VecDeque;
 
@@ -23,7 +23,7 @@ const KEYS_PER_CHANGE: usize = if cfg!(test) { 4 } else { 64 };
 
 type Bound = SmallVec<[u8; 24]>;
 
-/// A part of the keyspace. It ends where the next part begins; the root has all keys.
+/// A tree node for a subrange, which ends where the next one begins. The root covers all keys.
 #[derive(Default)]
 pub struct Counts {
     first: Bound,
@@ -47,7 +47,7 @@ pub struct Transition<'a> {
 /// The live keys of a span.
 #[derive(Default)]
 pub struct Tally {
-    /// How many are outside `uncounted`.
+    /// The number of live keys outside the `uncounted` spans.
     pub count: usize,
     /// The keys and ends of the spans that must be scanned, in order.
     pub uncounted: Vec<(Bound, Bound)>,
@@ -72,7 +72,7 @@ impl Counts {
         tally
     }
 
-    /// Forgets what precedes a position, and the parts that have been empty since.
+    /// Forgets the changes before `floor`, and the nodes that have been empty since `floor`.
     pub fn compact(&mut self, floor: Position) {
         while let Some((position, _)) = self.changes.pop_front_if(|(at, _)| *at < floor) {
             self.forgotten = position;
@@ -91,7 +91,7 @@ impl Counts {
         Counts { first, live, changes: VecDeque::new(), forgotten, children }
     }
 
-    /// The child whose part has a key, or else the first.
+    /// The index of the child whose subrange contains `key`, or else of the first child.
     fn child_of(&self, key: &[u8]) -> usize {
         self.children.partition_point(|child| &child.first[..] <= key).saturating_sub(1)
     }
@@ -132,7 +132,7 @@ impl Counts {
         (self.forgotten < position).then(|| self.changes.get(seen).map_or(self.live, |it| it.1))
     }
 
-    /// Adds the keys of `span` within this node's part, which ends at `end`, to the tally.
+    /// Adds the keys of `span` within this node's subrange, which ends at `end`, to the tally.
     fn add_to(&self, tally: &mut Tally, end: Option<&[u8]>, span: Span, before: Position) {
         work::count(1);
         let span_end = Some(span.end).filter(|end| *end != Span::ALL.end);

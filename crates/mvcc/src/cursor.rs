@@ -1,5 +1,5 @@
-//! Reading a range in parts, all at one revision. Each part visits only its own keys, so the whole
-//! read takes linear time, and nothing is held between two parts.
+//! Reads a range in chunks (*parts*), all at one revision. Each part scans only its own keys, so
+//! the entire read takes linear time, and nothing is held between two parts.
 
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Code, Error, RangeRequest, RangeResponse, ResponseHeader};
@@ -14,7 +14,7 @@ use crate::validation::{check_range, require};
 /// The maximum size of a part, unless it is a single key.
 const PART_BYTES: usize = if cfg!(test) { 1 << 10 } else { 1 << 20 };
 
-/// What is left of a range that is read in parts.
+/// The unread remainder of a range that is read in chunks.
 #[derive(Clone, Debug)]
 pub struct RangeCursor {
     rest: RangeRequest,

@@ -1,7 +1,8 @@
-//! Deleting ranges, and finding out later which keys a deletion removed. Its row does not list them.
+//! Deletes key ranges, and later finds the keys that a deletion removed, which its row omits.
 //!
-//! A full member must be able to delete, so a large deletion copies almost no keys. Where its
-//! tombstones are dense, it remembers only their range, and finds them in the index again.
+//! The index records a deletion's keys in chunks, called *parts*. A full member must be able to
+//! delete, so a large deletion copies almost no keys: where its tombstones are dense, a part keeps
+//! only their range, and finds them in the index again.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::key_range::Span;
 use crate::rows::{Attributes, Position};
 use crate::versions::Versions;
 
-/// A part with fewer keys than this always lists them.
+/// A part with fewer keys than this lists them all, even if they are dense.
 const MIN_DENSE_KEYS: usize = if cfg!(test) { 3 } else { 32 };
 /// A range is dense if at least one in this many of its keys was deleted.
 const MAX_SPREAD: usize = 4;

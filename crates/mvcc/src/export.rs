@@ -11,7 +11,7 @@ use crate::versions::Versions;
 
 const PART_BYTES: usize = 128 << 10;
 
-/// Yields the live keys in order, in parts of about 128 KiB.
+/// Yields the live keys in order, in chunks of about 128 KiB.
 pub struct Export<'a> {
     /// The revision of the keys.
     pub revision: i64,

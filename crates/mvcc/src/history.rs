@@ -20,7 +20,7 @@ use crate::validation::require;
 use crate::versions::Versions;
 use crate::work;
 
-/// Passing over this many bytes of rows takes about as long as visiting a chunk of the index.
+/// The bytes of rows that one turn scans, which takes about as long as one chunk of the index.
 const TURN_BYTES: usize = 8 * CHUNK_KEYS;
 
 /// A page of events.
@@ -36,7 +36,7 @@ pub struct History {
 /// The changes of one page, without their values.
 #[derive(Debug)]
 pub struct Found {
-    /// In the order of their events.
+    /// The changes, in the order of their events.
     changes: Vec<(Key, Version)>,
     /// The revisions for which `changes` is complete.
     pub revisions: Range<i64>,

@@ -7,8 +7,8 @@ use crate::rows::Position;
 
 /// The memory per key in the tree of counts.
 const COUNT_BYTES: u64 = 4;
-/// When many leases end, their attachments leave gaps that the allocator can neither return nor fill
-/// with tombstones. The attachments' size divided by this is set aside for that.
+/// When many leases end, their key attachments leave gaps that the allocator can neither return
+/// nor fill with tombstones. The attachments' size divided by this is set aside for those gaps.
 const ATTACHMENT_PARTS: u64 = 4;
 
 /// The memory that the store's index has allocated for the rows of the keyspace.
@@ -31,8 +31,8 @@ fn share(bytes: u64, part: u64, whole: u64) -> u64 {
 impl Moment {
     /// The current memory use of the index, together with the store's index of its rows.
     ///
-    /// The totals are counted. Live keys and history share leaves, so those are divided by the
-    /// number of rows and by the length of the names.
+    /// The totals are exact counts. Live keys and history share tree leaves, so the leaves' memory
+    /// is split between them in proportion to row counts and key lengths.
     pub fn holdings(&self, store: IndexSizes) -> Holdings {
         let index = self.index().read();
         let (keys, leases) = (index.keys.live_count() as u64, index.leases.count());

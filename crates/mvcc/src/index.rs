@@ -25,9 +25,9 @@ pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
 /// A copy of a key. A short one needs no allocation.
 pub type Key = SmallVec<[u8; 24]>;
 
-/// Up to a chunk of the keys of one deletion. Only its last part has less than a chunk.
+/// Up to `CHUNK_KEYS` keys that one range deletion removed. Only its last part has fewer.
 pub struct Part {
-    /// In order. In a dense part, only the first and the last one.
+    /// The keys in order. If `is_dense`, only the first and the last key are stored.
     pub keys: KeyList,
     pub is_dense: bool,
 }
@@ -39,7 +39,7 @@ fn deletion_bytes(parts: &[Part]) -> usize {
     tree_entry_bytes::<Position, Arc<[Part]>>() + shared_bytes + key_bytes
 }
 
-/// A key's share of the memory of all keys.
+/// A key's approximate size in bytes, used to split the index's memory into live data and history.
 fn weight(key: &[u8]) -> u64 {
     key.len() as u64 + 24
 }
@@ -57,7 +57,7 @@ pub struct Index {
     pub range_deletions: BTreeMap<Position, Arc<[Part]>>,
     /// The sum of their [`deletion_bytes`].
     pub range_deletion_bytes: usize,
-    /// The sum of the [`weight`] of all keys, and of the live ones.
+    /// The approximate size in bytes (see [`weight`]) of all keys, and of the live keys.
     pub key_weight: u64,
     pub live_key_weight: u64,
     pub leases: Leases,
@@ -72,7 +72,7 @@ pub struct Index {
 }
 
 impl Index {
-    /// The size of a tombstone for each live key.
+    /// The bytes that deleting every live key would add in tombstones.
     pub fn tombstone_bytes(&self) -> u64 {
         let keys = self.keys.live_count() as u64;
         let name_bytes = self.live_key_weight - keys * weight(&[]);

@@ -1,9 +1,10 @@
 //! Decides when leases expire. Times are readings of one replica's monotonic clock.
 //!
-//! Grants and renewals are replicated, and each gives the lease a new stamp. Every replica counts a
-//! stamp down from when it applied it, which is after the client sent the request. The leader
-//! proposes a [`CountDown`], which has no effect once the stamp has changed. So no lease expires
-//! early, even if a deposed leader proposes or a renewal races with the expiry.
+//! Grants and renewals are replicated, and each gives the lease a new *stamp*, a unique version
+//! number. Each replica starts the countdown when it applies the stamp, which is after the client
+//! sent the request. The leader proposes a [`CountDown`], which has no effect once the stamp has
+//! changed. So no lease expires early, even if a deposed leader proposes or a renewal races with
+//! the expiry.
 //!
 //! Only time with a quorum counts, because clients cannot renew without one. So a lease leaves an
 //! outage with the time that it had when the outage began. Elections do not restart TTLs, and the
@@ -15,10 +16,10 @@ use crate::planted::{Bug, is_planted};
 use crate::timers::{Timer, Timers};
 use crate::{CountDown, Lease};
 
-/// A lease is checkpointed after a tenth of its remaining time, but not more often than this.
-/// A replica that restarts resumes from the checkpoint.
+/// A checkpoint stores a lease's remaining time, so that a restarted replica continues from it.
+/// One is due after a tenth of the remaining time, but not more often than this.
 const MIN_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-/// Spreads a mass expiry, so that clients' writes and watchers keep up.
+/// The most proposals per round. It spreads a mass expiry, so that writes and watchers keep up.
 const MAX_PER_ROUND: usize = 256;
 
 /// One replica's countdown of all leases.
@@ -35,7 +36,7 @@ pub struct Lessor {
 /// A clock that stands still during outages. It never advances faster than the replica's clock.
 #[derive(Default)]
 struct QuorumClock {
-    /// A longer time without a confirmation is an outage. `None` counts all time.
+    /// A gap longer than this between quorum confirmations is an outage. `None` counts all time.
     max_gap: Option<Duration>,
     /// When the replica last had a quorum.
     confirmed: Duration,
@@ -53,7 +54,7 @@ impl QuorumClock {
         if at <= self.confirmed {
             return;
         }
-        // This also gives back the beginning of the outage, which passed before it was noticed.
+        // Skips the entire outage, including the first `max_gap`, which `read` had counted.
         if self.max_gap.is_some_and(|gap| now > self.confirmed + gap) {
             self.skipped += at - self.confirmed;
         }
@@ -65,8 +66,8 @@ impl Lessor {
     /// The shortest pause between rounds.
     pub const ROUND_INTERVAL: Duration = Duration::from_millis(50);
 
-    /// For its first `grace`, a leader spares leases that are overdue by less than that, because
-    /// their clients may be reconnecting.
+    /// Creates a lessor. For the period `grace` after its election, a leader spares leases that are
+    /// overdue by less than `grace`, because their clients may be reconnecting.
     pub fn new(grace: Duration, bug: Option<Bug>) -> Self {
         Lessor { grace, bug, ..Lessor::default() }
     }
@@ -97,12 +98,12 @@ impl Lessor {
         self.timers.insert(Timer { deadline: now + remaining, checkpoint, ..timer });
     }
 
-    /// Counts exactly these leases, as after a snapshot. Unchanged ones keep their progress.
+    /// Replaces the set of leases, as after a snapshot. Unchanged leases keep their countdowns.
     pub fn reset(&mut self, leases: &[Lease], now: Duration) {
         self.reset_from(leases.iter().copied(), now);
     }
 
-    /// The same for leases that are read one by one.
+    /// Like `reset`, but takes an iterator, so that the leases need not all be copied.
     #[doc(hidden)]
     pub fn reset_from(&mut self, leases: impl Iterator<Item = Lease>, now: Duration) {
         let mut previous = std::mem::take(&mut self.timers);
@@ -115,7 +116,7 @@ impl Lessor {
         }
     }
 
-    /// Gives every lease its stored time again, after a period in which nobody could renew it.
+    /// Resets each lease to its stored remaining time, after a period when none could be renewed.
     pub fn restart(&mut self, now: Duration) {
         let mut done = None;
         while let Some(timer) = self.timers.after(done) {
@@ -165,7 +166,7 @@ impl Lessor {
         until_due.max(Self::ROUND_INTERVAL).min(longest)
     }
 
-    /// What its timers have allocated.
+    /// The memory allocated for the lease timers.
     #[doc(hidden)]
     pub fn memory_bytes(&self) -> u64 {
         self.timers.memory_bytes() as u64

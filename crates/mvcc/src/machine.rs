@@ -1,4 +1,4 @@
-//! The writer's state, and the moments that it publishes to readers.
+//! `Machine`, the writer's state, and `Moment`, the point-in-time view that it gives to readers.
 
 mod unloading;
 
@@ -55,8 +55,8 @@ pub struct Status {
 }
 
 impl Status {
-    /// Corrects a revision that was found by counting back, for those that merges have skipped. It
-    /// may then be too low, until the count no longer reaches any gap.
+    /// Lowers a revision that was found by counting back, to allow for the revisions that merges
+    /// have skipped. The result may be too low for as long as the count reaches back into a gap.
     #[doc(hidden)]
     pub fn discount_skipped(&self, revision: i64) -> i64 {
         let pending = (self.floor - self.revision).max(0);
@@ -119,7 +119,7 @@ pub struct Machine {
     pub(crate) controls: Controls,
     /// Only the counts of operations are kept here.
     pub(crate) counters: Status,
-    /// The compacted revisions of published moments, which share them, oldest first.
+    /// The compacted revisions that published moments still pin, oldest first.
     pins: VecDeque<Arc<i64>>,
     reclaimed: i64,
     /// No change before this position leaves anything to reclaim.

@@ -132,7 +132,7 @@ impl Query<'_> {
         Ok(RangeResponse { header: None, kvs: self.key_values(found)?, more, count })
     }
 
-    /// What the stored deletion of a span at a position removed.
+    /// The key-value pairs that the stored deletion of a span at a position removed.
     pub fn deleted(&mut self, span: Span, position: Position) -> Result<Vec<KeyValue>, Error> {
         let (index, mut found) = (self.index, Vec::new());
         for key in index.deleted_at(span, position, span) {

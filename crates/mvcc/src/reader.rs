@@ -1,4 +1,4 @@
-//! Reading one moment of the keyspace.
+//! `Reader`, which reads a point-in-time view (`Moment`) of the keyspace within a memory budget.
 
 use bytes::Bytes;
 use etcd_proto::Error;

@@ -26,10 +26,10 @@ const READ_BYTES: usize = 128;
 /// Returning this many bytes is a unit of work, so a call returns about 1 MiB at most.
 const RETURNED_BYTES: usize = 4;
 
-/// What [`Reader::recent`] looks for.
+/// The parameters of [`Reader::recent`].
 #[derive(Clone, Debug)]
 pub struct RecentQuery {
-    /// The keys.
+    /// The keys whose changes are wanted.
     pub range: KeyRange,
     /// The oldest revision. The compacted revision and earlier ones are always left out.
     pub first: i64,
@@ -43,7 +43,7 @@ pub struct RecentQuery {
     pub only_range_deletions: bool,
 }
 
-/// The position at which a search resumes. Any value is safe, so it may come from a client.
+/// The position at which a search continues. Any value is safe, so it may come from a client.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RecentCursor {
     /// The newest revision that has not been read completely.
@@ -66,7 +66,7 @@ impl RecentCursor {
         RecentCursor { revision, sub: 0, key: Vec::new(), listed: 0 }
     }
 
-    /// Whether a part of its revision has been read. The next page has the rest, to be added to it.
+    /// Whether the revision is partly read. The next page has its remaining changes.
     pub fn is_within_revision(&self) -> bool {
         self.sub > 0 || !self.key.is_empty()
     }
@@ -86,7 +86,7 @@ impl RecentCursor {
     }
 }
 
-/// What one revision did to a range.
+/// The changes that one revision made to a range.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RevisionSummary {
     /// The revision number.
@@ -188,7 +188,7 @@ impl Search<'_> {
         self.has_stepped && self.work >= MAX_WORK
     }
 
-    /// Pays for a key of the current row, or stops before it.
+    /// Charges the work for a key of the current row, or stops before it if the limit is reached.
     fn step(&mut self, key: &[u8]) -> Result<(), Stop> {
         if self.is_spent() {
             self.at.key = key.to_vec();
@@ -232,7 +232,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// `None` unless the range is small.
+    /// The newest unread change of each key in the range, or `None` if the range is not small.
     fn heads(&mut self) -> Option<Heads> {
         let (start, end) = (Position::start_of(self.first), Position::after(self.at.revision));
         let (mut scan, mut heads) = (self.index.scan(self.query.range.span(), start), Heads::new());
@@ -259,7 +259,7 @@ impl Search<'_> {
                 let own = versions.since(start).take_while(|it| it.position.revision == revision);
                 changes.extend(own.map(|version| (version, key.clone())));
                 heads.extend(versions.before(start).map(|it| (it.position.revision, key)));
-                // These are three searches.
+                // Each key costs three searches of the index.
                 self.work += 3;
             }
             changes.sort_unstable_by(|a, b| (a.0.position, &a.1).cmp(&(b.0.position, &b.1)));
@@ -366,7 +366,7 @@ impl Search<'_> {
         }
     }
 
-    /// Adds the deletion at the cursor. Parts that lie within the range are counted without a visit.
+    /// Adds the deletion at the cursor. Chunks entirely within the range are counted, not scanned.
     fn add_range_deletion(&mut self) -> Result<(), Stop> {
         let parts = self.index.read().range_deletions.get(&self.at.position()).cloned();
         let (parts, span) = (parts.unwrap_or_default(), self.query.range.span());

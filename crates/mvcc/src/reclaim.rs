@@ -23,7 +23,7 @@ const STEP_KEYS: usize = 8 * CHUNK_KEYS;
 /// A step ends once it has handled this many bytes of keys.
 const STEP_BYTES: usize = 256 << 10;
 
-/// The removal of what precedes one revision.
+/// One pass of physical compaction, which removes the obsolete rows before `revision`.
 pub struct Pass {
     pub revision: i64,
     /// Whether the values that its own revision has deleted are left to a later pass.

@@ -1,4 +1,4 @@
-//! The stored format.
+//! The stored format of the keyspace: *rows* in an ordered key-value store.
 //!
 //! | row key | value |
 //! |---|---|
@@ -174,7 +174,7 @@ pub struct Attributes {
     pub value_bytes: usize,
 }
 
-/// What happened at a position.
+/// The change that a history row records.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub enum Change<'a> {
     Put {

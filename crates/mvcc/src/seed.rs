@@ -80,7 +80,7 @@ impl Seed {
             0 => Change::Delete { key: &key, end: &[], lease: None }.write(position, Bytes::new()),
             _ => Change::Put { key: &key, attributes }.write(position, value),
         };
-        // Of the compacted history, only the versions that stay count.
+        // In compacted history, only the versions that compaction keeps count toward the digest.
         let digest = if version > 0 || revision > compacted { digest_of(&row) } else { 0 };
         let obsolete = if revision <= compacted { previous_digest } else { 0 };
         self.digest = self.digest.wrapping_add(digest).wrapping_sub(obsolete);

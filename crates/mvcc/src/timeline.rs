@@ -50,8 +50,8 @@ impl Reader {
 }
 
 impl Timeline<'_> {
-    /// The same records each time, whatever has been reclaimed. Unless `with_values`, zeros stand
-    /// in for the values, and none is read.
+    /// Yields the records, which do not depend on how much has been reclaimed. Without
+    /// `with_values`, zeros stand in for the values, and no value is read.
     pub fn records(&self, with_values: bool) -> impl Iterator<Item = Result<Record, Error>> {
         let rows = self.reader.query().rows;
         let recent =

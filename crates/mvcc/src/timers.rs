@@ -6,7 +6,7 @@ use packed::Table;
 
 use crate::leases::{pack_id, unpack_id};
 
-/// The countdown of one stamp of a lease.
+/// The countdown of a lease since the grant or renewal that `stamp` identifies.
 #[derive(Clone, Copy, Default)]
 pub struct Timer {
     pub id: i64,
@@ -18,7 +18,7 @@ pub struct Timer {
     pub checkpoint: Duration,
 }
 
-/// Expiries have their own queue, so that none waits behind checkpoints.
+/// All lease timers. Expiries have their own queue, so that none waits behind checkpoints.
 #[derive(Default)]
 pub struct Timers {
     by_id: Table<1, 5>,

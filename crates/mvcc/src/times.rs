@@ -54,7 +54,7 @@ impl Times {
         }
     }
 
-    /// Responds for the history from `compacted` to `revision`.
+    /// Returns the requested marks, within the history from `compacted` to `revision`.
     pub fn find(&self, request: TimesRequest, compacted: i64, revision: i64) -> TimesResponse {
         let oldest = self.covering(compacted);
         let start = match request.time_ms {

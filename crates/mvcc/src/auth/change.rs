@@ -48,7 +48,7 @@ pub enum AuthChange {
     /// Removes the permission for exactly this range.
     #[prost(message, tag = "11")]
     RevokePermission(AuthRoleRevokePermissionRequest),
-    /// Stages users and roles, which take effect when a restore ends. The last part has a revision.
+    /// Stages users and roles until a restore ends. The last chunk carries the auth revision.
     #[prost(message, tag = "12")]
     Stage(AuthData),
 }

@@ -1,4 +1,4 @@
-//! Users and roles in the form in which they enter and leave a cluster.
+//! Users and roles in the form used for import and export.
 
 use etcd_proto::{Error, Role, User};
 use prost::Message;
@@ -49,7 +49,7 @@ impl Auth {
             return Err(invalid(format!("the auth revision {revision} exceeds {MAX_REVISION}")));
         }
         let mut next = self.clone();
-        // A resumed restore sends its parts again.
+        // A restore that continues after an interruption sends its chunks again.
         if enabled || revision > 0 {
             next.header = Header { is_enabled: enabled, revision, ..Header::default() };
         }
@@ -69,8 +69,8 @@ impl Auth {
         Ok(())
     }
 
-    /// The state that replaces this one when a restore ends. `None` if parts are missing, or if it
-    /// would disable authentication. It invalidates all earlier logins.
+    /// The state that replaces this one when a restore ends. `None` if `staged` is incomplete, or
+    /// would disable authentication. The new state invalidates all earlier logins.
     pub(crate) fn restored_from(&self, staged: &Auth) -> Option<Auth> {
         if staged.header.revision == 0 || self.is_enabled() && !staged.is_enabled() {
             return None;

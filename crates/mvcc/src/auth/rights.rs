@@ -1,4 +1,4 @@
-//! What a principal may do.
+//! Permission checks: a principal may access a key range only if its roles cover all of it.
 
 use etcd_proto::request_op::Request;
 use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
@@ -8,7 +8,7 @@ use super::ranges::{End, Ranges, cover};
 use super::state::{Account, Auth, IndexedRole, ROOT};
 use crate::validation::{requests, require};
 
-/// On whose behalf a request is made. The default is an anonymous client.
+/// The identity on whose behalf a request is made. The default is an anonymous client.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Principal {
     /// The name of its user.
@@ -26,7 +26,7 @@ pub struct Principal {
 #[derive(Clone, Copy)]
 pub struct Rights<'a> {
     auth: &'a Auth,
-    /// `None` also for a certificate that names no user.
+    /// `None` for a member, while authentication is off, and for a certificate without a user.
     account: Option<&'a Account>,
     is_root: bool,
 }

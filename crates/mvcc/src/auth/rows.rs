@@ -1,4 +1,4 @@
-//! The stored format.
+//! The stored format of users and roles.
 //!
 //! | row key | value |
 //! |---|---|

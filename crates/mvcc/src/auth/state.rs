@@ -13,11 +13,11 @@ use super::ranges::Ranges;
 /// The name of the user that must exist, and of the role that may do everything.
 pub const ROOT: &str = "root";
 
-/// A name is part of a row key.
+/// The longest user or role name. It is limited because a name is part of a row key.
 const MAX_NAME_BYTES: usize = 1000;
-/// A user or role fits into one command of a restore.
+/// The largest user or role, so that each fits into one command of a restore.
 const MAX_ENTRY_BYTES: usize = 1 << 20;
-/// All users and roles together must fit into one commit.
+/// The limit on all users and roles together, which must fit into one commit.
 const MAX_TOTAL_BYTES: usize = 8 << 20;
 /// The size charged for a user or role, in addition to its encoding.
 const ENTRY_BYTES: usize = 32;
@@ -35,10 +35,10 @@ pub struct Auth {
 pub(super) struct Header {
     #[prost(bool, tag = "1")]
     pub(super) is_enabled: bool,
-    /// 0 until the first change.
+    /// The auth revision, which is 0 until the first change.
     #[prost(uint64, tag = "2")]
     pub(super) revision: u64,
-    /// Signs tokens. Empty until the first login after authentication was enabled.
+    /// The token signing key. It is empty until the first login after authentication was enabled.
     #[prost(bytes = "bytes", tag = "3")]
     pub(super) token_key: Bytes,
 }

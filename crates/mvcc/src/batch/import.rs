@@ -48,7 +48,8 @@ impl<R: Rows> Batch<'_, R> {
         }
     }
 
-    /// Compacts beyond the command's own revision, which watchers wait for, so that they all end.
+    /// Raises the revision to at least `floor` and compacts there. That is beyond the command's own
+    /// revision, which watchers wait for, so they are all canceled.
     fn jump_to(&mut self, floor: i64) {
         self.machine.meta.revision = floor.max(self.next.revision + 1);
         self.machine.meta.compacted = self.machine.meta.revision;

@@ -20,7 +20,7 @@ impl Machine {
 
 #[doc(hidden)]
 impl Moment {
-    /// The same status, users and alarms. It has no keys or leases, so no reader may use it.
+    /// A copy with only the status, users and alarms. It has no keys, so no reader may use it.
     pub fn without_index(&self) -> Moment {
         Moment(Arc::new(Published {
             index: SharedIndex::default(),

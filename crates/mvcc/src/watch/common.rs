@@ -93,7 +93,7 @@ impl Common {
         max_bytes.saturating_sub(others_bytes).max(max_bytes / retainers)
     }
 
-    /// Records a change of what one hub retains.
+    /// Records a change in the bytes of events that one hub retains.
     pub(super) fn retain(&self, before_bytes: usize, after_bytes: usize) {
         if before_bytes != after_bytes {
             // Adding a wrapped difference subtracts.

@@ -20,11 +20,11 @@ pub struct Fetch {
     pub(super) max_bytes: usize,
     pub(super) searches: Searches,
     pub(super) allows_fragments: bool,
-    /// Set if it is read [in parts](Fetch::in_parts).
+    /// The start of the chunk, if the page is read [in parts](Fetch::in_parts).
     pub(super) part: Option<PartStart>,
 }
 
-/// Where a part begins: at a change, and within a deletion at a key.
+/// Where a chunk of a revision's events begins: at a change, and within a deletion at a key.
 #[derive(Clone, Debug)]
 pub(super) struct PartStart {
     pub position: Position,
@@ -90,7 +90,7 @@ impl<Guard> AsRef<[u8]> for Guarded<Guard> {
 }
 
 impl Fetch {
-    /// The same read in the least memory, which may take longer or return a smaller page.
+    /// Makes this read use the least memory. It may then take longer or return a smaller page.
     #[doc(hidden)]
     pub fn in_parts(mut self) -> Fetch {
         let position = Position::start_of(self.revisions.start);

@@ -1,4 +1,4 @@
-//! Watchers grouped by selector, and the recent events of each group.
+//! Groups the watchers that select the same events, so that they share one buffer of recent events.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Included, Unbounded};
@@ -27,7 +27,8 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// Whole revisions from `from` on, until `budget_bytes` is spent, and the first one left out.
+    /// Returns the events of complete revisions from `from` on, until `budget_bytes` is spent, and
+    /// the first revision that was left out.
     pub fn read(&self, from: i64, budget_bytes: &mut usize) -> (Vec<Encoded>, Option<i64>) {
         let first = self.events.partition_point(|(revision, _)| *revision < from);
         let (mut events, mut last) = (Vec::new(), 0);
@@ -154,7 +155,7 @@ impl Groups {
         self.common.retention_bytes(self.reported_bytes, max_bytes)
     }
 
-    /// Tells the other hubs what this one retains.
+    /// Reports the bytes that this hub retains to the totals shared by all hubs.
     pub fn report_retained(&mut self) {
         self.common.retain(self.reported_bytes, self.retained_bytes);
         self.reported_bytes = self.retained_bytes;

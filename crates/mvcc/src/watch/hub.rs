@@ -37,7 +37,7 @@ pub struct Counts {
 #[derive(Default)]
 struct Streams {
     by_id: BTreeMap<StreamId, Stream>,
-    /// The streams with both demand and work.
+    /// The streams that have work to do, and whose clients have room for more responses.
     ready: VecDeque<StreamId>,
 }
 
@@ -84,7 +84,8 @@ impl Hub {
         }
     }
 
-    /// Handles a request. Its response waits for demand, so stop reading requests without demand.
+    /// Handles a request. Its response is queued until `demand` is called, so the caller must stop
+    /// reading requests from a client that takes no responses.
     pub fn request(&mut self, id: StreamId, request: &RequestUnion) {
         let shared = &mut self.shared;
         self.streams.update(id, |stream| match request {
@@ -171,7 +172,7 @@ impl Hub {
         }
     }
 
-    /// Whether changes need their events.
+    /// Whether the hub has watchers, and so needs published changes to include their events.
     pub fn has_watchers(&self) -> bool {
         self.shared.groups.watchers > 0
     }

@@ -12,9 +12,10 @@
 //!
 //! Cursors only advance, by whole revisions, so events are ordered, unique and gapless. Progress is
 //! reported only for idle watchers, so it never overtakes an event. Nor does the header of a
-//! response with events, because clients resume after it.
+//! response with events, because a client that reconnects continues after the header's revision.
 //!
-//! The caller feeds a [`Hub`] with changes, requests and demand, and carries out each [`Delivery`].
+//! The caller feeds a [`Hub`] with changes, requests and *demand* (a stream has room for more
+//! responses), and carries out each [`Delivery`].
 //! A replica may have a hub per thread. Each receives all changes, and they share a [`Common`].
 //! Read `hub.rs` first.
 

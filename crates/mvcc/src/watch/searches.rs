@@ -1,6 +1,6 @@
 //! Shares long searches of the history between watchers of the same range.
 //!
-//! After a reconnect, many clients resume the same large range from about the same revision.
+//! After a reconnect, many clients watch the same large range again from about the same revision.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};

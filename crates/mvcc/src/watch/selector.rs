@@ -1,4 +1,4 @@
-//! Which events a watcher wants, and in which form.
+//! `Selector`: the key range, filters and `prev_kv` option that determine a watcher's events.
 
 use bytes::Bytes;
 use etcd_proto::event::EventType;

@@ -72,7 +72,7 @@ pub(super) struct Stream {
     /// The watcher that has only a part of a revision. Clients merge consecutive fragments, so the
     /// outbox and all other watchers wait for the rest.
     split: Option<(WatchId, PartStart)>,
-    /// The responses up to its latest fragment, which go before the outbox.
+    /// The responses up to the latest fragment of the `split` watcher, sent before the outbox.
     unblocked: Vec<Response>,
     /// The start revisions of watchers that were created ahead of the hub.
     ahead: BTreeMap<WatchId, i64>,
@@ -197,7 +197,7 @@ impl Stream {
                 self.unblocked.append(&mut self.outbox);
                 self.split = Some((id, rest));
             }
-            // Clients know what to do after a compaction: they read the keys, and watch from there.
+            // Canceled as if compacted, so that the client reads the keys and watches from there.
             Contents::Refused(reason) => {
                 self.cancel(id, Some(shared.revision + 1), shared);
                 self.outbox.last_mut().expect("it was canceled").head.cancel_reason = reason;
@@ -247,7 +247,7 @@ impl Stream {
         self.serve_pending(shared);
         if self.owes_progress && (self.is_idle() || is_planted(shared.bug, Bug::EarlyProgress)) {
             self.owes_progress = false;
-            // Clients resume after the reported revision, which would move these watchers back.
+            // Progress waits for these watchers: reconnecting at its revision would move them back.
             self.ahead.retain(|_, start| *start > shared.revision + 1);
             if self.ahead.is_empty() {
                 self.outbox.push(Response::new(WHOLE_STREAM, shared.revision));
@@ -297,8 +297,8 @@ impl Stream {
         }
     }
 
-    /// Clients resume after the header's revision, so it stays at the last event while the watcher
-    /// `may_have_more` up to the hub's revision.
+    /// Queues events for a watcher. While it `may_have_more`, the header has the revision of the
+    /// last event, because a client that reconnects continues after the header's revision.
     fn send(
         &mut self,
         id: WatchId,
