@@ -78,7 +78,7 @@ pub struct V3 {
     encoding: Encoding,
 }
 
-/// Whose permissions apply.
+/// The party whose permissions apply to a request.
 #[derive(Clone)]
 enum Caller {
     /// The member itself, which may do everything.
@@ -110,7 +110,7 @@ struct Member {
     awaited_bytes: AtomicU64,
     /// See [`health::Quota::rejected_bytes`].
     rejected_bytes: AtomicU64,
-    /// The last revision without a stored time, and since when this member has had it.
+    /// The last revision without a stored time, and when this member first saw it.
     untimed: Mutex<Option<TimeMark>>,
 }
 
