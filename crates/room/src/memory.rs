@@ -189,7 +189,7 @@ impl Memory {
         room_bytes.saturating_sub(self.traffic.pooled_bytes) / 2
     }
 
-    /// The bytes of connections and streams that must be closed because they make the member full.
+    /// The bytes of connections and streams that must be closed because they could fill the member.
     ///
     /// Clients may always keep the gap between `Full` and its backstop, so a member that is full of
     /// data stays usable. Nothing is closed if the process would exceed its limit even then.
@@ -198,11 +198,13 @@ impl Memory {
         let kept_bytes = self.backstop_bytes(percent) - self.bytes_at(percent);
         let closable_bytes = self.traffic.connection_bytes.saturating_sub(kept_bytes);
         let is_hopeless = self.unpooled_bytes() - closable_bytes > self.bytes_at(100);
-        if self.room_below_backstop(percent) > 0 || is_hopeless {
+        // One event for many watchers can double the socket buffers before the next measurement.
+        let expected_bytes = self.unpooled_bytes() + self.measurement.socket_bytes;
+        if expected_bytes < self.backstop_bytes(percent) || is_hopeless {
             return 0;
         }
         let target_bytes = self.backstop_bytes(percent - 2 * HYSTERESIS_PERCENT);
-        closable_bytes.min(self.unpooled_bytes() - target_bytes)
+        closable_bytes.min(expected_bytes - target_bytes)
     }
 
     /// The size up to which a response is served even if the pool is smaller. It then runs alone.

@@ -318,6 +318,18 @@ fn clients_may_open_half_of_the_room_that_is_left() {
 }
 
 #[test]
+fn socket_buffers_must_have_room_to_double() {
+    let excess = |sockets: u64| {
+        let account = changed(holding(300, 0, 0), |it| {
+            it.memory.measurement.socket_bytes = sockets * UNIT;
+            it.memory.traffic.connection_bytes = sockets * UNIT;
+        });
+        (account.stage, account.memory.excess_open_bytes().div_ceil(UNIT))
+    };
+    assert_eq!([310, 330].map(excess), [(Ample, 0), (Ample, 40)]);
+}
+
+#[test]
 fn connections_are_closed_only_if_they_make_the_member_full() {
     let excess = |keys, open: u64| {
         let account =

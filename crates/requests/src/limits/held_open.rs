@@ -2,7 +2,7 @@
 //! calls that wait for a lock.
 //!
 //! As the memory fills, the client that holds the most can open no more streams. If the member
-//! becomes full all the same, that client loses its heaviest connections.
+//! is about to become full all the same, that client loses its heaviest connections.
 
 use std::collections::{BinaryHeap, HashMap};
 use std::net::{IpAddr, SocketAddr};
@@ -47,8 +47,9 @@ impl Context {
         closing.take_if(|(began, _)| now >= *began + MAX_INTERVAL);
         let (_, earlier_heap_bytes) = *closing.get_or_insert((now, heap_bytes));
         let freed_bytes = earlier_heap_bytes.saturating_sub(heap_bytes);
-        let counts_sockets = memory.measurement.socket_bytes > 0;
-        self.close_heaviest(excess_bytes.saturating_sub(freed_bytes), counts_sockets);
+        if excess_bytes > freed_bytes {
+            self.close_heaviest(excess_bytes - freed_bytes, memory.measurement.socket_bytes > 0);
+        }
     }
 
     fn close_heaviest(&self, mut excess_bytes: u64, counts_sockets: bool) {
@@ -57,14 +58,15 @@ impl Context {
         for session in self.clients.sessions() {
             let holder = Holder { client: session.client(), connection: session.id };
             let socket_bytes = queues.get(&session.peer).copied().unwrap_or(0);
-            let bytes = held_bytes(1, self.waiters.held_on(holder), socket_bytes);
+            // The excess counts socket buffers twice too.
+            let bytes = held_bytes(1, self.waiters.held_on(holder), 2 * socket_bytes);
             match session.has_ended() {
                 true => excess_bytes = excess_bytes.saturating_sub(bytes),
                 false => open.push((holder, bytes)),
             }
         }
         for connection in heaviest(open, excess_bytes) {
-            let why = "the memory is full, and its client holds the most open";
+            let why = "the memory is nearly full, and its client holds the most open";
             self.clients.end_connection(connection, why);
         }
     }

@@ -256,7 +256,7 @@ fn a_client_whose_connections_fill_the_memory_loses_some_and_others_keep_theirs(
 
     // With the process itself, the connections count as 37 MiB.
     write_meminfo(&mut cluster, 0, 38 << 10, AMPLE_KIB);
-    cluster.wait_for_log(0, "closing a connection of 127.0.0.3, because the memory is full");
+    cluster.wait_for_log(0, "closing a connection of 127.0.0.3, because the memory is nearly full");
     wait_until("writes go on", || put(&format!("{}/other", cluster.url(0)), b"v").status == 204);
     assert!((100.0..all).contains(&metric(&cluster, "gryadka_watchers")));
     assert!(!cluster.log(0).contains("closing a connection of 127.0.0.2"));
