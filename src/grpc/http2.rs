@@ -25,7 +25,7 @@ use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::IdentityCache;
 use super::method::Shape;
-use super::requests::{Inbox, open};
+use super::requests::{Inbox, STREAM_WINDOW_BYTES, open};
 use super::responses::{advise_http1, send_error, send_reply};
 use super::server::{Endpoint, Metadata, Server};
 use super::socket::Socket;
@@ -40,8 +40,6 @@ const MAX_STREAMS: u32 = MAX_LONG_CALLS + 1000;
 /// Calls in flight on a connection. More are rejected. A canceled call briefly outlives its stream,
 /// and a client may replace all its calls at once.
 const MAX_CALLS: u32 = 2 * MAX_STREAMS;
-/// Bounds the data buffered for a call that is waiting for memory.
-const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// Practically unlimited, so that streams whose requests wait cannot block the others, such as
 /// renewals. The memory budgets bound what they hold instead.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;

@@ -28,6 +28,8 @@ use super::method::{Method, REQUEST_TIMEOUT, Shape, not_one_message, too_slow};
 use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
 
+/// The most that a call receives while it waits for memory.
+pub const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// A longer compressed message is inflated off the event loop.
 const INLINE_GZIP_BYTES: usize = 512;
 
@@ -271,10 +273,25 @@ impl State {
         if self.start > self.unread().len() {
             self.compact();
         }
+        self.grow_for(data.len());
         self.buffer.extend_from_slice(data);
         self.transfer.iter().for_each(|transfer| transfer.advance(data.len()));
         self.open_window(self.covered_bytes);
         Ok(())
+    }
+
+    /// Makes room at once for all that a large message can send while it waits. Growing in steps would
+    /// leave as much garbage as the backlog holds.
+    fn grow_for(&mut self, more_bytes: usize) {
+        let (unread_bytes, room_bytes) =
+            (self.unread().len(), self.buffer.spare_capacity_mut().len());
+        if more_bytes > room_bytes
+            && unread_bytes + more_bytes > SMALL_BYTES
+            && let Some(&[_, length @ ..]) = self.unread().first_chunk::<PREFIX_BYTES>()
+        {
+            let bytes = PREFIX_BYTES + u32::from_be_bytes(length).min(STREAM_WINDOW_BYTES) as usize;
+            self.buffer.reserve_exact(bytes.saturating_sub(unread_bytes));
+        }
     }
 
     /// The length that the next message's prefix announces, and whether it is compressed.
