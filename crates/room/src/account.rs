@@ -77,7 +77,7 @@ impl Account {
             let margin = if *stage <= self.stage { HYSTERESIS_PERCENT } else { 0 };
             let data_bytes =
                 if *stage < Stage::Full { self.claimed_bytes() } else { self.memory.held_bytes() };
-            self.memory.reaches(data_bytes, stage.percent().saturating_sub(margin))
+            self.memory.reaches(data_bytes, *stage, margin)
                 || *stage == Stage::Full && self.memory.is_overcommitted()
         };
         self.stage = Stage::ALL.into_iter().rfind(is_reached).unwrap_or_default();

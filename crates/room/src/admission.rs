@@ -173,8 +173,7 @@ impl Account {
 
     fn own_restraint(&self) -> Restraint {
         let memory = &self.memory;
-        let is_nearly_full =
-            memory.reaches(memory.held_bytes(), Stage::Full.percent() - HYSTERESIS_PERCENT);
+        let is_nearly_full = memory.reaches(memory.held_bytes(), Stage::Full, HYSTERESIS_PERCENT);
         if memory.holdings.history_bytes < memory.bytes_at(HYSTERESIS_PERCENT) {
             // Freeing the history would not help.
             Restraint::None

@@ -11,6 +11,15 @@ const MIN_POOL_BYTES: u64 = 16 << 20;
 /// It includes the copies that the allocator has not returned yet.
 const REQUEST_COPIES: u64 = 16;
 
+/// The process may hold this much of the limit more than its counted data before a stage begins.
+const UNCOUNTED_PERCENT: u64 = 7;
+/// The last stage begins at the latest when only this much of the limit is free.
+const LAST_RESERVE_PERCENT: u64 = 3;
+
+fn backstop_percent(percent: u64) -> u64 {
+    (percent + UNCOUNTED_PERCENT).min(100 - LAST_RESERVE_PERCENT)
+}
+
 /// The memory limit and usage of the process, as the environment reports them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measurement {
@@ -113,11 +122,10 @@ impl Memory {
         self.available_bytes().map_or(u64::MAX, |bytes| bytes / 100 * percent)
     }
 
-    /// The process size at which `percent` counts as reached, whatever the counts say. It lies
-    /// halfway from that percentage to the limit: the counts need a margin for what they miss,
-    /// but the measurement misses nothing.
+    /// The backstop: how much the whole process may hold before it counts as having reached a
+    /// percentage of the limit.
     pub(crate) fn backstop_bytes(&self, percent: u64) -> u64 {
-        self.bytes_at(percent).midpoint(self.bytes_at(100))
+        self.bytes_at(backstop_percent(percent))
     }
 
     pub(crate) fn room_below_backstop(&self, percent: u64) -> u64 {
@@ -126,12 +134,15 @@ impl Memory {
 
     /// The bytes between the backstop of the `Exhausted` stage and the limit.
     pub(crate) fn last_reserve_bytes(&self) -> u64 {
-        self.bytes_at((100 - Stage::Exhausted.percent()) / 2)
+        self.bytes_at(LAST_RESERVE_PERCENT)
     }
 
-    /// Whether `data_bytes` has reached a percentage of the limit, or the process its backstop.
-    pub(crate) fn reaches(&self, data_bytes: u64, percent: u64) -> bool {
-        data_bytes >= self.bytes_at(percent) || self.room_below_backstop(percent) == 0
+    /// Whether `data_bytes` has reached a stage, or the process that stage's backstop. `margin` lowers
+    /// both by that many percentage points.
+    pub(crate) fn reaches(&self, data_bytes: u64, stage: Stage, margin: u64) -> bool {
+        let reaches = |bytes, percent: u64| bytes >= self.bytes_at(percent.saturating_sub(margin));
+        reaches(data_bytes, stage.percent())
+            || reaches(self.unpooled_bytes(), backstop_percent(stage.percent()))
     }
 
     /// The baseline memory of the process plus the counted memory of its data.
@@ -146,7 +157,7 @@ impl Memory {
 
     /// Whether the data has grown into memory that responses have reserved already.
     pub(crate) fn is_overcommitted(&self) -> bool {
-        self.counted_bytes() >= self.bytes_at(Stage::Exhausted.percent() + HYSTERESIS_PERCENT)
+        self.counted_bytes() >= self.backstop_bytes(Stage::Full.percent())
     }
 
     /// The memory in use outside the pool: as measured, or as counted if that is more.

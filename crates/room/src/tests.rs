@@ -42,7 +42,7 @@ fn excess_units(account: &Account, voters: &[Option<Budget>]) -> Option<u64> {
 #[test]
 fn a_followers_steps_shrink_with_its_room_but_never_to_nothing() {
     let steps = [200, 920, 970, 2000].map(|keys| holding(keys, 0, 0).step_bytes() / UNIT);
-    assert_eq!(steps, [99, 9, 3, 3]);
+    assert_eq!(steps, [100, 10, 3, 3]);
     assert!(Account::default().step_bytes() > u64::MAX / 10);
 }
 
@@ -74,13 +74,13 @@ fn the_measurement_is_a_backstop_that_leaves_out_the_pool() {
             it.memory.traffic.pooled_bytes = pooled * UNIT;
         })
     };
-    let stages = [840, 850, 900, 940, 965].map(|used| measured(used, 0).stage);
+    let stages = [760, 770, 870, 950, 970].map(|used| measured(used, 0).stage);
     assert_eq!(stages, [Ample, Low, Tight, Full, Exhausted]);
     assert_eq!(measured(930, 830).stage, Ample);
     assert_eq!(measured(100, 880).stage, Full, "the data has grown beside the responses");
     let pool = |account: Account| [account.memory.idle_pool_bytes(), account.memory.pool_bytes()];
     assert_eq!(pool(measured(120, 0)).map(|it| it.div_ceil(UNIT)), [830, 830]);
-    assert_eq!(pool(measured(900, 0)).map(|it| it.div_ceil(UNIT)), [830, 65]);
+    assert_eq!(pool(measured(900, 0)).map(|it| it.div_ceil(UNIT)), [830, 70]);
 }
 
 #[test]
@@ -326,7 +326,7 @@ fn socket_buffers_must_have_room_to_double() {
         });
         (account.stage, account.memory.excess_open_bytes().div_ceil(UNIT))
     };
-    assert_eq!([310, 330].map(excess), [(Ample, 0), (Ample, 40)]);
+    assert_eq!([320, 330].map(excess), [(Ample, 0), (Ample, 50)]);
 }
 
 #[test]
@@ -336,10 +336,10 @@ fn connections_are_closed_only_if_they_make_the_member_full() {
             changed(holding(keys, 0, 0), |it| it.memory.traffic.connection_bytes = open * UNIT);
         account.memory.excess_open_bytes().div_ceil(UNIT)
     };
-    assert_eq!(excess(100, 830), 0, "it is not full");
-    assert_eq!(excess(100, 850), 30);
-    assert_eq!(excess(900, 60), 0, "the data is the cause");
-    assert_eq!(excess(900, 70), 10);
+    assert_eq!(excess(100, 840), 0, "it is not full");
+    assert_eq!(excess(100, 850), 40);
+    assert_eq!(excess(900, 70), 0, "the data is the cause");
+    assert_eq!(excess(900, 80), 10);
     assert_eq!(excess(2000, 500), 0, "it would not help");
     assert_eq!(Account::default().memory.excess_open_bytes(), 0);
 }

@@ -33,6 +33,7 @@ use room::Traffic;
 use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
+pub(crate) use self::budget::LARGE_BYTES;
 use self::budget::Total;
 pub use self::budget::{Budget, Reservation};
 pub use self::calls::Calls;
@@ -49,8 +50,6 @@ pub const SMALL_BYTES: usize = 16 << 10;
 /// How long a v3 response may wait for memory. A client's own deadline ends the wait earlier.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_DEFAULT_BYTES: u64 = 1 << 30;
-/// Messages above this size are large. They never take the room that one of this size needs.
-pub(crate) const LARGE_BYTES: usize = 2 << 20;
 
 /// A node's memory budgets: the pool, and one share for each kind of message.
 pub struct Memory {

@@ -15,12 +15,13 @@ use tokio::time::{Instant, sleep};
 use util::lock;
 
 pub use self::reservation::Reservation;
-use super::LARGE_BYTES;
 use super::queue::Queue;
 use crate::limits::clients::{Grant, Holder, Limit, Registry, Rejected};
 
 /// Reservations are multiples of this.
 const UNIT_BYTES: usize = 1 << 10;
+/// Messages above this size are large. They never take the room that one of this size needs.
+pub(crate) const LARGE_BYTES: usize = 2 << 20;
 /// How long a request waits before slow connections must make room, and how often it looks again.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a waiting request spares its own client's slow connections. `etcdctl` waits only 5 s.
