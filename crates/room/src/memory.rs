@@ -16,8 +16,9 @@ const UNCOUNTED_PERCENT: u64 = 7;
 /// The last stage begins at the latest when only this much of the limit is free.
 const LAST_RESERVE_PERCENT: u64 = 3;
 
+/// The gaps that compactions leave must not cause a warning, so no backstop is below `Tight`.
 fn backstop_percent(percent: u64) -> u64 {
-    (percent + UNCOUNTED_PERCENT).min(100 - LAST_RESERVE_PERCENT)
+    (percent + UNCOUNTED_PERCENT).clamp(Stage::Tight.percent(), 100 - LAST_RESERVE_PERCENT)
 }
 
 /// The memory limit and usage of the process, as the environment reports them.

@@ -74,7 +74,7 @@ fn the_measurement_is_a_backstop_that_leaves_out_the_pool() {
             it.memory.traffic.pooled_bytes = pooled * UNIT;
         })
     };
-    let stages = [760, 770, 870, 950, 970].map(|used| measured(used, 0).stage);
+    let stages = [790, 800, 870, 950, 970].map(|used| measured(used, 0).stage);
     assert_eq!(stages, [Ample, Low, Tight, Full, Exhausted]);
     assert_eq!(measured(930, 830).stage, Ample);
     assert_eq!(measured(100, 880).stage, Full, "the data has grown beside the responses");

@@ -161,7 +161,14 @@ impl Budget {
 
     /// An empty reservation, which can grow.
     pub fn nothing(self: &Arc<Self>) -> Reservation {
-        Reservation { budget: self.clone(), all: None, large: None, pooled: None, is_pooled: true }
+        Reservation {
+            budget: self.clone(),
+            granted_bytes: 0,
+            all: None,
+            large: None,
+            pooled: None,
+            is_pooled: true,
+        }
     }
 
     /// An empty reservation that bypasses the pool, for bytes derived from data that the pool
@@ -257,7 +264,7 @@ impl Budget {
             // The budget may have shrunk meanwhile.
             let all = take(&self.all, large.as_ref().map_or(units, Grant::amount)).await?;
             self.record_peak();
-            Ok(Reservation { all, large, ..self.nothing() })
+            Ok(Reservation { granted_bytes: bytes, all, large, ..self.nothing() })
         };
         tokio::select! {
             biased;
@@ -416,6 +423,15 @@ mod tests {
         drop(list);
         assert_eq!(deletion.await.unwrap().pooled_bytes(), Some(45 * MIB));
         assert_eq!(pool.used_bytes(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_oversized_reservation_stays_valid_when_its_budget_grows() {
+        let budget = budget(100 * KIB);
+        let mut list = budget.reserve(500 * KIB, soon()).await.unwrap();
+        budget.resize(200 * KIB, 150 * KIB);
+        let _other = budget.try_reserve(100 * KIB).unwrap();
+        assert!(list.try_resize(400 * KIB) && !list.try_resize(401 * KIB));
     }
 
     #[test]

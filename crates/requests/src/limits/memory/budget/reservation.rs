@@ -13,6 +13,8 @@ use crate::limits::clients::{Grant, Limit};
 /// Part of a budget, until it is dropped.
 pub struct Reservation {
     pub(super) budget: Arc<Budget>,
+    /// The size that it was granted for. `all` is less if the budget was smaller than that.
+    pub(super) granted_bytes: usize,
     pub(super) all: Option<Grant>,
     /// For a large reservation, the same number of units from the budget's `large` limit.
     pub(super) large: Option<Grant>,
@@ -97,14 +99,17 @@ impl Reservation {
             budget.fit_to_total();
         }
         let units = budget.units_for(bytes);
-        if units <= held {
+        if units <= held || bytes <= self.granted_bytes {
             self.shrink_own(bytes);
             return true;
         }
         let has_grown = try_grow(&mut self.large, &budget.large, large_units(units))
             && try_grow(&mut self.all, &budget.all, units);
         match has_grown {
-            true => budget.record_peak(),
+            true => {
+                self.granted_bytes = bytes;
+                budget.record_peak();
+            }
             false => shrink(&mut self.large, large_units(held)),
         }
         has_grown
@@ -141,6 +146,7 @@ impl Reservation {
     }
 
     fn shrink_own(&mut self, bytes: usize) {
+        self.granted_bytes = self.granted_bytes.min(bytes);
         let units = bytes.div_ceil(UNIT_BYTES);
         shrink(&mut self.all, units);
         shrink(&mut self.large, large_units(units));
