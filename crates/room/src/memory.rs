@@ -201,6 +201,11 @@ impl Memory {
         room_bytes.saturating_sub(self.traffic.pooled_bytes) / 2
     }
 
+    /// The bytes that the process may add before its size alone makes the member full.
+    pub fn room_until_full_bytes(&self) -> u64 {
+        self.room_below_backstop(Stage::Full.percent())
+    }
+
     /// The bytes of connections and streams that must be closed because they could fill the member.
     ///
     /// Clients may always keep the gap between `Full` and its backstop, so a member that is full of

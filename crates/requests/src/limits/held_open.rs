@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use util::lock;
 
-use crate::limits::clients::Holder;
+use crate::limits::clients::{Claim, Holder};
 use crate::limits::memory::calls::MIN_CALLS;
 use crate::limits::memory::meter::MAX_INTERVAL;
 use crate::node::context::{Context, MAX_STREAMS};
@@ -24,6 +24,14 @@ fn held_bytes(connections: usize, waiters: usize, socket_bytes: u64) -> u64 {
     connections as u64 * CONNECTION_BYTES + further_waiters * WAITER_BYTES + socket_bytes
 }
 
+/// The limit on watch streams and lock waiters while `used` of them are open. Lighter connections
+/// may exceed it, and that reserve must fit the memory too.
+fn waiter_capacity(used: u64, memory: &room::Memory) -> usize {
+    let openable = used + memory.openable_bytes() / WAITER_BYTES;
+    let fitting = used + memory.room_until_full_bytes() / WAITER_BYTES;
+    openable.min(Claim::capacity_within(fitting)).clamp(MIN_CALLS, MAX_STREAMS as u64) as usize
+}
+
 impl Context {
     /// The memory of all connections, watch streams and lock waiters, including `socket_bytes`.
     pub(super) fn open_bytes(&self, socket_bytes: u64) -> u64 {
@@ -32,44 +40,63 @@ impl Context {
 
     /// Fits the limit on waiters to the free memory, and closes connections that exceed it.
     pub(super) fn limit_open(&self, memory: &room::Memory) {
-        let waiters = self.waiters.used() as u64 + memory.openable_bytes() / WAITER_BYTES;
-        self.waiters.set_capacity(waiters.clamp(MIN_CALLS, MAX_STREAMS as u64) as usize);
-
-        let least_bytes = MIN_CALLS * WAITER_BYTES;
-        let closable_bytes = memory.traffic.connection_bytes.saturating_sub(least_bytes);
-        let excess_bytes = memory.excess_open_bytes().min(closable_bytes);
-        if excess_bytes == 0 {
-            return;
-        }
-        // The measurement includes closed connections until the allocator has returned their memory.
-        let (now, heap_bytes) = (self.environment.now(), self.open_bytes(0));
-        let mut closing = lock(&self.closing);
-        closing.take_if(|(began, _)| now >= *began + MAX_INTERVAL);
-        let (_, earlier_heap_bytes) = *closing.get_or_insert((now, heap_bytes));
-        let freed_bytes = earlier_heap_bytes.saturating_sub(heap_bytes);
-        if excess_bytes > freed_bytes {
-            self.close_heaviest(excess_bytes - freed_bytes, memory.measurement.socket_bytes > 0);
+        self.waiters.set_capacity(waiter_capacity(self.waiters.used() as u64, memory));
+        // Reading the sockets' queues is costly, and can only lower the excess.
+        if excess_bytes(memory) > 0 {
+            self.close_heaviest(memory);
         }
     }
 
-    fn close_heaviest(&self, mut excess_bytes: u64, counts_sockets: bool) {
+    fn close_heaviest(&self, memory: &room::Memory) {
+        let counts_sockets = memory.measurement.socket_bytes > 0;
         let queues = if counts_sockets { socket_queues() } else { HashMap::new() };
         let mut open = Vec::new();
+        let (mut total_bytes, mut ended_bytes, mut unread_bytes) = (0, 0, 0);
         for session in self.clients.sessions() {
             let holder = Holder { client: session.client(), connection: session.id };
-            let socket_bytes = queues.get(&session.peer).copied().unwrap_or(0);
-            // The excess counts socket buffers twice too.
-            let bytes = held_bytes(1, self.waiters.held_on(holder), 2 * socket_bytes);
+            let (unsent, unread) = queues.get(&session.peer).copied().unwrap_or_default();
+            // The kernel charges up to twice the queued bytes.
+            let bytes = held_bytes(1, self.waiters.held_on(holder), 2 * (unsent + unread));
+            total_bytes += bytes;
+            unread_bytes += unread;
             match session.has_ended() {
-                true => excess_bytes = excess_bytes.saturating_sub(bytes),
+                true => ended_bytes += bytes,
                 false => open.push((holder, bytes)),
             }
         }
+        let excess_bytes = excess_bytes(&attribute(*memory, total_bytes, unread_bytes));
+        if excess_bytes == 0 {
+            return;
+        }
+        let excess_bytes = excess_bytes.saturating_sub(ended_bytes + self.recently_closed_bytes());
         for connection in heaviest(open, excess_bytes) {
             let why = "the memory is nearly full, and its client holds the most open";
             self.clients.end_connection(connection, why);
         }
     }
+
+    /// The measurement includes closed connections until the allocator has returned their memory.
+    fn recently_closed_bytes(&self) -> u64 {
+        let (now, heap_bytes) = (self.environment.now(), self.open_bytes(0));
+        let mut closing = lock(&self.closing);
+        closing.take_if(|(began, _)| now >= *began + MAX_INTERVAL);
+        let (_, earlier_heap_bytes) = *closing.get_or_insert((now, heap_bytes));
+        earlier_heap_bytes.saturating_sub(heap_bytes)
+    }
+}
+
+/// The bytes of connections to close. Clients always keep enough for the fewest waiters.
+fn excess_bytes(memory: &room::Memory) -> u64 {
+    let closable_bytes = memory.traffic.connection_bytes.saturating_sub(MIN_CALLS * WAITER_BYTES);
+    memory.excess_open_bytes().min(closable_bytes)
+}
+
+/// Corrects the account with what the clients' own connections hold. Closing them does not free the
+/// sockets of peers, and no event can double the requests that wait in a socket.
+fn attribute(mut memory: room::Memory, total_bytes: u64, unread_bytes: u64) -> room::Memory {
+    memory.traffic.connection_bytes = memory.traffic.connection_bytes.min(total_bytes);
+    memory.measurement.socket_bytes = memory.measurement.socket_bytes.saturating_sub(unread_bytes);
+    memory
 }
 
 /// Chooses connections that hold `excess_bytes` together. Each is the heaviest connection of the
@@ -94,13 +121,13 @@ fn heaviest(open: Vec<(Holder, u64)>, mut excess_bytes: u64) -> Vec<u64> {
     chosen
 }
 
-/// The bytes that wait in each TCP socket, by its remote address. See proc_net(5).
-fn socket_queues() -> HashMap<SocketAddr, u64> {
+/// The unsent and the unread bytes of each TCP socket, by its remote address. See proc_net(5).
+fn socket_queues() -> HashMap<SocketAddr, (u64, u64)> {
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"].map(std::fs::read_to_string);
     tables.iter().flatten().flat_map(|table| table.lines()).filter_map(socket_queue).collect()
 }
 
-fn socket_queue(line: &str) -> Option<(SocketAddr, u64)> {
+fn socket_queue(line: &str) -> Option<(SocketAddr, (u64, u64))> {
     let mut fields = line.split_whitespace();
     let (address, port) = fields.nth(2)?.split_once(':')?;
     let (unsent, unread) = fields.nth(1)?.split_once(':')?;
@@ -114,7 +141,7 @@ fn socket_queue(line: &str) -> Option<(SocketAddr, u64)> {
         Ok(octets) => IpAddr::from(octets),
         Err(octets) => IpAddr::from(<[u8; 16]>::try_from(octets).ok()?).to_canonical(),
     };
-    Some(((address, hex(port)? as u16).into(), u64::from(hex(unsent)?) + u64::from(hex(unread)?)))
+    Some(((address, hex(port)? as u16).into(), (hex(unsent)?.into(), hex(unread)?.into())))
 }
 
 #[cfg(test)]
@@ -123,6 +150,7 @@ mod tests {
     use std::net::{TcpListener, TcpStream};
 
     use super::*;
+    use crate::limits::clients::{Limit, Registry};
 
     #[test]
     fn the_client_that_holds_the_most_loses_its_heaviest_connections_and_no_more() {
@@ -130,6 +158,49 @@ mod tests {
         let open = open.map(|(client, connection, bytes)| (Holder { client, connection }, bytes));
         let chosen = [0, 50, 51, 121, 999].map(|excess| heaviest(open.into(), excess));
         assert_eq!(chosen, [&[][..], &[2], &[2, 4], &[2, 4, 3], &[2, 4, 3, 1, 5]]);
+    }
+
+    /// A member of 64 MiB with so much data, and so many waiters.
+    fn member(data_mib: u64, waiters: usize) -> room::Memory {
+        let mut memory = room::Memory::default();
+        memory.measurement.limit_bytes = 64 << 20;
+        memory.holdings.key_bytes = data_mib << 20;
+        memory.traffic.connection_bytes = waiters as u64 * WAITER_BYTES;
+        memory
+    }
+
+    #[test]
+    fn a_client_that_keeps_opening_connections_cannot_fill_the_memory_with_the_reserve() {
+        let (limit, clients) = (Limit::new(0), Registry::default());
+        let mut grants = Vec::new();
+        for attempt in 0..20_000 {
+            limit.set_capacity(waiter_capacity(limit.used() as u64, &member(10, limit.used())));
+            let mut grant = limit.nothing_for(Holder { client: 1, connection: attempt / 1000 });
+            if grant.claim(&clients, "streams") {
+                grants.push(grant);
+            }
+        }
+        assert!(grants.len() > 4000, "{}", grants.len());
+        assert!(member(10, grants.len()).room_until_full_bytes() > 0, "{}", grants.len());
+    }
+
+    #[test]
+    fn a_member_that_is_nearly_full_of_data_keeps_room_for_its_waiters() {
+        assert!(waiter_capacity(700, &member(50, 700)) > 700);
+    }
+
+    #[test]
+    fn only_the_clients_unsent_bytes_are_expected_to_double() {
+        let closes = |data_mib, socket_mib: u64, clients_mib: u64, unread_mib: u64| {
+            let mut memory = member(data_mib, 0);
+            memory.measurement.used_bytes = (data_mib + socket_mib) << 20;
+            memory.measurement.socket_bytes = socket_mib << 20;
+            memory.traffic.connection_bytes = socket_mib << 20;
+            excess_bytes(&attribute(memory, clients_mib << 20, unread_mib << 20)) > 0
+        };
+        assert!(closes(10, 30, 30, 0), "watchers that do not read");
+        assert!(!closes(10, 30, 30, 30), "a burst of requests that wait for their turn");
+        assert!(!closes(45, 10, 1, 0), "the sockets of peers");
     }
 
     #[test]
@@ -140,11 +211,11 @@ mod tests {
         client.write_all(&[7; 1000]).unwrap();
         socket.peek(&mut [0]).unwrap();
         // The table can omit a socket while others come and go.
-        assert!((0..100).any(|_| socket_queues().get(&peer) == Some(&1000)));
+        assert!((0..100).any(|_| socket_queues().get(&peer) == Some(&(0, 1000))));
 
         let word = |octets| format!("{:08X}", u32::from_ne_bytes(octets));
         let mapped = [[0; 4], [0; 4], [0, 0, 255, 255], [10, 0, 0, 1]].map(word).concat();
         let line = format!("  4: {mapped}:094B {mapped}:C000 01 00000100:00000002 00:00000000");
-        assert_eq!(socket_queue(&line), Some((([10, 0, 0, 1], 0xC000).into(), 258)));
+        assert_eq!(socket_queue(&line), Some((([10, 0, 0, 1], 0xC000).into(), (256, 2))));
     }
 }

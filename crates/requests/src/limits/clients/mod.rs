@@ -43,6 +43,7 @@ pub(crate) use growth::{Allowance, DECAY_INTERVAL, MODEST_BYTES, decayed};
 pub use limit::{Grant, Limit, Rejected};
 pub use registry::{RedisState, Registry, Session};
 pub use report::describe;
+pub(crate) use scheduler::Claim;
 pub use scheduler::Holder;
 pub use slow_log::SlowLog;
 pub use transfer::Transfer;

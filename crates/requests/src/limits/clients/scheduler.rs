@@ -37,6 +37,13 @@ pub enum Claim {
     Rejected,
 }
 
+impl Claim {
+    /// The largest capacity under which claims take at most `total` units, including both reserves.
+    pub fn capacity_within(total: u64) -> u64 {
+        total / 12 * 10
+    }
+}
+
 /// The state of one limit. `W` is the handle that notifies a waiting request.
 pub struct Scheduler<W> {
     capacity: usize,
