@@ -12,3 +12,4 @@ pub mod log_store;
 pub mod log_tail;
 pub mod snapshot;
 pub mod store;
+pub mod worker;

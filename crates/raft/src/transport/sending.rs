@@ -22,6 +22,7 @@ use crate::message::{Call, Reply, SnapshotChunk, SnapshotReply};
 use crate::storage::compaction::Retention;
 use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::Snapshots;
+use crate::storage::worker::Worker;
 use crate::support::levels::LEVEL_4;
 use crate::types::{LogId, SendError, SnapshotMeta, Vote, unreachable};
 use disk::{SnapshotSource, Space};
@@ -65,6 +66,8 @@ struct Transfer<'a> {
     meta: SnapshotMeta,
     /// It is `None` once it has taken too much memory.
     source: Arc<Mutex<Option<SnapshotSource>>>,
+    /// Reads the source.
+    worker: Worker,
     total_bytes: u64,
     /// What the receiver has confirmed, and when.
     confirmed: (u64, Instant),
@@ -92,12 +95,13 @@ pub async fn send_snapshot(
     let _sending = sender.retention.note_sending(sender.to, upto);
     // No view is taken for a member that is away.
     (sender.call)(Call::Identify, PIECE_TIMEOUT).await?;
-    let (meta, source) =
+    let (meta, source, worker) =
         open(&sender, snapshot).await.map_err(|it| unreachable(&it.to_string()))?;
     let (total_bytes, source) = (source.total_bytes(), Arc::new(Mutex::new(Some(source))));
     let (confirmed, was_full) = ((0, Instant::now()), sender.state.is_disk_full());
     let mut limiting = std::pin::pin!(limit_memory(sender.state, source.clone()));
-    let mut transfer = Transfer { sender, vote, meta, source, total_bytes, confirmed, was_full };
+    let mut transfer =
+        Transfer { sender, vote, meta, source, worker, total_bytes, confirmed, was_full };
     loop {
         let Sender { to, state, told_of_snapshot, .. } = transfer.sender;
         let result = tokio::select! {
@@ -143,15 +147,15 @@ async fn limit_memory(state: &State, source: Arc<Mutex<Option<SnapshotSource>>>)
 async fn open(
     sender: &Sender<'_>,
     rows: SnapshotRows,
-) -> io::Result<(SnapshotMeta, SnapshotSource)> {
+) -> io::Result<(SnapshotMeta, SnapshotSource, Worker)> {
     let SnapshotRows::State(builder) = rows else {
         return Err(io::Error::other("only the state can be sent"));
     };
     let (view, summary) = builder.moment().await?;
     let (header, space) = (sender.snapshots.header(&summary)?, Space::State(summary.state_number));
-    let source =
-        sender.snapshots.blocking.run(move || Ok(SnapshotSource::new(view, space, &header)));
-    Ok((summary.snapshot_meta(), source.await?))
+    let worker = Worker::start("snapshot", sender.snapshots.blocking)?;
+    let source = worker.run(move || Ok(SnapshotSource::new(view, space, &header))).await?;
+    Ok((summary.snapshot_meta(), source, worker))
 }
 
 impl<'a> Transfer<'a> {
@@ -198,7 +202,7 @@ impl<'a> Transfer<'a> {
                     let source = source.as_mut().ok_or_else(|| io::Error::other(OUTGROWN))?;
                     source.read_at(offset, piece_bytes as usize).map_err(io::Error::other)
                 };
-                let data = self.sender.snapshots.blocking.run(read).await;
+                let data = self.worker.run(read).await;
                 let data = data.map_err(|error| Interruption::Failed(error.to_string()))?;
                 *next += data.len() as u64;
                 in_flight.push_back(self.send(offset, data));
