@@ -51,20 +51,23 @@ impl Context {
         let counts_sockets = memory.measurement.socket_bytes > 0;
         let queues = if counts_sockets { socket_queues() } else { HashMap::new() };
         let mut open = Vec::new();
-        let (mut total_bytes, mut ended_bytes, mut unread_bytes) = (0, 0, 0);
+        let (mut total_bytes, mut ended_bytes, mut unsent_bytes) = (0, 0, 0);
         for session in self.clients.sessions() {
             let holder = Holder { client: session.client(), connection: session.id };
             let (unsent, unread) = queues.get(&session.peer).copied().unwrap_or_default();
-            // The kernel charges up to twice the queued bytes.
-            let bytes = held_bytes(1, self.waiters.held_on(holder), 2 * (unsent + unread));
+            let bytes = held_bytes(1, self.waiters.held_on(holder), charged_bytes(unsent + unread));
             total_bytes += bytes;
-            unread_bytes += unread;
+            unsent_bytes += unsent;
             match session.has_ended() {
                 true => ended_bytes += bytes,
                 false => open.push((holder, bytes)),
             }
         }
-        let excess_bytes = excess_bytes(&attribute(*memory, total_bytes, unread_bytes));
+        let are_queues_unknown = counts_sockets && queues.is_empty();
+        let excess_bytes = match are_queues_unknown {
+            true => excess_bytes(memory),
+            false => excess_bytes(&attribute(*memory, total_bytes, unsent_bytes)),
+        };
         if excess_bytes == 0 {
             return;
         }
@@ -75,7 +78,8 @@ impl Context {
         }
     }
 
-    /// The measurement includes closed connections until the allocator has returned their memory.
+    /// The memory of connections that were just closed. The measurement includes it until the
+    /// allocator has returned it.
     fn recently_closed_bytes(&self) -> u64 {
         let (now, heap_bytes) = (self.environment.now(), self.open_bytes(0));
         let mut closing = lock(&self.closing);
@@ -85,6 +89,11 @@ impl Context {
     }
 }
 
+/// The most that the kernel charges for so many bytes in a socket's queue.
+fn charged_bytes(queued_bytes: u64) -> u64 {
+    2 * queued_bytes
+}
+
 /// The bytes of connections to close. Clients always keep enough for the fewest waiters.
 fn excess_bytes(memory: &room::Memory) -> u64 {
     let closable_bytes = memory.traffic.connection_bytes.saturating_sub(MIN_CALLS * WAITER_BYTES);
@@ -92,10 +101,11 @@ fn excess_bytes(memory: &room::Memory) -> u64 {
 }
 
 /// Corrects the account with what the clients' own connections hold. Closing them does not free the
-/// sockets of peers, and no event can double the requests that wait in a socket.
-fn attribute(mut memory: room::Memory, total_bytes: u64, unread_bytes: u64) -> room::Memory {
+/// sockets of peers, and an event can double only the bytes that they have not sent.
+fn attribute(mut memory: room::Memory, total_bytes: u64, unsent_bytes: u64) -> room::Memory {
     memory.traffic.connection_bytes = memory.traffic.connection_bytes.min(total_bytes);
-    memory.measurement.socket_bytes = memory.measurement.socket_bytes.saturating_sub(unread_bytes);
+    memory.measurement.socket_bytes =
+        memory.measurement.socket_bytes.min(charged_bytes(unsent_bytes));
     memory
 }
 
@@ -173,34 +183,42 @@ mod tests {
     fn a_client_that_keeps_opening_connections_cannot_fill_the_memory_with_the_reserve() {
         let (limit, clients) = (Limit::new(0), Registry::default());
         let mut grants = Vec::new();
-        for attempt in 0..20_000 {
-            limit.set_capacity(waiter_capacity(limit.used() as u64, &member(10, limit.used())));
+        for attempt in 0..6000 {
+            if attempt % 100 == 0 {
+                limit.set_capacity(waiter_capacity(grants.len() as u64, &member(10, grants.len())));
+            }
             let mut grant = limit.nothing_for(Holder { client: 1, connection: attempt / 1000 });
             if grant.claim(&clients, "streams") {
                 grants.push(grant);
             }
         }
         assert!(grants.len() > 4000, "{}", grants.len());
-        assert!(member(10, grants.len()).room_until_full_bytes() > 0, "{}", grants.len());
+        assert!(member(10, grants.len()).counted_bytes() < 64 << 20, "{}", grants.len());
     }
 
     #[test]
-    fn a_member_that_is_nearly_full_of_data_keeps_room_for_its_waiters() {
-        assert!(waiter_capacity(700, &member(50, 700)) > 700);
+    fn a_client_without_streams_may_open_one_however_full_the_member_is() {
+        let (limit, clients) = (Limit::new(720), Registry::default());
+        let mut heavy = limit.nothing_for(Holder { client: 1, connection: 1 });
+        assert!(heavy.try_grow_to(720));
+        assert!(waiter_capacity(720, &member(50, 720)) > 720, "anybody may while there is room");
+        limit.set_capacity(waiter_capacity(720, &member(60, 720)));
+        let mut modest = limit.nothing_for(Holder { client: 2, connection: 2 });
+        assert!(!heavy.claim(&clients, "streams") && modest.claim(&clients, "streams"));
     }
 
     #[test]
     fn only_the_clients_unsent_bytes_are_expected_to_double() {
-        let closes = |data_mib, socket_mib: u64, clients_mib: u64, unread_mib: u64| {
+        let closes = |data_mib, socket_mib: u64, clients_mib: u64, unsent_mib: u64| {
             let mut memory = member(data_mib, 0);
             memory.measurement.used_bytes = (data_mib + socket_mib) << 20;
             memory.measurement.socket_bytes = socket_mib << 20;
             memory.traffic.connection_bytes = socket_mib << 20;
-            excess_bytes(&attribute(memory, clients_mib << 20, unread_mib << 20)) > 0
+            excess_bytes(&attribute(memory, clients_mib << 20, unsent_mib << 20)) > 0
         };
-        assert!(closes(10, 30, 30, 0), "watchers that do not read");
-        assert!(!closes(10, 30, 30, 30), "a burst of requests that wait for their turn");
-        assert!(!closes(45, 10, 1, 0), "the sockets of peers");
+        assert!(closes(10, 30, 30, 15), "watchers that do not read");
+        assert!(!closes(10, 36, 36, 0), "a burst of requests that wait for their turn");
+        assert!(!closes(45, 10, 10, 0), "idle clients beside the sockets of peers");
     }
 
     #[test]
