@@ -85,12 +85,12 @@ pub(crate) struct Obstacles {
     pub is_stalled: bool,
 }
 
-/// Introduces a proposer to the other shards of its node.
+/// Gives a proposer the addresses of its node's other shards (proposers with their own keys).
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Siblings(pub Vec<Recipient<Follow>>);
 
-/// How long one page may take on a slow link, however steadily data arrives.
+/// The time limit for fetching one page of keys over a slow link, even if data keeps arriving.
 pub(crate) const MAX_TRANSFER_TIME: Duration = Duration::from_secs(60);
 
 /// Asks whether a large transfer to or from an acceptor is advancing.

@@ -40,8 +40,8 @@ use crate::kv::{Answer, Key, Outcome, Refusal};
 use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, LargeValueLink, RepeatedWarning, Replies};
 
-/// How often acceptors that were written to get a new generation mark. A copy of a store that is
-/// older than this is detected as stale.
+/// How often acceptors that were written to get a new generation mark, which advances their store's
+/// version. A copy of a store that is older than this interval is detected as stale.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
@@ -72,7 +72,7 @@ struct ListingUnderWay {
     timeout: Duration,
     /// When the listing fails, unless a page arrives first.
     deadline: Duration,
-    /// When it began, or got its latest page.
+    /// When the listing began, or received its latest page.
     page_at: Duration,
     /// Until this time, the listing restarts if too many acceptors fail to respond.
     retries_until: Duration,
@@ -107,7 +107,7 @@ pub struct Proposer {
     listings: HashMap<u64, ListingUnderWay>,
     /// The last ID assigned to a command, a listing, an inquiry or an operator's request.
     serial: u64,
-    /// The core times TTLs with it. A wake-up that comes early by this clock is set again.
+    /// The clock for TTLs. If a timer fires early by this clock, it is set again.
     clock: Clock,
     /// Present on the shard that expires keys.
     clock_reader: Option<ClockReader>,
@@ -122,10 +122,10 @@ pub struct Proposer {
     halted: Option<String>,
     /// The time of the next scheduled timer check, if any.
     wakes_at: Option<Duration>,
-    /// When it next looks for abandoned writes.
+    /// The time of the next check for writes whose clients have disconnected.
     withdraws_at: Duration,
     stalls: WriteStalls,
-    /// Whether the log has said that writes are stalled.
+    /// Whether the warning about stalled writes has been logged for the current stall.
     is_stalled: bool,
 }
 
@@ -187,7 +187,8 @@ impl Proposer {
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
             ctx.run_interval(MARK_EVERY, |proposer, ctx| {
-                // The marks then show whether the others are full too, even if nobody writes.
+                // Report a full local acceptor first. The marks, which are writes, then show
+                // whether the other acceptors are full too, even if no client writes.
                 let full = proposer.view.store_problems.own_if_full();
                 let full = full.map(|by| Event::TurnedAway { by, reply: caspaxos::Reply::Full });
                 proposer.handle_events(full.into_iter().chain([Event::MarkDue]), ctx);
@@ -253,7 +254,8 @@ impl Proposer {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Send { to, token, call, may_wait } => {
-                    // Watchers here suggest watchers at the other nodes, which wait for this accept.
+                    // Do not delay the call if this node has watchers. Other nodes then probably
+                    // have some too, and those wait for this accept.
                     let may_wait = may_wait && self.watchers.is_empty();
                     self.stalls.note_call(now, &to, &call);
                     self.send(&to, token, call, may_wait);
@@ -277,7 +279,7 @@ impl Proposer {
         }
         self.effects = effects;
         self.publish(ctx);
-        // Nearly all rounds end long before their timers, which would wake the node for nothing.
+        // Drop the timers of finished rounds, which would wake the node for nothing.
         self.task_timers.drop_while(|token| !self.core.is_under_way(token));
         self.timers.drop_while(
             |call_id| matches!(call_id, CallId::Round(token) if !self.core.is_under_way(token)),

@@ -40,7 +40,8 @@ impl Actor for Replica {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        // Stale reads should work in a later partition, even if no client has read before it.
+        // Catch up at startup, so that stale reads work in a later partition even if no client has
+        // read before it.
         let replica = self.0.clone();
         let catch_up = async move {
             while replica.catch_up(deadline(Service::TIMEOUT)).await.is_err() {
@@ -67,7 +68,7 @@ impl StreamHandler<Vec<Renew>> for Replica {
     }
 }
 
-/// A batch of one, for a [`Service`] that is assembled from public parts.
+/// Serves a single command, for a [`Service`] that a library user has built from the public API.
 impl Handler<Submit> for Replica {
     type Result = ();
 

@@ -140,7 +140,7 @@ impl<S: AcceptorStore> AcceptorStore for ObservedStore<S> {
     }
 }
 
-/// The store may be replaced by one that is not observed.
+/// Clears the store's recorded failure, because its replacement may not be observed.
 impl<S> Drop for ObservedStore<S> {
     fn drop(&mut self) {
         self.problems.lock().remove(&self.id);

@@ -21,7 +21,7 @@ use crate::rpc::RepeatedWarning;
 const ANEW: &str =
     "unless self-repair does so, remove it and add it again: gryadkactl acceptors shrink";
 
-/// For this long, a round that has succeeded shows that there is a quorum.
+/// How long a successful round counts as evidence that there is a quorum.
 const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Rate-limits the warnings about an acceptor that does not serve this proposer.

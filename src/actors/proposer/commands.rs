@@ -1,4 +1,4 @@
-//! Receives clients' commands, in batches from hand-offs or one by one from the mailbox.
+//! Receives clients' commands, in batches from an inbox or one by one from the actor's mailbox.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::messages::{OpenInbox, SubmitTimed};
 use super::{Client, Proposer, Responder};
 use crate::caspaxos::Event;
 
-/// How often the proposer looks for abandoned writes, at most.
+/// The minimum time between two checks for writes whose clients have disconnected.
 const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A message with a client's command.
@@ -58,8 +58,9 @@ impl ClientCommand for SubmitTimed {
 }
 
 impl Proposer {
-    /// Keeps abandoned writes from being tried again: a late delete could free the lock of the
-    /// next holder. Call this before handling any event that lets a round continue.
+    /// Stops retrying writes whose clients have disconnected, or that arrived before a process
+    /// pause: a late delete could free the lock of the next holder. Call this before handling any
+    /// event that lets a round continue.
     pub(crate) fn withdraw_abandoned(&mut self, now: Duration) {
         if now < self.withdraws_at {
             return;

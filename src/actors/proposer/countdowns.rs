@@ -1,4 +1,5 @@
-//! Exchanges running countdowns with other nodes, so that a restart does not start TTLs again.
+//! Exchanges the keys' remaining TTLs (*countdowns*) with other nodes, so that restarting a node
+//! does not reset them.
 
 use std::time::Duration;
 

@@ -57,7 +57,7 @@ impl Proposer {
         refusal(parts.join("; ")).naming_silent("acceptor", others)
     }
 
-    /// Each store's own reason, and a `generic` message for those that gave none.
+    /// Joins the error that each acceptor's store gave, and a `generic` message for the others.
     fn with_reasons(&self, ids: &[AcceptorId], generic: fn(Vec<AcceptorId>) -> String) -> String {
         let (mut parts, mut rest) = (Vec::new(), Vec::new());
         for id in ids {

@@ -44,7 +44,7 @@ pub(crate) struct Published {
     pub expired: AtomicU64,
     /// Whether a key is overdue, or about to be.
     pub expires_soon: AtomicBool,
-    /// For how long the oldest expiry has waited to start.
+    /// How long the most overdue key has waited for its deletion to start, in milliseconds.
     pub expiry_lag_ms: AtomicU64,
     pub time: super::wall_time::MajorityTime,
 }
@@ -58,7 +58,7 @@ pub(crate) struct StartObserving {
     pub published: Arc<Published>,
 }
 
-/// Asks how much of a lease is left.
+/// Asks for the remaining time of a lease, which is a key's TTL.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct Remaining {
@@ -75,7 +75,7 @@ pub(crate) struct Overdue {
     pub answer: oneshot::Sender<Vec<Lease>>,
 }
 
-/// Asks for the countdowns of the next keys, and where to continue.
+/// Asks for one page of remaining TTLs, and the key after which the next page starts.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct ListCountdowns {

@@ -28,11 +28,12 @@ const TOLERATED_LAG_MS: u64 = 1000;
 const LAG_PER_DELAY: u64 = 50;
 const MAX_DELAY_MS: u64 = 100;
 
-/// The proposers of a node. The first one lists, expires and watches for all.
+/// The proposers of a node, each of which owns a share of the keys. The first one also serves
+/// listings, expiry and watches for all keys.
 #[derive(Clone, Copy)]
 pub(crate) struct Shards<'a> {
     pub proposers: &'a [Addr<Proposer>],
-    /// One hand-off for each proposer. If this is empty, commands go to their mailboxes.
+    /// One batching queue to each proposer. If this is empty, commands go to their mailboxes.
     pub handoffs: &'a [Handoff<SubmitTimed>],
     /// `None` unless the commands come from clients.
     pub(crate) published: Option<&'a Published>,
@@ -44,7 +45,7 @@ impl<'a> Shards<'a> {
         Shards { proposers, handoffs: &[], published: None }
     }
 
-    /// Opens a new hand-off to each proposer.
+    /// Opens a new batching queue to each proposer.
     pub(crate) fn open_inboxes<C: ClientCommand>(self) -> Vec<Handoff<C>> {
         handoff::attach();
         let open = |proposer: &Addr<Proposer>| {
@@ -104,7 +105,7 @@ impl<'a> Shards<'a> {
     fn back_pressure(self, lease: Lease) -> Option<Duration> {
         let lag_ms = self.published?.expiry_lag_ms.load(Ordering::Relaxed);
         let delay_ms = (lag_ms.checked_sub(TOLERATED_LAG_MS)? / LAG_PER_DELAY).min(MAX_DELAY_MS);
-        // A short lock must stay usable.
+        // Cap the delay at a tenth of the TTL, so that a short-lived lock stays usable.
         Some(Duration::from_millis(delay_ms).min(lease.ttl() / 10))
     }
 

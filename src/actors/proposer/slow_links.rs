@@ -1,4 +1,5 @@
-//! How a proposer handles links that are slow, or over which writes fail.
+//! Sends large values over separate links, finds the acceptors that are slow only because of a
+//! large transfer, and logs stalled writes.
 
 use std::time::Duration;
 

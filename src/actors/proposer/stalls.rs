@@ -1,4 +1,5 @@
-//! Which acceptors keep a proposer's writes from succeeding. No I/O.
+//! Detects the acceptors that block a proposer's writes. No I/O. An acceptor is *stalled* once at
+//! least `MIN_CALLS` prepares or accepts, sent over `STALL_TIME` or more, have had no reply.
 //!
 //! Reads and probes are small and need no disk, so they may pass while no write does.
 
@@ -14,7 +15,8 @@ const MIN_CALLS: u32 = 3;
 const PREPARE: usize = 0;
 const ACCEPT: usize = 1;
 
-/// The first and the latest call of a phase since the acceptor last answered one.
+/// An acceptor's consecutive unanswered calls of one phase: their count, and when the first and the
+/// latest were sent.
 #[derive(Clone, Copy)]
 struct Unanswered {
     first: Duration,
@@ -68,7 +70,8 @@ impl WriteStalls {
         }
     }
 
-    /// The acceptors that have taken no write for [`STALL_TIME`], if every quorum needs one.
+    /// The acceptors that have stored no write for [`STALL_TIME`]. The result is empty if the other
+    /// acceptors can form the quorums without them.
     pub fn blocking(&self, now: Duration, configuration: &Configuration) -> Vec<AcceptorId> {
         self.blocking_by(now, configuration, Unanswered::is_stalled)
     }

@@ -1,4 +1,4 @@
-//! The collector's messages to a proposer.
+//! The messages with which the garbage collector has a proposer remove deleted keys' tombstones.
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use super::{Operator, Proposer};
 use crate::caspaxos::{Collected, TombstoneFloor};
 use crate::kv::Key;
 
-/// Raises a watermark. If that fails, `answer` is dropped.
+/// Raises a watermark: a lower bound on the ballots that acceptors serve. Tombstones below it can
+/// later be removed. If that fails, `answer` is dropped.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct RaiseWatermark {
@@ -19,13 +20,13 @@ pub struct RaiseWatermark {
     pub answer: oneshot::Sender<Raised>,
 }
 
-/// All acceptors have raised a watermark.
+/// The response to `RaiseWatermark`, sent once all acceptors have raised the watermark.
 pub struct Raised {
-    /// Covers the tombstones that may be removed now, if any.
+    /// The upper bound of the tombstones that may be removed now, if there are any.
     pub due: Option<TombstoneFloor>,
 }
 
-/// Removes those tombstones of these keys that are due for removal.
+/// Removes the tombstones of these keys, if they are old enough to be removed safely.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Sweep {

@@ -17,12 +17,12 @@ const INTERVAL: Duration = Duration::from_millis(50);
 #[derive(Default)]
 pub(crate) struct MajorityTime {
     clock: Clock,
-    /// That time in microseconds since 1970 when `clock` was at zero; 0 while it is unknown.
+    /// The majority's Unix time at the zero of `clock`, in microseconds; 0 while it is unknown.
     origin_us: AtomicU64,
 }
 
 impl MajorityTime {
-    /// In milliseconds since 1970. It is `None` while too few clocks are known.
+    /// The majority's Unix time in milliseconds, or `None` while too few clocks are known.
     pub fn unix_ms(&self) -> Option<i64> {
         match self.origin_us.load(Relaxed) {
             0 => None,
