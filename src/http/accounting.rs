@@ -36,7 +36,7 @@ impl Accounting {
         };
         clients::note_key(key.unwrap_or_default().as_bytes());
         let is_read = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
-        // The handler of `/change` knows whether it writes.
+        // `/change` is excluded, because only its handler knows whether the request writes.
         if !is_read && api != "gryadka" && audit::is_on() {
             clients::update_audit(|entry| match key.and_then(|_| access::key(route, request)) {
                 Some(key) if api == "v2" => add_v2_key(entry, &key, request),
@@ -52,7 +52,7 @@ impl Accounting {
         if let BodySize::Sized(bytes) = response.response().body().size() {
             clients::note_bytes(bytes as usize);
         }
-        // A browser asks without credentials first.
+        // A browser first asks without credentials, which does not count as a failed login.
         if response.status() == StatusCode::UNAUTHORIZED
             && response.request().headers().contains_key(AUTHORIZATION)
         {

@@ -142,7 +142,8 @@ async fn process(
         state.chaos.note_received(&batch.sender, batch.calls.count());
         let answer = serve(batch, held, &state, request.app_data()).await;
         silent_if_dead(&state.chaos).await;
-        // The level may have risen meanwhile, and the sender must not act on what it would learn.
+        // Check again, because the feature level may have risen meanwhile. A sender that does not
+        // support the new level must not act on the replies.
         check_release(&request, version).map_err(|why| (StatusCode::CONFLICT, why))?;
         answer.map_err(|why| (StatusCode::MISDIRECTED_REQUEST, why))
     };
@@ -258,7 +259,7 @@ async fn serve(
     })
 }
 
-/// Waits until there is memory for the renewals among the calls. Members take turns.
+/// Waits until there is memory for the lease renewals among the calls. Members take turns.
 async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Grant> {
     let renews = |it: &&Message| match &it.call {
         raft::Call::Execute { command, .. } => command.is_renewal(),

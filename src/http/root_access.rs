@@ -87,8 +87,9 @@ fn is_read(request: &HttpRequest) -> bool {
     matches!(*request.method(), Method::GET | Method::HEAD)
 }
 
-/// Whether a write must be checked against current permissions first, since its Raft entry names no
-/// user. The end of a restore changes the users, so that request cannot be checked afterwards.
+/// Whether this member must catch up with the leader before it authorizes a write. The write's Raft
+/// entry names no user, so permissions must be current beforehand. Ending a restore changes the
+/// users, so that request cannot be checked afterwards either.
 fn needs_quorum(request: &HttpRequest, has_users: bool) -> bool {
     // An injected fault must be removable without a quorum.
     let injects_faults = || route(request).is_some_and(|route| route.path.starts_with("/chaos"));

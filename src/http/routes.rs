@@ -191,7 +191,7 @@ const fn open(path: &'static str, add: fn(&mut web::ServiceConfig, &'static str)
     Route { path, read: None, put: Admin, other: Admin, add }
 }
 
-/// Also names the kind of listener, so that tools can explain a wrong address.
+/// `GET /version`. It also names the kind of listener, so that tools can explain a wrong address.
 async fn version(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let routes = request.app_data::<Vec<Route>>().map_or(&[][..], Vec::as_slice);
     let has = |path: &str| routes.iter().any(|route| route.path == path);

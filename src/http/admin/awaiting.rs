@@ -18,7 +18,8 @@ use crate::identity::{FeatureLevel, Raise, RestoreMark};
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 impl ClientState {
-    /// Rejects clients from now on, and extends that to the cluster once it has a quorum.
+    /// Makes this node reject clients from now on. Once there is a quorum, a background task makes
+    /// all nodes reject them, if the cluster is unused.
     pub(crate) fn await_restore(&mut self) {
         self.service.awaits_restore = true;
         let state = self.clone();
@@ -64,7 +65,8 @@ impl ClientState {
             && !self.has_tombstones().await)
     }
 
-    /// On CASPaxos, a deleted key shows in the index only once it has been collected.
+    /// Whether an acceptor holds a deleted key. On CASPaxos, such a key raises the cluster's index
+    /// only once it has been garbage-collected.
     async fn has_tombstones(&self) -> bool {
         let Some(acceptors) = self.upgrader().acceptors else { return false };
         let configuration = acceptors.configuration();

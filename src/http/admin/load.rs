@@ -23,7 +23,7 @@ use crate::serving::body;
 struct Options {
     /// Whether existing keys are left alone.
     keep: bool,
-    /// The identity of the restore.
+    /// The restore mark that identifies this run of a restore.
     run: Option<RestoreMark>,
     /// Without `run`: the ID of the backup whose restore is blocking clients, if any.
     backup: Option<NonZeroU32>,
@@ -41,7 +41,7 @@ enum Preserve {
     History,
 }
 
-/// A batch, sorted by how it is written.
+/// The contents of a batch, grouped by how they are written.
 #[derive(Default)]
 struct Work {
     directories: Vec<Write>,

@@ -31,8 +31,8 @@ pub async fn write(
     Ok(())
 }
 
-/// Writes the keys that are absent or have no TTL. Each write is conditional on what was read, so a
-/// lock that is taken in between stays too.
+/// Writes the keys that are absent or have no TTL. Each write is conditional on the state that was
+/// read, so it never overwrites a lock that a client has taken since the read.
 pub async fn replace_permanent(
     state: &ClientState,
     run: RestoreMark,
@@ -96,7 +96,7 @@ async fn with_condition(
     Ok(Some(write))
 }
 
-/// Returns the error of each write.
+/// Tries each write once, and returns its error, or `None` if it succeeded.
 async fn attempt(
     state: &ClientState,
     run: RestoreMark,
@@ -104,7 +104,8 @@ async fn attempt(
 ) -> Result<Vec<Option<Error>>, Failure> {
     amend_audit(|entry| entry.plan_writes(writes.iter().map(path)));
     let errors: Vec<_> = if state.protocol == Protocol::Caspaxos {
-        // CASPaxos keys can share an index, so errors are ambiguous. It writes singly anyway.
+        // CASPaxos keys can share an index, so an error could not be matched to its write. Send
+        // them one by one, which is how CASPaxos writes them anyway.
         let loads = stream::iter(writes).map(|it| state.service.load(run, vec![it.clone()]));
         loads.buffered(CONCURRENT_KEYS).map_ok(|mut errors| errors.pop()).try_collect().await?
     } else {
@@ -114,7 +115,7 @@ async fn attempt(
     Ok(errors)
 }
 
-/// The error of each write. An error names the key, a parent of it, or the index that it expected.
+/// Matches errors to writes. An error names the key, a parent of it, or the expected index.
 fn match_errors(writes: &[Write], errors: &[Error]) -> Vec<Option<Error>> {
     let by_cause: HashMap<&str, &Error> = HashMap::from_iter(errors.iter().map(|error| {
         let expected = error.cause.strip_prefix('[').and_then(|it| it.split(' ').next());

@@ -31,8 +31,8 @@ const JSDIFF: &str = concat!(
     include_str!("page/jsdiff/diff.min.js")
 );
 
-/// Joins scripts. A member without a quorum takes seconds to ask for a login, which a browser may
-/// make it do for each file.
+/// Concatenates scripts into one file. A browser may trigger a login challenge for each file, and
+/// each challenge takes seconds on a member without a quorum.
 macro_rules! scripts {
     ($($name:literal),+) => { concat!($(include_str!(concat!("page/", $name, ".js"))),+) };
 }
@@ -160,7 +160,8 @@ pub(super) fn node_client(nodes: usize) -> awc::Client {
     http_client(Bounds { connections, connect: timeout, handshake: timeout, idle: TIMEOUT })
 }
 
-/// A distant node gets round trips for TCP, for TLS, for the request and for its own probes.
+/// The timeout for a request to another node. It adds four round trips to the farthest node: for
+/// TCP, for TLS, for the request and for that node's own probes.
 fn fetch_timeout() -> Duration {
     TIMEOUT + 4 * context().distances.farthest()
 }

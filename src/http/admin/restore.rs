@@ -15,12 +15,13 @@ use crate::kv::v2::{Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
 use crate::raft::{AUTH_LEVEL, LEVEL_6};
 
-/// Each step is safe to repeat. Those that name only a backup cannot tell its runs apart.
+/// A step of a restore, which is safe to repeat. The variants that hold only a backup ID cannot
+/// distinguish two restores of the same backup.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Step {
     Begin(NonZeroU32),
-    /// Changes the ID without admitting clients.
+    /// Replaces the ID of the backup that is being restored, while clients stay blocked.
     Replace(NonZeroU32, NonZeroU32),
     End(NonZeroU32),
     Run(RestoreStep),
@@ -71,7 +72,8 @@ pub async fn status(
     Ok(HttpResponse::Ok().json(status))
 }
 
-/// `POST`: begins or ends a restore. Only a search after the start proves the cluster empty.
+/// `POST`: begins or ends a restore. The check for keys here is preliminary: only a search after
+/// the restore has begun proves the cluster empty.
 pub async fn step(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -105,7 +107,7 @@ pub async fn step(
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// Applies a step if it is due, and returns the resulting restore mark.
+/// Applies a step unless it is already done or obsolete, and returns the resulting restore mark.
 async fn make(
     state: &ClientState,
     step: RestoreStep,
@@ -119,7 +121,8 @@ async fn make(
     Ok(state.restore_mark().await.map_err(|error| Refusal::Unknown(error.to_string()))?)
 }
 
-/// The backup that is being restored. Any restore may begin while one is awaited.
+/// The ID of the backup that is being restored. `None` while `--await-restore` only waits for a
+/// restore, so that any restore may begin.
 fn backup_of(mark: RestoreMark) -> Option<NonZeroU32> {
     mark.unfinished().filter(|_| mark != RestoreMark::AWAITED)
 }

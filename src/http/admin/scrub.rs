@@ -21,7 +21,8 @@ pub async fn start(state: web::Data<ClientState>) -> Result<HttpResponse, ApiErr
     Ok(HttpResponse::Accepted().json(json!({})))
 }
 
-/// `POST /v2/admin/compare`: a Raft leader starts a comparison of states, at `comparesAt`.
+/// `POST /v2/admin/compare`: on a Raft leader, starts comparing the members' states. The response's
+/// `comparesAt` is the log index of the comparison.
 pub async fn compare(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let index = health_checks::compare(state.service.v3()).await.map_err(Refusal::Unknown)?;
     Ok(HttpResponse::Accepted().json(json!({ "comparesAt": index })))

@@ -32,8 +32,9 @@ pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiErr
     Ok(HttpResponse::Ok().json(shown))
 }
 
-/// `POST /v2/admin/upgrade`. The request that finished an earlier upgrade stays safe to repeat: it
-/// succeeds and shows the cluster's level. No upgrade ends at the base level, so that is rejected.
+/// `POST /v2/admin/upgrade`: raises the feature level. A request for a level that the cluster has
+/// passed succeeds and returns the cluster's level, so it is safe to repeat. A request for the base
+/// level is rejected, because no upgrade ends there.
 pub async fn raise_level(
     payload: web::Payload,
     state: web::Data<ClientState>,

@@ -22,7 +22,7 @@ use crate::store::Usage;
 /// The variable with the stored pairs. `GET /debug` omits them, because that reads all keys.
 const LOG: &str = "log";
 
-/// Measured only on request, because they may wait for other nodes.
+/// `health` and `redundancy` are measured only on request, because they may wait for other nodes.
 const HEALTH: &str = "health";
 const REDUNDANCY: &str = "redundancy";
 
@@ -99,7 +99,7 @@ fn pairs(listed: Listed) -> (Map<String, Value>, usize) {
 }
 
 async fn status(state: &ClientState, redundancy: Option<Redundancy>) -> NodeStatus {
-    // A tool that checks for room right after a deletion must see it.
+    // Recount the data's size, so that a tool that checks right after a deletion sees the space.
     state.service.v3().as_ref().map(V3::count_data);
     let mut all = NodeStatus {
         node: state.node.clone(),

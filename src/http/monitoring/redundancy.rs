@@ -19,8 +19,8 @@ use crate::operations::AcceptorAdmin;
 const UNCONFIRMED: &str = "its data is not confirmed to be current";
 const UNREACHABLE: &str = "unreachable";
 
-/// Takes at most [`SILENT`] and three round trips. `None` on a replica that is not a voter, which
-/// probes nobody.
+/// Measures how many more members may fail. It takes at most [`SILENT`] plus three round trips.
+/// Returns `None` on a replica that is not a voter, because it probes no other member.
 pub async fn measure(state: &ClientState) -> Option<Redundancy> {
     match state.acceptors() {
         Some(acceptors) => of_acceptors(acceptors, state.cluster_id.get()).await,

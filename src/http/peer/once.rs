@@ -9,17 +9,17 @@ use crate::rpc::{Arrival, SESSION_HEADER, Sessions, TOO_SLOW, Ticket};
 /// A status and a body.
 pub type Response = (StatusCode, Bytes);
 
-/// The batch may have been served.
+/// The response when the outcome is unknown: the batch may have been served.
 pub const UNANSWERED: Response =
     (StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(TOO_SLOW.as_bytes()));
-/// The batch was not served.
+/// The response to an invalid or unknown ticket: the batch was not served.
 const UNKNOWN: Response = (StatusCode::NOT_FOUND, Bytes::from_static(b"unknown session\n"));
-/// A larger response is not kept for copies.
+/// The largest response that is kept for answering resent copies of its batch.
 const MAX_KEPT_BYTES: usize = 256 << 10;
 
 static SESSIONS: Sessions<Response> = Sessions::new();
 
-/// Runs `process`, unless the request has a ticket that is used or unknown.
+/// Runs `process`, unless the request's ticket (its batch ID) was already used or is unknown.
 pub async fn respond(
     request: &HttpRequest,
     process: impl Future<Output = Response> + 'static,

@@ -38,7 +38,7 @@ const OPTIONS: &[&str] = &[
     "xx",
 ];
 
-/// Beginnings and parts of such names, which also catch variants such as `prevExists`.
+/// Prefixes and substrings of option names, which also catch variants such as `prevExists`.
 const PREFIXES: &[&str] = &["lease", "ttl"];
 const FRAGMENTS: &[&str] =
     &["compare", "condition", "exist", "expect", "expir", "idempot", "overwrite"];
