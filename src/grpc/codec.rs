@@ -41,7 +41,7 @@ pub trait Response: Send + 'static {
     fn write_protobuf(&self, output: &mut Output);
     fn write_json(&self, output: &mut Output);
 
-    /// Whether writing protobuf only passes on bytes that are already encoded.
+    /// Whether the response is already encoded as protobuf, so that writing it takes no work.
     fn is_encoded(&self) -> bool {
         false
     }

@@ -1,4 +1,5 @@
-//! gRPC on one HTTP/2 connection.
+//! Serves gRPC on one HTTP/2 connection: accepts its streams, runs each call as a task, and closes
+//! the connection with GOAWAY. Start reading at `serve`.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -35,16 +36,18 @@ use crate::serving::connection::connections::Connection;
 use crate::serving::{SEND_TIMEOUT, Stream};
 use crate::tls::Caller;
 
-/// Above [`MAX_LONG_CALLS`], because clients queue calls beyond HTTP/2's limit without an error.
+/// HTTP/2's limit on concurrent streams. It exceeds [`MAX_LONG_CALLS`] so that excess calls get an
+/// error, because clients silently queue calls beyond this limit.
 const MAX_STREAMS: u32 = MAX_LONG_CALLS + 1000;
 /// Calls in flight on a connection. More are rejected. A canceled call briefly outlives its stream,
 /// and a client may replace all its calls at once.
 const MAX_CALLS: u32 = 2 * MAX_STREAMS;
-/// Practically unlimited, so that streams whose requests wait cannot block the others, such as
-/// renewals. The memory budgets bound what they hold instead.
+/// The connection's flow-control window. It is practically unlimited, so that streams with unread
+/// requests cannot block others, such as lease renewals. The memory budgets bound those instead.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 const MAX_HEADER_BYTES: u32 = 16 << 10;
-/// As on HTTP/1, where a path or a query may carry a value.
+/// The header limit for requests that are relayed to the HTTP APIs. It matches HTTP/1, where a path
+/// or a query may carry a value.
 const MAX_RELAYED_HEADER_BYTES: u32 = 128 << 10;
 const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// How long calls in flight may take after GOAWAY.
@@ -122,9 +125,9 @@ async fn accept_calls(
         .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .initial_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        // h2 would close the connection on a burst of small frames, and never forgets those of
-        // rejected streams. It holds only one turn's frames here, because every `Inbox` takes
-        // its own before the socket is read again.
+        // Disable h2's limit on buffered frames. It would close the connection on a burst of small
+        // frames, and keeps counting the frames of rejected streams. Few frames are buffered
+        // anyway, because every `Inbox` takes its own before the socket is read again.
         .data_frame_budget(usize::MAX)
         .max_header_list_size(max_header_bytes)
         .max_send_buffer_size(SEND_BUFFER_BYTES)

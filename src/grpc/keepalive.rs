@@ -43,10 +43,10 @@ impl Keepalive {
             loop {
                 match timeout(self.timeout, &mut pong).await {
                     Ok(Ok(_)) => break,
-                    // The connection has ended, and reports why.
+                    // The connection has ended, and its own future reports why.
                     Ok(Err(_)) => return std::future::pending().await,
                     Err(_) if socket.silence() >= self.timeout => return,
-                    // The response may be behind a large request.
+                    // Data still arrives, so the pong may be queued behind a large request.
                     Err(_) => {}
                 }
             }

@@ -72,7 +72,7 @@ impl Method {
         Method { shape: Shape::Waiting, ..self }
     }
 
-    /// Replaces the requirement that its access implies.
+    /// Overrides who may call the method under etcd's Auth service. The default follows `access`.
     pub fn requiring(self, requirement: Requirement) -> Method {
         Method { requirement, ..self }
     }

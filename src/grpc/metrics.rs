@@ -67,7 +67,7 @@ pub struct MethodMetrics {
     /// This and `sent` count messages, of which a stream may have many.
     received: IntCounter,
     sent: IntCounter,
-    /// Only with extensive metrics.
+    /// The duration of calls. Present only if `extensive_metrics` is set.
     handling: Option<Histogram>,
     latency: OnceCell<Histogram>,
     /// The latencies of failed calls and of successful calls, in that order.

@@ -33,7 +33,7 @@ pub const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// A longer compressed message is inflated off the event loop.
 const INLINE_GZIP_BYTES: usize = 512;
 
-/// A burst waits here for its turn. A client's own deadline ends the wait earlier.
+/// Waits for memory for a large request. The client's own deadline may end the wait earlier.
 async fn reserve(bytes: usize) -> Result<Reservation, Error> {
     let deadline = Instant::now() + MAX_TIMEOUT;
     context().memory().requests.reserve(bytes, deadline).await.map_err(v3_error)
@@ -48,7 +48,8 @@ pub fn too_large(max_bytes: usize) -> Error {
     Error::new(Code::ResourceExhausted, why)
 }
 
-/// The requests of a call and, unless they are all there, the inbox that must receive them.
+/// Returns the requests of a call. Unless they have all arrived, it also returns the inbox that the
+/// caller must drive to receive the rest.
 pub fn open(
     mut body: RecvStream,
     method: &Method,
@@ -177,11 +178,12 @@ impl Inbox {
         }
     }
 
-    /// Unless the result is small, the largest possible one is reserved first.
+    /// Decompresses a message. Unless the result is small, memory for the largest allowed message
+    /// is reserved first.
     async fn decompress(&self, compressed: Bytes, is_reserved: bool) -> Result<Bytes, Error> {
         let max_bytes = self.0.borrow().max_message_bytes;
         if !is_reserved {
-            // Blocks that inflate to nothing take time too, so the input's size decides.
+            // Choose the thread by the compressed size, because even empty blocks take time.
             let (input, is_cheap) = (compressed.clone(), compressed.len() <= INLINE_GZIP_BYTES);
             let attempt = move || inflate(&input, SMALL_BYTES);
             if let Some(small) = if is_cheap { attempt() } else { offload(attempt).await }? {
@@ -249,7 +251,7 @@ impl State {
             has_changed = true;
             self.accept(frame);
         }
-        // This task polls the handler next anyway.
+        // Wake the reader only if it is another task. This task polls the handler next anyway.
         if let Some(reader) = self.reader.take_if(|_| has_changed)
             && !reader.will_wake(context.waker())
         {
@@ -280,8 +282,8 @@ impl State {
         Ok(())
     }
 
-    /// Makes room at once for all that a large message can send while it waits. Growing in steps would
-    /// leave as much garbage as the backlog holds.
+    /// Grows the buffer in one step to all that a large message can send while it waits for memory.
+    /// Growing gradually would leave as many bytes in freed buffers as the backlog holds.
     fn grow_for(&mut self, more_bytes: usize) {
         let (unread_bytes, room_bytes) =
             (self.unread().len(), self.buffer.spare_capacity_mut().len());
@@ -340,7 +342,7 @@ impl State {
         self.buffer.drain(..std::mem::take(&mut self.start));
     }
 
-    /// Lets the client replace the first `bytes` unread bytes.
+    /// Opens the flow-control window for the first `bytes` unread bytes, so the client sends more.
     fn open_window(&mut self, bytes: usize) {
         let more = bytes.min(self.unread().len()).saturating_sub(self.released_bytes);
         if more > 0 {
@@ -350,7 +352,7 @@ impl State {
         }
     }
 
-    /// What counts against the backlog. A call that holds no more than a small message is free.
+    /// The unread bytes that count against the backlog budget. Up to one small message is free.
     fn backlog_bytes(&self, unread_bytes: usize) -> usize {
         let bytes = unread_bytes.saturating_sub(self.covered_bytes);
         if bytes > SMALL_BYTES { bytes } else { 0 }

@@ -122,8 +122,8 @@ async fn send_stream(
     }
 }
 
-/// Claims one byte, which h2 raises to the length of the next chunk. Claiming before there is a
-/// chunk would let idle streams hold the connection's window.
+/// Waits for flow-control capacity. It asks for one byte, which h2 raises to the length of the next
+/// chunk. Call it only when a chunk is ready, or idle streams would hold the connection's window.
 async fn wait_for_room(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
     stream.reserve_capacity(1);
     while stream.capacity() == 0 {

@@ -173,9 +173,9 @@ impl Endpoint {
         })
     }
 
-    /// A restarted member without a leader accepts connections for the sake of operators. Other
-    /// clients should use another member, and this is the one error after which etcd's client
-    /// repeats even a write.
+    /// Fails until a restarted member has caught up with a leader. It accepts connections earlier
+    /// only for operators, and other clients should use another member. The error is the only one
+    /// after which etcd's client retries even a write.
     async fn require_joined(&self) -> Result<(), Error> {
         let replica = self.node.v3.replica();
         if !replica.has_caught_up() {
@@ -301,8 +301,9 @@ impl Endpoint {
         Ok(call)
     }
 
-    /// A restore must read the history of a store without keys, to save the deleted ones, even
-    /// while clients are rejected. Such a watch sees no more than a watch that was already open.
+    /// Whether this is a watch on a store that has history but no keys. It is served even while
+    /// clients are rejected, because a restore uses it to save the deleted keys. It sees no more
+    /// than a watch that was already open.
     fn watches_emptied_store(&self) -> bool {
         let status = self.node.v3.status();
         let has_history = status.revision > status.compacted.max(1);

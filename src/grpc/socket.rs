@@ -24,7 +24,7 @@ const LARGE_BUFFER_BYTES: usize = 256 << 10;
 /// After reading this much, a connection lets other tasks run.
 const TURN_BYTES: usize = 32 << 10;
 
-/// Bounds the large buffers, which stalled clients may hold.
+/// Limits the number of large buffers in the process, because stalled clients may hold them.
 static LARGE_BUFFERS: Semaphore = Semaphore::const_new(32);
 
 /// Clones share the socket.

@@ -18,7 +18,7 @@ pub const MAX_LONG_CALLS: u32 = 10_000;
 
 /// One connection's limits on concurrent calls.
 pub struct Turns {
-    /// No more than the member admits, so that a burst does not overload it.
+    /// Limits unary calls to the number that the member admits, so that a burst cannot overload it.
     unary: Semaphore,
     long: Semaphore,
 }

@@ -34,8 +34,8 @@ pub struct Unsent {
 }
 
 impl Unsent {
-    /// Makes [`Self::check_stalled`] cover a response while the result, or a chunk that has passed
-    /// through it, is held.
+    /// Returns a function to pass a response's chunks through. [`Self::check_stalled`] counts the
+    /// response as waiting for as long as that function or any such chunk is alive.
     pub fn track(&self) -> impl Fn(Bytes) -> Bytes + use<> {
         tracker(self.is_waiting.clone())
     }

@@ -48,7 +48,7 @@ pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddRespo
         let peer_url = peer_url.clone();
         let result = match require_level(&call, LEARNER_LEVEL) {
             Ok(()) => submit(&call, MemberRequest::Add { id, peer_url, admission }).await,
-            // Below this level, every new member is promoted as soon as it has caught up.
+            // Below `LEARNER_LEVEL`, every new member is promoted as soon as it has caught up.
             Err(_) => change(&call, MemberChange::Add { id, peer_url }).await,
         };
         match conclude(&call, result, check, Error::Unhealthy).await {
@@ -114,7 +114,7 @@ pub async fn promote(
     };
     let before = current(&call).await?;
     let mut members = listed(&before);
-    // Below this level promotion is automatic, so a tool that retries succeeds once it is done.
+    // Below `LEARNER_LEVEL` promotion is automatic, so report success once it has happened.
     if require_level(&call, LEARNER_LEVEL).is_err() {
         return match check(&before) {
             Ok(()) => Err(Error::LearnerNotReady),

@@ -36,7 +36,7 @@ pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevo
         let replica = call.v3().replica().clone();
         let read = move || {
             let reader = replica.state().try_v3().map_err(v3_error)?;
-            // One more key marks the entry as truncated.
+            // Read one key beyond the limit, so that the audit entry is marked as truncated.
             Ok(Vec::from_iter(reader.iter_lease_keys(id).take(audit::MAX_KEYS + 1)))
         };
         let keys = offload(read).await?;
@@ -59,7 +59,8 @@ pub async fn keep_alive(
     Ok(batches.buffered(MAX_BATCHES).flat_map(stream::iter).boxed_local())
 }
 
-/// The responses in order, up to the first error. `malformed` follows the last request.
+/// Renews leases, and returns the responses in order, up to the first error. `malformed` is the
+/// error of an undecodable request that followed these.
 async fn renew(
     call: Call,
     mut ids: Vec<i64>,
@@ -103,7 +104,8 @@ pub async fn leases(
     call: Call,
     _: LeaseLeasesRequest,
 ) -> Result<WithMemory<LeaseLeasesResponse>, Error> {
-    /// Half of a lease's size during sorting. The memory reserved for encoding covers the rest.
+    /// The bytes budgeted per lease: half of its size during sorting. The memory reserved for
+    /// encoding covers the other half.
     const LISTED_LEASE_BYTES: usize = 20;
     let read = |v3: &V3, reader: &Reader| {
         let rights = v3.rights(reader.auth())?;

@@ -89,7 +89,7 @@ pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, E
                 );
                 return Err(Error::new(Code::FailedPrecondition, why));
             }
-            // Below that level there is nothing to clear.
+            // Below `AUTH_LEVEL` there is no replicated alarm to clear.
             if call.state().upgrader().known_level() >= AUTH_LEVEL
                 && v3.execute(Command::Alarm(request)).await?.succeeded()
             {
@@ -147,16 +147,16 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
     Ok(DefragmentResponse { header: Some(call.header()) })
 }
 
-/// A compaction at the current revision keeps the names of the keys that this revision has deleted,
-/// which are most of their memory. This makes one more revision, and compacts there.
+/// Frees the names of the keys that the current revision deleted, which are most of their memory. A
+/// compaction at that revision keeps them, so this writes one more revision and compacts there.
 async fn free_deleted_names(v3: &V3) -> Result<(), Error> {
     v3.try_catch_up().await?;
     let status = v3.status();
-    // The write below leaves two versions itself.
+    // The write below leaves two versions, so it pays only if there are more to free.
     if status.compacted < status.revision || status.versions <= status.keys + 2 {
         return Ok(());
     }
-    // The write must not raise the alarm NOSPACE, which the mode `fit` does not have.
+    // Skip the write if it would raise NOSPACE. The compaction mode `fit` has no such alarm.
     let write = ctl::passing_write();
     let write_bytes = 2 * prost::Message::encoded_len(&write) as u64;
     let quota_bytes = v3.quota_bytes().filter(|_| !v3.fits_history());

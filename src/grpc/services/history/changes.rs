@@ -31,7 +31,7 @@ pub struct ChangesResponse {
     #[prost(int64, tag = "1")]
     #[serde(serialize_with = "quoted")]
     newest: i64,
-    /// The first revision that has not lost its predecessor to a compaction.
+    /// The oldest revision whose preceding revision has not been compacted.
     #[prost(int64, tag = "2")]
     #[serde(serialize_with = "quoted")]
     oldest: i64,
@@ -116,7 +116,8 @@ pub fn read(reader: &Reader, request: &ChangesRequest) -> Result<ChangesResponse
     let next = rest.as_ref().map_or(query.first - 1, |rest| rest.revision);
     let mut resume = String::new();
     match rest {
-        // A mass deletion must show even among more changes than can be counted.
+        // If the count stopped early, also search the rest for range deletions, so that a mass
+        // deletion always shows.
         Some(rest) if range.count_only => {
             let deletions = RecentQuery { only_range_deletions: true, ..query };
             found.extend(reader.recent(&deletions, rest)?.0);

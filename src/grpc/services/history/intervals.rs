@@ -66,7 +66,7 @@ pub fn divide(reader: &Reader, request: IntervalsRequest) -> IntervalsResponse {
     IntervalsResponse { bounds: (end - INTERVALS..=end).map(bound).collect() }
 }
 
-/// Looks up times, and keeps the last page of marks for the revisions nearby.
+/// Looks up the times of revisions. It caches the last page of time marks for nearby revisions.
 pub struct Clock<'a> {
     reader: &'a Reader,
     marks: Vec<TimeMark>,
