@@ -239,7 +239,7 @@ struct Export {
 }
 
 impl Export {
-    /// Returns the log index. Without `stored` there is no v3 keyspace.
+    /// Writes all lines, and returns their Raft log index. Without `stored`, v3 keys are omitted.
     fn run(mut self, view: &dyn LocalView, stored: Option<State>) -> Result<u64, Refusal> {
         let is_extended = self.writer.format() >= Format::Extended;
         let mut sent = Ok(());
@@ -253,7 +253,7 @@ impl Export {
             None => (view.export_nodes(&mut take)?, None),
         };
         sent?;
-        // In the plain format, any v3 write is later than the start of the backup.
+        // The plain format can omit v3 keys, because any v3 write came after the backup began.
         if let Some(reader) = v3.filter(|_| is_extended) {
             self.v3(&reader)?;
         }

@@ -25,7 +25,8 @@ const OVERHEAD_BYTES: usize = 64 << 10;
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout restarts whenever this much of a client's body arrives within it: 0.4 Mbit/s.
 const CLIENT_PROGRESS_BYTES: usize = 512 << 10;
-/// The same for a batch from a node, without which the cluster cannot go on.
+/// The required progress for a batch from another node. It is lower, because the cluster cannot
+/// work without those batches.
 const NODE_PROGRESS_BYTES: usize = 64 << 10;
 /// The largest body of `POST /{id}`: a URL has a host name of up to 253 bytes.
 pub const MAX_URL_BYTES: usize = 1024;
@@ -59,7 +60,7 @@ pub async fn read_reserved(
         .await
 }
 
-/// The same for a batch from a node, which may arrive more slowly.
+/// Like `read_reserved`, for a batch from another node, which may arrive more slowly.
 pub async fn read_batch(
     headers: &HeaderMap,
     payload: Payload,
@@ -88,7 +89,7 @@ async fn read_steadily(
     }
 }
 
-/// Keeps the length so far in `received`.
+/// Reads the whole body, and keeps the number of bytes read so far in `received`.
 async fn read_all(
     budget: &Arc<Budget>,
     headers: &HeaderMap,

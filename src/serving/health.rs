@@ -66,7 +66,7 @@ impl ClientState {
         self.service.is_shown().then_some(()).ok_or_else(unlisted)
     }
 
-    /// Fails while the cluster lacks the copy or the vote that this node is meant to give it.
+    /// Fails while this node's acceptor or replica is not ready to count towards quorums.
     pub(crate) async fn check_store(&self) -> Result<(), String> {
         let problem = || match &self.configuration {
             Configurations::Acceptors { acceptors, .. } => acceptors.own_problem(),

@@ -85,7 +85,8 @@ impl ClientState {
         self.check_mark(self.service.restore_mark()).is_err()
     }
 
-    /// The restore mark, confirmed by a quorum. No write under a lower mark can commit any more.
+    /// The restore mark, which says whether a restore is running, as confirmed by a quorum. No
+    /// write under a lower mark can commit any more.
     pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
         loop {
             // A proposer may learn of a mark from one acceptor. Only a read that begins after
@@ -111,8 +112,9 @@ impl ClientState {
         }
     }
 
-    /// Call this after a request completes, because a lagging node may have learned of a restore
-    /// through it. That covers reads, and writes that a leader of an older release let through.
+    /// Fails if a restore is running. Call this after a request completes, because a lagging node
+    /// may have learned of the restore through it. That covers reads, and writes that a leader of
+    /// an older release let through.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
         let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
         self.check_mark(self.service.restore_mark()).map_err(refusal)

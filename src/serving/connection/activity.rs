@@ -39,7 +39,7 @@ pub struct Activity {
     /// Whether the client has closed its side, as of the last attempt to read.
     pub(super) has_closed: Cell<bool>,
     pub(super) since: Cell<Since>,
-    /// Whether the request could delete a key or shorten its life, once its handler knows.
+    /// Whether the request could delete a key or shorten its TTL, once its handler knows.
     is_harmful: RefCell<Option<Harm>>,
     /// The waker of the task that reads the socket, or that is waiting for permission to read.
     reader: RefCell<Option<Waker>>,
@@ -129,7 +129,7 @@ impl Activity {
         });
     }
 
-    /// Whether the client has stopped waiting for a write that could do harm.
+    /// Whether the client has stopped waiting for a write that could delete a key or shorten a TTL.
     pub(crate) fn is_withdrawn(&self) -> bool {
         let is_harmful = || self.is_harmful.borrow().as_ref().is_some_and(|harm| **harm);
         self.has_closed.get() && self.since.get().is_old() && is_harmful()

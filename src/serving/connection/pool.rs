@@ -78,8 +78,10 @@ impl Pool {
 }
 
 impl Members {
-    /// Evicts the longest idle connection among those most like the dominant [`Crowd`]. If no
-    /// candidate is idle, the crowd loses its newest connection to a newcomer that has far fewer.
+    /// Makes room for a new connection. The [`Crowd`] is the largest set of connections with the
+    /// same address, client or keys. This evicts the idle connection that is most like it, longest
+    /// idle first. If none is idle, it closes the crowd's newest, provided that far fewer
+    /// connections are like the newcomer.
     fn make_room(&mut self, newcomer: Traits) -> Option<()> {
         let now = Instant::now();
         let members = Vec::from_iter(self.by_number.iter().map(|(n, it)| (*n, it, it.traits(now))));

@@ -100,7 +100,7 @@ impl Portions {
         }
     }
 
-    /// The same for one request from a connection on which these certificates were presented.
+    /// Wraps one relayed request, whose original TLS connection presented these certificates.
     pub(crate) fn relayed(stream: Stream, certificates: Vec<CertificateDer<'static>>) -> Self {
         let mut portions = Portions::new(stream);
         portions.relayed = Some(certificates);

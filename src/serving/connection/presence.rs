@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 
 const GRACE: Duration = Duration::from_millis(250);
-/// How long a node may take to accept the connections that have waited through a pause.
+/// How long a node may take to accept the connections that queued while its process was paused.
 const ACCEPT_TIME: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -36,7 +36,7 @@ impl Since {
         Since(Instant::now(), Moment::now())
     }
 
-    /// For a connection that its client never closes while it waits.
+    /// Skips the grace period, for a client that never closes its side while it waits.
     pub fn without_grace() -> Since {
         Since(Instant::now().checked_sub(GRACE).unwrap_or_else(Instant::now), Moment::now())
     }
