@@ -351,7 +351,8 @@ impl AcceptorAdmin {
         let reads = keys.into_iter().map(async |key| {
             let submit =
                 |command| self.service.submit_within(key.clone(), command, Self::KEY_TIMEOUT);
-            // A restore rejects writes, and a read is enough for safety.
+            // Fall back to a read if the rewrite fails, as during a restore. A read is enough for
+            // safety.
             if self.rewrites
                 && !key.is_reserved()
                 && let Ok(answer) = submit(crate::caspaxos::repair::rewrite()).await

@@ -5,6 +5,10 @@
 //! decides what is safe to remove; the collector only sets the pace, and holds no more than a few
 //! pages of keys. It stands by while another node raises watermarks. Two that work concurrently
 //! only repeat each other's work.
+//!
+//! A *tombstone* is the register of a deleted key. A *watermark* is a lower bound on the ballots
+//! that acceptors serve, so a tombstone with a lower ballot is older than the watermark. A *sweep*
+//! removes the tombstones that are old enough.
 
 use std::cell::{Cell, RefCell};
 use std::sync::{Arc, Mutex};
@@ -26,7 +30,8 @@ use crate::kv::Key;
 /// How many watermarks are raised per retention period. Each costs a pass over all tombstones.
 const WATERMARKS_PER_RETENTION: u32 = 4;
 const BATCH_KEYS: usize = 256;
-/// The limit on batches in flight, unless the sweep is late. Clients' calls queue behind them.
+/// The limit on batches in flight, unless the sweep is behind schedule. It is low because clients'
+/// calls queue behind the batches.
 const BATCHES: usize = 4;
 const BATCHES_WHEN_LATE: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -83,9 +88,9 @@ struct Progress {
     raised: Notify,
     /// The proposer considers the tombstones up to this floor safe to remove.
     due: Cell<Option<TombstoneFloor>>,
-    /// A floor that covers all tombstones listed so far.
+    /// An upper bound on the ballots and indices of all tombstones listed so far.
     highest: Cell<TombstoneFloor>,
-    /// The cluster's own dead registers, which are never removed.
+    /// The number of tombstones of reserved keys, which are never removed.
     reserved: Cell<u64>,
     /// The tombstones from before this time are gone; `None` without a backlog.
     clean_until: Cell<Option<Instant>>,
@@ -96,7 +101,7 @@ struct Progress {
 /// Decides which node raises the next watermark, and when.
 #[derive(Default)]
 struct Turn {
-    /// The highest age that was seen or requested; `None` before the first poll.
+    /// The highest collection number (`Age`) that was seen or requested; `None` before any poll.
     age: Option<Age>,
     /// No watermark is raised before this.
     next_at: Option<Instant>,
@@ -227,7 +232,8 @@ impl Collector {
         }
     }
 
-    /// The acceptor with the most tombstones, unless one that was swept has about as many.
+    /// The acceptor to sweep next: the one with the most tombstones. `None` if an acceptor that was
+    /// already swept has about as many.
     async fn next_holder(&self, swept: &[AcceptorId], progress: &Progress) -> Option<AcceptorId> {
         self.wait_for_acceptors(progress).await;
         let dead = progress.dead.borrow();

@@ -86,7 +86,8 @@ fn scrub(disk: &Disk, state: &Mutex<Scrub>, report: impl Fn(&Scrub)) {
     report(&scrub);
 }
 
-/// Checks once in each interval, at a time that depends on the node's name and not on its start.
+/// Scrubs the store once per interval and, with `compares`, then compares the members' states. The
+/// time within the interval depends on the node's name, not on when it started.
 pub(crate) async fn repeat(
     node: String,
     interval: Duration,

@@ -106,8 +106,8 @@ impl ProposerKeyspace {
         read.is_ok_and(|read| read.value.value.is_none())
     }
 
-    /// Fails if the memory for deleted keys is used up. Deleting a key with a TTL frees more than it
-    /// takes.
+    /// Fails if there is no memory for another tombstone. A key with a TTL may still be deleted,
+    /// because that frees more memory than it takes.
     async fn admit_delete(&self, key: &Key, admission: &Admission) -> Result<(), Refusal> {
         let cost = Cost::dead_register(key.as_str().len());
         let exact = async || {

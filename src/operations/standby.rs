@@ -23,8 +23,8 @@ const MAX_SILENCE: Duration = Duration::from_secs(10);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The age of the latest moment before which this learner has every acknowledged write.
-/// It is zero on a voter.
+/// How far a learner lags: it has every write that was acknowledged more than this long ago. It is
+/// zero on a voter, and `None` while it is unknown.
 pub fn lag(is_learner: bool) -> Option<Duration> {
     match is_learner {
         true => lock(&context().complete_until).map(|time| time.elapsed().unwrap_or_default()),

@@ -83,7 +83,7 @@ impl Upgrader<'_> {
         let Some(acceptors) = self.acceptors else { return self.service.raise(raise).await };
         let Some(step) = acceptors.configuration().step_to_raise(raise) else { return Ok(()) };
         match acceptors.reconfigure(step).await {
-            // Any call updates the acceptors that missed the step, which then stamp their stores.
+            // Any call updates the acceptors that missed the step, which then record the new level.
             Ok(_) => drop(acceptors.copies(&Key::configuration()).await),
             Err(error @ ReconfigurationError::Unknown) => Err(Refusal::Unknown(error.to_string()))?,
             Err(error) => Err(Refusal::Failed(error.to_string()))?,

@@ -3,11 +3,11 @@
 use crate::caspaxos::{AcceptorId, Annotation, Configuration, Lease, ListEntry, ListPage};
 use crate::kv::Key;
 
-/// The page of one acceptor.
+/// One acceptor's page of a listing.
 pub struct Scanned {
     pub from: AcceptorId,
     pub page: ListPage,
-    /// One per entry; none at feature level 1.
+    /// One annotation per entry of the page. Empty at feature level 1.
     pub annotations: Vec<Option<Annotation>>,
 }
 
@@ -15,7 +15,8 @@ pub struct Scanned {
 pub struct Newest {
     pub entry: ListEntry,
     pub lease: Option<Lease>,
-    /// Whether an accept quorum holds it, so that it counts as a read (rule 10).
+    /// Whether an accept quorum holds this version, so that it needs no further read (rule 10 of
+    /// `caspaxos`).
     pub is_chosen: bool,
     votes: usize,
 }

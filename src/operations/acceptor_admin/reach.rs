@@ -17,14 +17,15 @@ use crate::rpc::InquiryClient;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
 impl AcceptorAdmin {
-    /// Why this node is not ready, although it may serve.
+    /// Why this node is not ready to count towards quorums, although it may serve clients.
     pub(crate) fn own_problem(&self) -> Option<String> {
         let own = self.view.store_problems.own();
         let checked = readiness::check(self.view.cluster().get(), &self.configuration(), own);
         checked.err().map(|why| why.to_string())
     }
 
-    /// Polls the peers until no peer that matters reports that it cannot reach this acceptor.
+    /// Keeps asking the peers whether they can call this node's acceptor, until `Reach::after`
+    /// decides that the question is settled.
     pub(crate) fn await_reach<Peers: Fn(&Configuration) -> Vec<InquiryClient>>(
         &self,
         peers: Peers,

@@ -82,7 +82,7 @@ impl AcceptorAdmin {
                         );
                     })
                 }
-                // An outdated fence must not be sent in the name of a later configuration.
+                // Skip this if the configuration has changed, because the fence is then outdated.
                 Next::Resume(fence, acceptors) if self.configuration().epoch == now.epoch => {
                     own = fence.epoch;
                     self.resume(&acceptors, fence).await;
@@ -113,8 +113,8 @@ impl AcceptorAdmin {
         .await;
     }
 
-    /// Whether a corrupt acceptor may leave for its repair. If the others can do without it, this
-    /// removes it from the configuration.
+    /// Whether a corrupt acceptor may start its repair now. If the other acceptors can do without
+    /// it, this removes it from the configuration.
     pub(crate) async fn take_turn(&self, id: &AcceptorId) -> bool {
         let now = self.configuration();
         now.acceptors().all(|member| member != id)

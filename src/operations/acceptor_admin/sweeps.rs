@@ -1,4 +1,4 @@
-//! The collector's requests to the proposer.
+//! The garbage collector's requests to the proposer. `collector.rs` defines the terms.
 
 use std::time::Duration;
 
