@@ -108,7 +108,7 @@ struct Client {
     unsent_since: Option<Instant>,
     pipeline: Pipeline<Tag>,
     in_flight: InFlight,
-    /// Whether a command has left the input and waits for the groups before it.
+    /// Whether a command has been parsed, but waits for earlier commands to be started or finished.
     has_parsed_ahead: bool,
     backlog: Backlog,
 }
@@ -281,7 +281,8 @@ impl Client {
 
     /// Runs after each appended reply, and sends replies that have been held back for too long.
     async fn note_reply(&mut self) -> io::Result<()> {
-        // Otherwise a read or `MULTI` would give the write behind it a new grace period.
+        // Check for a disconnect before resetting `since`. Otherwise the reply to a read or `MULTI`
+        // would restart the grace period of a write that follows it.
         self.has_gone();
         self.since = Since::now();
         if !self.socket.input.is_empty() || self.has_parsed_ahead {

@@ -123,7 +123,7 @@ impl Peers {
             let address = self.known.borrow().get(&name).cloned();
             let has_subscribers = || self.announcements.receiver_count() > 0;
             if let Some(Some(address)) = address.clone().filter(|_| has_subscribers()) {
-                // A full node still serves reads, and releases locks.
+                // A node that is out of space still serves reads, and releases locks.
                 let health = async {
                     Some(get("/health?exclude=NOSPACE").await.ok()?.status().is_success())
                 };

@@ -16,7 +16,7 @@ use crate::kv::v2::{Failure, Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
 
 const MAX_CURSORS: usize = 4096;
-/// A smaller page would cost the acceptors as much.
+/// The smallest page to request. A smaller one would cost the acceptors just as much.
 const MIN_PAGE_KEYS: usize = 500;
 /// Bounds the reply, and the work of matching a pattern.
 const MAX_PAGE_BYTES: usize = 256 << 10;

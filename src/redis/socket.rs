@@ -89,8 +89,8 @@ impl Socket {
             }
             return Ok(false);
         }
-        // The protocol does not announce a request's size. Growing step by step would let many
-        // incomplete requests use up the share, so each takes enough for the largest.
+        // The protocol does not announce a request's size, so reserve enough for the largest.
+        // Growing step by step would let many incomplete requests use up the budget.
         let bytes = bytes.max(MAX_REQUEST_BYTES);
         let deadline = Instant::now() + MEMORY_TIMEOUT;
         self.request_memory = Some(match self.request_memory.take() {
@@ -100,7 +100,8 @@ impl Socket {
         Ok(true)
     }
 
-    /// Frees what is reserved beyond a complete request of this size. The next one queues again.
+    /// Frees the memory reserved beyond a complete request of this size. The next large request
+    /// must wait for its own reservation.
     pub fn shrink_input(&mut self, request_bytes: usize) {
         if let Some(memory) = &mut self.request_memory {
             memory.shrink_to(request_bytes + self.input.len());

@@ -34,7 +34,7 @@ impl InFlight {
         next
     }
 
-    /// Forgets the requests before `awaited`, or all of them.
+    /// Forgets the requests numbered below `awaited`, or all requests if it is `None`.
     pub fn skip_to(&mut self, awaited: Option<u64>) {
         let is_obsolete = |(number, _): &(u64, _)| awaited.is_none_or(|first| *number < first);
         self.0.drain(..self.0.partition_point(is_obsolete));

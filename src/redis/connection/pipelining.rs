@@ -1,5 +1,8 @@
 //! Drives a connection's [`Pipeline`](resp::pipeline::Pipeline): commits the requests that it
 //! starts, and writes its replies.
+//!
+//! A *group* is a run of consecutive commands on one key, which commits as one request. The *open*
+//! group is the one that still accepts commands.
 
 use std::future::pending;
 use std::io;
@@ -69,7 +72,8 @@ impl Client {
         Ok(())
     }
 
-    /// Starts the open group, if there is one. In connection order, it also waits for its end.
+    /// Starts committing the open group, if any. With `redis_order` set to `connection`, it also
+    /// waits for the result.
     pub(super) async fn start_group(&mut self) -> io::Result<()> {
         if !self.pipeline.has_open_group() {
             return Ok(());
