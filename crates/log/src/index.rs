@@ -77,7 +77,8 @@ pub struct Garbage {
     views: Vec<Before>,
 }
 
-/// A part of the garbage, which the index has yet to [subtract](Index::subtract).
+/// The sizes and name references of freed entries, which the index has yet to
+/// [subtract](Index::subtract).
 #[derive(Default)]
 pub struct Removed {
     bytes: BTreeMap<u32, u64>,
@@ -181,7 +182,7 @@ impl Index {
 
     fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) -> Option<Place> {
         let places = self.spaces.entry(space).or_insert_with(|| {
-            // No open view has seen this space, so none needs notes on its keys.
+            // No open view has seen this space, so none needs its keys' previous places saved.
             self.views.values_mut().for_each(|view| _ = view.dropped.entry(space).or_default());
             Places::default()
         });
@@ -205,7 +206,7 @@ impl Index {
     fn remove_before(&mut self, space: u32, key: &[u8]) -> Option<Arc<Places>> {
         const PAGE_KEYS: usize = if cfg!(test) { 3 } else { 256 };
         let removed = self.spaces.get_mut(&space)?.remove_before(key, &self.names);
-        // Noting a key may change the names, so the keys are copied first, a page at a time.
+        // Saving a key for the views may change `names`, so copy the keys first, a page at a time.
         let mut next = (!self.views.is_empty()).then(Vec::new);
         while let Some(from) = next {
             let mut rest = (removed.range((Bound::Included(&from), Bound::Unbounded), &self.names))

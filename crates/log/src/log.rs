@@ -32,7 +32,8 @@ use crate::worker::Worker;
 /// The part of the reserve that deletes must not use: half, plus a margin for deletes in flight.
 const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
 
-/// Writers are quiet if they commit at most a segment's size divided by this between two marks.
+/// Writers count as quiet if they commit at most `segment_bytes / QUIET_SHARE` between two periodic
+/// updates of the manifest.
 const QUIET_SHARE: u64 = 1024;
 
 /// A log that is open. Clones share it; any thread may read and write.
@@ -338,7 +339,8 @@ impl Log {
 
     /// Whether the disk has this many bytes free, plus half of [`RESERVE_BYTES`]. Without that
     /// half, nothing at all should be committed. If the space is lacking, the log is cleaned as on
-    /// a nearly full disk. Otherwise index files leave the bytes free, until the next call.
+    /// a nearly full disk. Otherwise the bytes are set aside until the next call: no index file may
+    /// use them.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         let needed = bytes.saturating_add(RESERVE_BYTES / 2);
         let is_short = self.shared.directory.free_bytes().is_ok_and(|free| free < needed);

@@ -77,7 +77,7 @@ impl SegmentReader<'_> {
         length.ok_or_else(|| self.mismatch(place))
     }
 
-    /// The value of a whole record. It is borrowed if it is the end of the record.
+    /// Verifies a complete record and returns its value, borrowed from `bytes` if it is inline.
     fn parse<'b>(&self, place: Place, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Error> {
         let is_intact = record::is_intact(bytes, place.segment, place.offset);
         match Stored::read(bytes).filter(|_| is_intact) {

@@ -97,9 +97,10 @@ pub struct State {
     /// The segment that is being cleaned.
     pub cleaning: Option<u32>,
     pub throttle: Throttle,
-    /// How often the manifest was marked since the last commit.
+    /// The number of marks (periodic updates of the manifest) since the last commit.
     pub idle_marks: u8,
-    /// The number of marks since writers were last busy, and the bytes committed since the last.
+    /// The number of marks since writers were last busy, and the bytes committed since the last
+    /// mark.
     pub quiet_marks: u8,
     pub committed_bytes: u64,
     /// Thorough cleaning was requested, for the segments up to this one.
@@ -311,7 +312,8 @@ impl Shared {
         garbage.free(|removed| self.readable_mut(state).index.subtract(removed));
     }
 
-    /// Publishes appended changes, and notes them for the index file. `enter` is as [`Index::apply`].
+    /// Publishes appended changes, and records them for the index file. `enter` adds a change to
+    /// the index, and returns what [`Index::apply`] returns.
     pub fn publish_appended(
         &self,
         state: &mut State,

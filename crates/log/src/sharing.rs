@@ -30,8 +30,8 @@ pub struct Match {
     pub reference: Reference,
 }
 
-/// Parts of one segment with their offsets, oldest first. Each is used once, so copying the live
-/// data of a segment takes at most twice its size.
+/// The offered byte strings of one segment with their offsets, oldest first. Each is referenced at
+/// most once, so copying the segment's live data takes at most twice its size.
 #[derive(Default)]
 pub struct Offers {
     segment: u32,
@@ -57,8 +57,8 @@ impl Offers {
         }
     }
 
-    /// The changes that contain an offered part or are most of one, in order. Values of which
-    /// `new_parts` are slices are left out: they must be stored in full.
+    /// Finds the puts whose value contains an offered part, or is a slice of nearly all of one, in
+    /// order. Values of which `new_parts` are slices are left out: they must be stored in full.
     pub fn take_matches(&mut self, changes: &[Change<'_>], new_parts: &[Bytes]) -> Vec<Match> {
         let mut matches = Vec::new();
         let Some(shortest) = self.parts.iter().map(|(part, _)| part.len()).min() else {
@@ -81,8 +81,8 @@ impl Offers {
         matches
     }
 
-    /// The number of a matching part, and the position of the shorter in the longer. The search
-    /// begins with the newest, because parts that were never repeated collect at the front.
+    /// Returns the number of a part that matches `value`, and the offset of the shorter of the two
+    /// within the longer. It tries the newest first, because unused parts collect at the front.
     fn find(&self, value: &[u8]) -> Option<(usize, usize)> {
         let candidates = self.parts.iter().enumerate().rev().flat_map(|(number, (part, _))| {
             let (long, short) =

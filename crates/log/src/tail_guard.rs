@@ -1,6 +1,8 @@
-//! Remembers a torn tail across a crash that follows its removal, until the owner has acted on it.
+//! Remembers that recovery removed a torn tail (an incomplete last write), even across another
+//! crash, until the log's owner has acted on it.
 //!
-//! An empty file has one of two names. Renaming it needs no space.
+//! The state is the name of an empty file: `tail-guard` while armed, and `tail-torn` once a torn
+//! tail was found. Renaming the file needs no disk space.
 
 use std::io;
 

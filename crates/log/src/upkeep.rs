@@ -359,7 +359,8 @@ impl Upkeep {
         if durable > self.manifest.durable { self.write_manifest() } else { Ok(()) }
     }
 
-    /// Records which segments exist. Where one slot suffices for a start, both must know it.
+    /// Records in the manifest which segments exist. An upgraded log can start from either slot, so
+    /// both slots are written.
     fn write_segment_range(&mut self) -> Result<(), Error> {
         self.write_manifest()?;
         if self.manifest.is_upgraded { self.write_manifest() } else { Ok(()) }

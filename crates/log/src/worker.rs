@@ -79,7 +79,7 @@ impl Worker {
 fn pause_factor(state: &State, has_readers: bool) -> u32 {
     let has_writers = state.idle_marks == 0;
     match has_readers {
-        // Nothing adds garbage, and nobody has asked for space.
+        // Only readers are active and no defragmentation was requested, so there is no hurry.
         true if !has_writers && state.cleans_upto.is_none() => 19,
         false if state.is_idle() => 0,
         _ => 2,

@@ -1,4 +1,4 @@
-//! The position of a record in the log.
+//! `Place`, the position of a record in the log.
 
 /// Where a record is.
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,8 @@
-//! The keys of one space, and where their records are.
+//! `Places` maps the keys of one space to the positions of their records.
 //!
-//! A key is [packed](super::packed_key) if it has a suitable shape and no other packed key has its
-//! head. All others are held whole. No key is in both parts, and none moves while it exists.
+//! A key is [packed](super::packed_key) if it has a suitable shape and no other packed key has the
+//! same first bytes (its *head*). All other keys are stored unpacked (*whole*) in a B-tree. No key
+//! is in both collections, and none moves between them while it exists.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, btree_map};
@@ -30,7 +31,7 @@ pub struct Places {
     whole: BTreeMap<IndexKey, Place>,
     /// The sum of [`whole_bytes`].
     whole_bytes: usize,
-    /// How many of those keys are in full B-tree nodes, and so take half the memory. After a bulk
+    /// How many unpacked keys are in full B-tree nodes, and so take half the memory. After a bulk
     /// load, all are. An insertion may split one such node, and a removal leaves a gap in one.
     dense_keys: usize,
     packed: Table<HEAD_FIELDS, FIELDS>,

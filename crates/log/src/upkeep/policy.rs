@@ -56,8 +56,8 @@ pub struct Census {
     /// Whether segments other than the oldest can be removed.
     pub is_upgraded: bool,
     pub is_idle: bool,
-    /// The segments up to this one are to be cleaned thoroughly. At rest, without a request, it is
-    /// the highest number.
+    /// The segments up to this one are to be cleaned thoroughly. It is `u32::MAX` if the only
+    /// reason is that the log rests, which means that little was committed for some seconds.
     pub thorough_upto: Option<u32>,
     pub has_spare: bool,
     pub has_cleaned_oldest: bool,
@@ -90,7 +90,8 @@ impl Census {
         cost <= self.available_bytes && cost - segment.live_bytes <= self.free_bytes
     }
 
-    /// Whether thorough cleaning takes a segment. The gain exceeds the padding of the copied frames.
+    /// Whether a segment has enough garbage for thorough cleaning. The minimum gain exceeds the
+    /// padding of the copied frames.
     fn is_wasteful(&self, segment: &Segment) -> bool {
         let min_gain_bytes = (self.segment_bytes / 64).max(8 << 10).min(self.segment_bytes / 2);
         Some(segment.number) <= self.thorough_upto
@@ -155,8 +156,9 @@ impl Census {
         self.sealed.len() as u64 * self.segment_bytes + self.deletes_bytes
     }
 
-    /// Garbage and index files together may take half as much as the live data, or as much in a
-    /// small log. Garbage always gets most of that, or tiny values would be cleaned all the time.
+    /// How much garbage is tolerated. Garbage and index files together may take half the size of
+    /// the live data, or its full size in a small log. Garbage always gets most of that allowance,
+    /// or a log of tiny values would be cleaned all the time.
     fn tolerated_bytes(&self) -> u64 {
         let allowed = match self.is_upgraded {
             true => (self.live_bytes / 2).max(self.live_bytes.min(2 * self.segment_bytes)),
@@ -164,7 +166,7 @@ impl Census {
             false => self.live_bytes,
         };
         let index_bytes: u64 = self.sealed.iter().map(|segment| segment.sizes.index_bytes).sum();
-        // An idle log has the time to make up for its preallocated active segment too.
+        // An idle log has time to clean more, so its active segment counts as overhead too.
         let overhead = index_bytes + if self.is_idle { self.segment_bytes } else { 0 };
         allowed - overhead.min(allowed * 2 / 5).min(allowed - self.live_bytes * 2 / 5)
     }
@@ -180,7 +182,8 @@ impl Census {
         cost == 0 || cost + self.min_gain_bytes() <= segment.sizes.used_bytes
     }
 
-    /// The least gain worth cleaning for. It exceeds the copies' padding, so that cleaning ends.
+    /// The least gain worth cleaning for. It exceeds the padding that copying adds, or cleaning
+    /// would never finish.
     fn min_gain_bytes(&self) -> u64 {
         match self.pressure {
             Pressure::None | Pressure::Short => self.segment_bytes / 4,

@@ -23,7 +23,7 @@ impl Upkeep {
         // A loss of the frames that replace the segment's puts must be detected.
         self.mark()?;
         let directory = &*self.shared.directory;
-        // The removal of a segment is durable before it leaves this list.
+        // A segment leaves this list only once its removal is durable.
         let older =
             BTreeSet::from_iter(self.shared.lock().segments.range(..segment).map(|it| *it.0));
         content.retain_removals(|segments| older.range(segments).next().is_some());

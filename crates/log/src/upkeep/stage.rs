@@ -1,4 +1,5 @@
-//! How far the cleaning of a segment has come.
+//! The stages of cleaning one segment: find its live records, move them, wait for the views that
+//! may still read it, and write its deletes file.
 
 use std::sync::Arc;
 use std::vec::IntoIter;

@@ -1,4 +1,4 @@
-//! The part of a [scrub](crate::scrub) that concerns the files of upkeep.
+//! The steps of a [scrub](crate::scrub) that check the deletes files and the manifest.
 
 use super::Upkeep;
 use crate::deletes;
