@@ -31,7 +31,7 @@ impl Ledger {
         *self.lock()
     }
 
-    /// Changes the account, derives its stage again, and returns it.
+    /// Changes the account, recomputes its level of memory pressure, and returns it.
     pub fn update(&self, change: impl FnOnce(&mut Account)) -> Account {
         let mut account = self.lock();
         change(&mut account);

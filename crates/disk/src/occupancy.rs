@@ -42,8 +42,9 @@ impl Disk {
         Some(free_bytes.saturating_sub(self.reserve_bytes()))
     }
 
-    /// The disk's part of the account, given the size of the keyspaces and of their history. All
-    /// other records, such as the Raft log, count like the files of other programs.
+    /// The disk usage for the node's account, given the size of the keyspaces and of their history.
+    /// All other records, such as the Raft log, count as `others_bytes`, like other programs'
+    /// files.
     pub fn occupancy(&self, data_bytes: u64, history_bytes: u64) -> room::Usage {
         let log = self.log();
         let capacity_bytes = log.capacity_bytes();

@@ -117,7 +117,8 @@ pub fn remove_snapshot(path: &Path) -> Result<(), SnapshotError> {
     fs::remove_file(path).map_err(failed(path, "removing it"))
 }
 
-/// Other programs' temporary files may be in the same directory.
+/// Whether a file is an unfinished snapshot. It checks the magic bytes, because other programs'
+/// temporary files may be in the same directory.
 fn is_unfinished_snapshot(path: &Path) -> bool {
     let head = || SnapshotFile::open(path)?.read_at(0, MAGIC.len());
     path.ends_with(INCOMING)

@@ -1,5 +1,5 @@
-//! A snapshot that is read from a view while it is sent: the bytes of its
-//! [file](super::snapshot_content), which is never written.
+//! Streams a snapshot from a view of the store, in the [file format](super::snapshot_content),
+//! without writing a file.
 
 use bytes::Bytes;
 

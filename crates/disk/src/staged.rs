@@ -1,4 +1,5 @@
-//! A state that is being filled alongside the current one.
+//! `Staged`, a new copy of the state machine's data (a *state*), which is filled while the current
+//! one stays in use.
 //!
 //! Each row takes memory in the index. A *packed* state takes almost none, because each of its rows
 //! is a whole block of a snapshot. It is unpacked once the current state has been dropped.

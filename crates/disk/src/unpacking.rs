@@ -5,7 +5,8 @@ use super::error::StoreError;
 use super::snapshot_content::read_block;
 use super::writes::{Space, Writes};
 
-/// Rows take memory until they are written, and the new state may need nearly all of it.
+/// Unpacking syncs after this many bytes. Rows take memory until they are written, and the new
+/// state may need nearly all of the memory.
 const MAX_UNSYNCED_BYTES: usize = 4 << 20;
 
 impl Disk {
