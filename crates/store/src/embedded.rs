@@ -333,7 +333,8 @@ impl Registers for DiskRegisters {
         Ok(Observed::Scanned(page, annotations))
     }
 
-    /// A crash midway leaves some registers, which keep the acceptor from being readmitted.
+    /// Removes all registers. A crash midway leaves some, which keep the acceptor from being
+    /// readmitted.
     fn clear(&mut self) -> Result<(), StoreError> {
         self.known.clear();
         self.commit(Durability::Later)?;
@@ -352,7 +353,7 @@ impl Registers for DiskRegisters {
     }
 
     fn has_space_for_refreshes(&self) -> bool {
-        // The refreshed value itself, and as much again for deletes.
+        // Leave room for the refreshed value, and the same amount again for deletes.
         let bytes = self.writes.size_bytes() + 2 * kv::MAX_VALUE_BYTES;
         self.disk.has_space_for_deletes(bytes as u64)
     }

@@ -182,7 +182,8 @@ impl RedisStore {
     fn try_connect(&mut self) -> Result<Connection, RedisError> {
         let failed = |error: redis::RedisError| unreachable(&self.address, reason(&error));
         let (mut connection, at) = connect_to_any(&self.address, self.timeout)?;
-        // Unless the acceptor serves here, the next connection prefers another address.
+        // Mark the address as unconfirmed. Unless this acceptor then serves a call here, the next
+        // connection prefers another address.
         resolver::report(&self.address.host, at, Responder::Unknown);
         self.unconfirmed = Some(at);
         // Verify on every connection, because the server may have been replaced.

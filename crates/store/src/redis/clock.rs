@@ -6,7 +6,7 @@ use redis::{Connection, RedisResult};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Takes the server's time in milliseconds since 1970, and when that was requested.
+/// A callback for the server's Unix time in milliseconds, and the moment it was requested.
 pub type OnReading =
     Box<dyn Fn(i64, Instant) + Send + Sync + std::panic::RefUnwindSafe + std::panic::UnwindSafe>;
 
@@ -18,7 +18,7 @@ pub struct ServerClock {
 }
 
 impl ServerClock {
-    /// After an error, the connection must not be used again.
+    /// Reads the server's clock if a reading is due. After an error, drop the connection.
     pub fn read_if_due(&mut self, connection: &mut Connection) -> RedisResult<()> {
         let Some(on_reading) = &self.on_reading else { return Ok(()) };
         if self.requested.is_some_and(|at| at.elapsed() < INTERVAL) {

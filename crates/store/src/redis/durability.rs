@@ -38,7 +38,7 @@ struct Counters {
     role_changes: u64,
     /// The statistics of `CONFIG RESETSTAT`, which zeroes all counters.
     reset: Option<String>,
-    /// Decreases only with a reset.
+    /// The number of `INFO` calls. It decreases only when the statistics are reset.
     info_calls: u64,
 }
 

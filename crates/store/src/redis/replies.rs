@@ -212,7 +212,7 @@ impl Fields {
     fn hints(&mut self) -> Result<Observed, String> {
         let next = self.position()?;
         let hints = (0..self.0.len()).map(|_| decode(&self.bytes()?.unwrap_or_default()));
-        // A feed is expendable: a corrupt hint only costs a scan.
+        // Treat a corrupt hint as a gap in the change feed, which only costs a scan.
         let hints: Result<Vec<Hint>, String> = hints.collect();
         Ok(hints.map_or(Observed::Gap(next), |hints| Observed::Hints(hints, next)))
     }
