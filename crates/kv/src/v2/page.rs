@@ -92,7 +92,7 @@ impl PageBuilder {
         PageBuilder { prefix: request.prefix(), rest: request, page }
     }
 
-    /// Where storage should continue: after this name, and if true also after all its contents.
+    /// The name after which storage should continue, and whether to skip that name's contents too.
     pub fn position(&self) -> (String, bool) {
         (format!("{}{}", self.prefix, self.rest.after), self.skips_contents())
     }

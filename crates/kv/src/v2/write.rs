@@ -1,4 +1,4 @@
-//! A write of the v2 API.
+//! `Write`: a validated PUT, POST or DELETE of the v2 API, and its conversion to a `Command`.
 
 use bytes::Bytes;
 use room::{Cost, Effect};
