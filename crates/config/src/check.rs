@@ -16,12 +16,13 @@ use super::names;
 use super::options::NodeOptions;
 
 impl Deployment {
-    /// The third validation pass. Errors use the JSON paths of a deployment file.
+    /// Checks that the fields are consistent, which is the third validation pass (see the crate's
+    /// introduction). Errors use the JSON paths of a deployment file.
     pub(super) fn check(&self) -> Result<(), Problem> {
         self.check_with(None)
     }
 
-    /// The same for a node that may have a Redis listener.
+    /// Like `check`, for a node that may have a Redis listener.
     pub(super) fn check_with(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
         self.check_actors()?;
         self.check_serves()?;
@@ -122,7 +123,7 @@ impl Deployment {
         self.open_listeners_with(NodeOptions::default())
     }
 
-    /// The same, including the listeners in its options.
+    /// Like `open_listeners`, but includes the listeners in `options`.
     #[doc(hidden)]
     pub fn open_listeners_with(&self, options: NodeOptions) -> Vec<SocketAddr> {
         let is_open = |(name, address): &(&str, SocketAddr)| {

@@ -1,5 +1,5 @@
-//! Detects the data directories of release 900dea8 and of etcd, which a node must neither misread
-//! nor ignore, and keeps the configuration API of that release.
+//! Detects the data directories of the first release (commit 900dea8) and of etcd, which a node
+//! must neither misread nor ignore. It also keeps that release's configuration API.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -103,7 +103,8 @@ fn has_old_store(directory: &Path) -> bool {
     directory.join("store/keyspaces").exists()
 }
 
-/// An unreadable file is reported by the proposer that loads it.
+/// Whether `configuration.json` has the first release's format. An unreadable file counts as false,
+/// because the proposer that loads it reports the error.
 fn has_old_configuration(directory: &Path) -> bool {
     let text = fs::read(directory.join("configuration.json")).unwrap_or_default();
     serde_json::from_slice::<Value>(&text).is_ok_and(|file| file.get("places").is_some())

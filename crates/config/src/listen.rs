@@ -28,7 +28,7 @@ impl Listen {
         all.into_iter().filter_map(|(name, address)| Some((name, address?)))
     }
 
-    /// The same, followed by the Redis listener.
+    /// Like `each`, followed by the Redis listener.
     pub(super) fn each_with(
         &self,
         redis: Option<SocketAddr>,
@@ -51,7 +51,7 @@ pub(super) struct ListenFields {
     pub peer: Option<SocketAddr>,
     #[serde(deserialize_with = "address::listener")]
     pub admin: Option<SocketAddr>,
-    /// `NodeOptions` holds it.
+    /// The Redis listener, which is kept in `NodeOptions`.
     #[serde(deserialize_with = "address::listener")]
     pub redis: Option<SocketAddr>,
 }

@@ -22,8 +22,9 @@ pub struct NodeOptions {
     /// Whether v2 writes through this replica leave their parent directories implicit, so that
     /// these vanish with their last key. It takes effect from feature level 3.
     pub implicit_directories: bool,
-    /// The replica's priority as a leader; `None` means 1. The fit voter with the highest one leads,
-    /// and one with 0 only if no other can.
+    /// The replica's priority as a leader; `None` means 1. Of the voters that are well connected,
+    /// caught up and not slow, the one with the highest priority leads. A voter with priority 0
+    /// leads only if no other can.
     pub priority: Option<u32>,
     /// The memory for data in transit; `None` derives it from the machine's memory.
     pub memory_budget: Option<MemoryBudget>,

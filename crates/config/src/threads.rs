@@ -15,7 +15,8 @@ impl Threads {
     /// The environment variable. It overrides the file, and `--threads` overrides it.
     pub const VARIABLE: &str = "GRYADKA_THREADS";
     const MAX: u8 = 64;
-    /// Writes pass through one consensus loop, which a few connection threads can saturate.
+    /// The highest default. All writes pass through one consensus loop, which a few connection
+    /// threads can saturate.
     const MAX_DEFAULT: u8 = 8;
 
     /// The default for a process that may use this many cores. It leaves one core to the consensus

@@ -167,7 +167,7 @@ impl Users {
     }
 }
 
-/// The hashes of a token as it was sent, and without what an editor has added to its file.
+/// The hashes of a token as it was sent, and without any byte order mark or line ends.
 fn spellings(token: &str) -> impl Iterator<Item = Token> {
     let cleaned = Some(crate::secret_text(token)).filter(|cleaned| *cleaned != token);
     [token].into_iter().chain(cleaned).map(Token::of)
