@@ -62,7 +62,7 @@ fn distances() -> MutexGuard<'static, Distances> {
     DISTANCES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Waits for `connecting`: for `nearby_limit`, or as long as the host's distance requires.
+/// Waits for `connecting`. The timeout is `nearby_limit`, or longer if the host is known to be far.
 pub async fn connect_within<T>(
     nearby_limit: Duration,
     host: &str,

@@ -143,7 +143,8 @@ impl ClientError {
         }
     }
 
-    /// Turns a mismatch at one node into a rejection, with the status that an operator gets.
+    /// Turns a cluster ID mismatch from a transient connection error into a permanent 409, the
+    /// status that an `Operator` reports for it.
     pub(super) fn make_mismatch_permanent(&mut self) {
         if let ErrorKind::Connect(message) = &self.kind
             && self.is_cluster_mismatch()

@@ -1,4 +1,4 @@
-//! How long a lock is certainly held.
+//! `Lease`, the period for which a client can be sure that it holds a lock.
 //!
 //! A lease counts from the moment its request was sent, which precedes the start of the
 //! server's timer. A renewal of unknown outcome extends nothing.

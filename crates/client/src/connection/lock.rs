@@ -139,8 +139,8 @@ impl Lock {
         }
     }
 
-    /// Renews a claim whose creation was not confirmed. That may have been only slow, so this waits
-    /// for as long as the lease would be of use, within the caller's retry time.
+    /// Renews the lock's key after its creation was not confirmed. The node may only be slow, so
+    /// this waits for up to half of the TTL, within the caller's retry time.
     async fn confirm_claim(&mut self) -> Result<Written, ClientError> {
         let within = self.reader.retries.map(|retries| retries.within).unwrap_or_default();
         let timeout = within.min(self.ttl / 2).max(self.writer.request_timeout);
@@ -209,7 +209,8 @@ impl Lock {
         }
     }
 
-    /// Compares by index, because a DELETE has no body and the claim may not fit into a URL.
+    /// Deletes the lock's key if it holds this contender's value. It compares by index, because a
+    /// DELETE has no body and the value may not fit into a URL.
     async fn delete_claim(&mut self) -> Result<bool, ClientError> {
         while let Some(node) = self.writer.get(&self.key).await? {
             if node.value != self.claim {

@@ -81,8 +81,9 @@ impl Renewer {
     fn begin_attempt(&mut self) {
         let node = self.nodes.current;
         self.nodes.current = (node + 1) % self.nodes.urls.len();
-        // Half of the TTL is available, so two unresponsive nodes leave time for a third.
-        // Doubling bounds the number of open attempts if the TTL is long.
+        // Start the next attempt within a sixth of the TTL. Half of it is available, so two
+        // unresponsive nodes leave time for a third. Doubling the wait bounds the number of open
+        // attempts if the TTL is long.
         let patience = self.nodes.request_timeout.saturating_mul(1 << self.open.len().min(31));
         self.next_attempt = Instant::now() + patience.min(self.ttl / 6);
         let mut connection = self.connection_to(node);

@@ -211,8 +211,9 @@ impl Watcher {
         Ok(events)
     }
 
-    /// Fails unless the node serves linearizable reads. If the cluster is behind the watcher, it
-    /// was restored under the same ID and would stay silent, so the keys must be read again.
+    /// Fails unless the node serves linearizable reads. If the cluster's index is below the
+    /// watcher's, the cluster was restored under the same ID and the watch would get no events. The
+    /// position is then cleared, so that the keys are read again.
     async fn check_position(&mut self) -> Result<(), ClientError> {
         // A listing could be large, and an absent key shows the index as well.
         let key =
