@@ -15,7 +15,8 @@ use crate::source::{Source, corrupt, in_file, truncated};
 use crate::v2_store::V2Store;
 use crate::wal::Log;
 
-/// Members take a few hundred bytes each; anything larger holds v2 keys.
+/// The size limit of a `.snap` file. Members take a few hundred bytes each, so only v2 keys can
+/// make one large.
 const MAX_SNAP_BYTES: u64 = 1 << 30;
 const BUFFER_BYTES: usize = 256 << 10;
 /// How many times a read is attempted while a running etcd keeps changing its database.

@@ -54,7 +54,7 @@ pub struct RaftState {
     /// The committed commands after the database's recorded index. It may still reflect them,
     /// because etcd 3.4 does not record those that leave the revision unchanged.
     pub unrecorded: Vec<Command>,
-    /// Whether the database lacks a committed change of another kind.
+    /// Whether the database lacks a committed change to users, roles or the authentication setting.
     pub lacks_changes: bool,
     /// By term, the index of the last change after `commit_index`. Such a change may have been
     /// acknowledged, because etcd does not sync its commit index.
@@ -64,7 +64,7 @@ pub struct RaftState {
 }
 
 impl History {
-    /// `recorded` is the members in the database.
+    /// Builds the history from a member's log. `recorded` holds the members in its database.
     pub(crate) fn new(
         log: Log,
         mut v2: V2Store,

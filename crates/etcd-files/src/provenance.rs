@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Lets every member restore a snapshot with the same members, however far it lagged.
+/// The cluster and the members at the time of a snapshot. It lets every member restore with the
+/// same member list, however far that member lagged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// The ID of the cluster.

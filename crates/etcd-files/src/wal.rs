@@ -6,6 +6,8 @@
 //!
 //! As in etcd, the last file may end with a torn write: a record that is incomplete, or of which a
 //! whole sector is still zero. Any other corruption is an error.
+//!
+//! `Log::read` reads the files in order, and `encode` writes one.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, ErrorKind, Read};
@@ -25,7 +27,7 @@ pub const SNAPSHOT: i64 = 5;
 const FRAME_BYTES: u64 = 8;
 const SECTOR_BYTES: u64 = 512;
 const MAX_RECORD_BYTES: u64 = 64 << 20;
-/// Bounds the entries in memory. These follow the database's last one, or belong to the v2 store.
+/// The memory limit for kept entries: those that the database lacks, and those of the v2 store.
 const MAX_KEPT_BYTES: usize = 256 << 20;
 
 #[derive(Message)]
