@@ -58,7 +58,8 @@ pub struct Facts {
     pub has_etcd_files: bool,
     pub has_unfinished_conversion: bool,
     pub has_own_directory: bool,
-    /// An empty directory is not a store: it may be a mount point without its volume.
+    /// Whether the store's directory exists. If it is empty, it is not a store: it may be a mount
+    /// point without its volume.
     pub has_store_directory: bool,
     pub has_store: bool,
     /// Whether a file says that the store has been part of a cluster.
@@ -218,7 +219,7 @@ pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
     }
     if let Some(identity) = facts.identity.clone()? {
         return match (has_served, has_etcd_files) {
-            // The cluster itself rejects an emptied member that asks to join it.
+            // Do not check the store: the cluster itself rejects a member that has lost its data.
             (_, false) if identity.join => Ok(Owner::Member(identity)),
             _ if !facts.has_store && !identity.join => Err(Error::StoreGone),
             (None, _) => Ok(Owner::Unknown(Inspection::OpenStore)),
@@ -228,7 +229,7 @@ pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
             (Some(false), false) => Ok(Owner::Nobody),
         };
     }
-    // Other members may rely on such a record.
+    // Other members may rely on a record that holds a charter or a promise.
     let is_binding = |it: &Record| it.charter.is_some() || it.candidate.promise != (0, 0);
     match facts.record.clone()? {
         None if facts.has_store_directory => Err(Error::IdentityMissing),
@@ -246,7 +247,7 @@ pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
 pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<Action>, Error> {
     use Action::{DeleteStore, Guard, Inspect, LookUp, WriteIdentity};
     let stored = facts.identity.clone().ok().flatten();
-    // Such a directory is known to belong to a member, whatever the state of its store.
+    // A repair record shows that the directory belongs to a member, whatever the store's state.
     let can_be_repaired = flags.self_repair
         && !flags.forces_new_cluster
         && facts.has_repair_record
@@ -278,7 +279,8 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
         Owner::Member(identity) if facts.has_joined || flags.joins != Ok(true) => {
             run(vec![], identity, has_data)
         }
-        // It may have been started, and rejected, between its reset and `member add`.
+        // Look the ID up again if the store has never served. The member may have been started, and
+        // rejected, between its reset and `member add`.
         Owner::Member(identity) => match (responses.has_served, &responses.listed) {
             (None, None) => vec![Inspect(Inspection::OpenStore)],
             (Some(false), None) => vec![LookUp],

@@ -1,4 +1,8 @@
 //! Tracks the peers of a member that has no cluster, and decides whether it may bootstrap one.
+//!
+//! A member without data must not bootstrap while there is evidence (a *sign*) that its cluster
+//! already exists, such as a call from one of its members. Clusters that share only this member's
+//! URL are *foreign*, and are not such evidence.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,9 +15,11 @@ use identity::{ClusterId, Nonce, ReplicaId};
 use crate::agreement::{Candidate, Heard, Needs, PeerStatus, Step};
 use crate::kinship::{InitialCluster, Kinship};
 
-/// How long a majority waits for a member that is converting, which otherwise needs a snapshot later.
+/// How long a majority waits for a member that is still converting etcd's files. A member that is
+/// left out needs a snapshot later.
 const CONVERSION_PATIENCE: Duration = Duration::from_secs(60);
-/// How long an emptied member tries to find itself in a running cluster before it may exit.
+/// How long a member that has lost its data looks for itself in a running cluster before it may
+/// exit.
 const LOOKUP_PATIENCE: Duration = Duration::from_secs(10);
 /// How long the listed peers must be unreachable before a member joins a [`Kinship::Namesake`].
 const PEERS_PATIENCE: Duration = Duration::from_secs(30);
@@ -108,7 +114,8 @@ impl Lookout {
             )
         });
         match (me.next_with(&self.heard, &needs), start) {
-            // With peers, it bootstraps the cluster that they expect.
+            // A sole member waits for the operator. One with peers bootstraps the cluster that they
+            // expect.
             _ if flags.is_alone
                 && let Some(foreign) = foreign =>
             {
@@ -129,10 +136,11 @@ impl Lookout {
         }
     }
 
-    /// A member that may be repaired needs all voters, because an absent one may be the last that
-    /// has the cluster's data. A cluster that awaits a restore cannot contradict that data, because
-    /// it serves no client. But the flag may be left over from an earlier restore, so it counts
-    /// only while nothing suggests that the earlier cluster still exists.
+    /// Decides which voters must take part in a bootstrap. An empty member with self-repair needs
+    /// all of them, because an absent one may be the last that has the cluster's data. With
+    /// `--await-restore` a majority is enough, because the new cluster serves no client. But that
+    /// flag may be left over from an earlier restore, so it counts only while nothing suggests that
+    /// the earlier cluster still exists.
     fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> Needs {
         let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
         let has_waited = is_settled && (!is_converting || listened >= CONVERSION_PATIENCE);
@@ -217,7 +225,7 @@ impl Lookout {
             PeerStatus::Candidate(_)
             | PeerStatus::Running { cluster: Some(_), .. }
             | PeerStatus::Older => Observation::Member,
-            // These say nothing lasting about a cluster.
+            // These responses neither prove nor rule out that a cluster exists.
             PeerStatus::Converting | PeerStatus::Running { .. } | PeerStatus::Foreign => {
                 Observation::Absent
             }
