@@ -7,7 +7,7 @@ use std::ops::Range;
 pub fn block_bytes(wanted_bytes: usize) -> usize {
     match wanted_bytes {
         0..=128 => wanted_bytes.next_multiple_of(16),
-        // The end of a large block stays untouched.
+        // Large blocks are not rounded up, because their unused end is never touched.
         0x10000.. => wanted_bytes,
         _ => wanted_bytes.next_multiple_of(1 << (wanted_bytes.ilog2() - 2)),
     }

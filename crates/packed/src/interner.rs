@@ -130,7 +130,8 @@ impl Interner {
         id
     }
 
-    /// A hash table uses the lowest and the highest bits. The number of shards is a power of two.
+    /// Picks a shard by the hash's middle bits, because the hash tables use the lowest and the
+    /// highest. The number of shards is a power of two.
     fn shard_of(&self, hash: u64) -> usize {
         (hash >> 32) as usize & (self.shards.len() - 1)
     }
