@@ -100,7 +100,7 @@ pub fn write_with<N: NodesMut>(
     }
     let outcome = kv::apply(&nodes.record(&key)?, &write.command(), index + 1);
     let was_live = outcome.before.is_live();
-    // Removing the key retires its table, so the table must exist by then.
+    // Create the request table first, because removing the key schedules its table for expiry.
     if requests.is_empty() {
         nodes.set_requests(&key, RequestTable::default())?;
     }

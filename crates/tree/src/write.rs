@@ -202,7 +202,8 @@ fn store<N: NodesMut>(
     let kind = if node.dir { Kind::Directory } else { Kind::Key };
     match kind {
         Kind::Key => nodes.set_record(key, record_of(node)),
-        // A plain write may have been meant for a key, whose name must stay available.
+        // Do not make the directory explicit. A plain write may have been meant for a key, whose
+        // name must stay available.
         Kind::Directory if write.is_plain() => {}
         Kind::Directory => {
             nodes.set_directory(key.as_str(), Some(Directory { index, is_explicit: true }));
