@@ -28,7 +28,7 @@ pub enum Cause {
     QuotaLow,
     /// The disk is nearly full.
     DiskLow,
-    /// A repair or a resumption has set data aside.
+    /// The data directory holds a safety copy: data that was saved before a repair overwrote it.
     SafetyCopy,
 }
 

@@ -27,7 +27,8 @@ pub struct Start {
     pub cluster: Option<String>,
     /// The other voters, with their addresses.
     pub peers: Vec<(String, PeerState)>,
-    /// Whether the member is a Raft voter that no peer has called yet. Such a leader can serve.
+    /// Whether the member is a Raft voter that no peer has called yet. It may still serve, as
+    /// leader.
     pub is_uncalled: bool,
     /// Whether the cluster is bringing the member up to date.
     pub is_catching_up: bool,
