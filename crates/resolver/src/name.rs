@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 /// The result of a lookup is used for this long without another one.
 const FRESH: Duration = Duration::from_millis(500);
 /// Another lookup starts if the running one has taken this long. The system's resolver waits 5 s
-/// for a lost response, and would miss the return of the name server for as long.
+/// for a lost response, so it would notice that late that the name server is back.
 const OVERDUE: Duration = Duration::from_secs(1);
 /// A lookup that has taken this long is reported as a problem.
 const SILENT: Duration = Duration::from_secs(2);
