@@ -1,4 +1,4 @@
-//! A key or a directory in a backup, and its line.
+//! `Item`: a v2 key or directory in a backup, and its encoding as a line of JSON.
 
 use std::num::NonZeroU64;
 use std::ops::Not;
@@ -50,7 +50,7 @@ impl Item {
         Item { key, value, ttl, is_lossy: false, created_index: 0, modified_index: 0 }
     }
 
-    /// `None` for a deleted key.
+    /// Converts a stored node. Returns `None` for a deleted key.
     #[doc(hidden)]
     pub fn from_node(node: Node) -> Option<Item> {
         let Node { key, value, dir, created_index, modified_index, ttl, .. } = node;
@@ -59,7 +59,7 @@ impl Item {
         exists.then_some(Item { key, value, ttl, is_lossy: false, created_index, modified_index })
     }
 
-    /// The oldest format that can express it.
+    /// Returns the oldest format that can express this item.
     #[doc(hidden)]
     pub fn format(&self) -> Format {
         let is_plain = self.value.is_some() && self.ttl.is_none() && !self.is_lossy;

@@ -11,9 +11,9 @@
 //!
 //! Key lines without a header or checksums can be read too, for hand-written or filtered input.
 //!
-//! Binary values are base64-encoded. Each part is followed by a line with the XXH3 checksum of
-//! everything before it, which detects and locates corruption. The last such line marks the backup
-//! as complete. Keys are sorted.
+//! Binary values are base64-encoded. Each *part* (a run of lines) is followed by a line with the
+//! XXH3 checksum of everything before it, which detects and locates corruption. The last such line
+//! marks the backup as complete. Keys are sorted.
 //!
 //! Format 2 adds `"ttl"` (seconds left), `"dir":true` and `"lossy":true`. It has its own number
 //! because readers of format 1 ignore unknown fields and would make expiring keys permanent.
@@ -77,7 +77,7 @@ struct Heading {
     cluster: String,
     cluster_id: String,
     protocol: String,
-    /// The index that the cluster had reached, which its live keys may not show.
+    /// The v2 index that the cluster had reached. It can exceed the index of every live key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     index: Option<u64>,
 }
@@ -227,7 +227,7 @@ pub struct Reader<R> {
 #[derive(Default)]
 #[doc(hidden)]
 pub struct Origin {
-    /// `None` for plain lines.
+    /// The source cluster's ID. `None` for input that has only key lines and no header.
     pub cluster_id: Option<String>,
     pub highest_index: u64,
     /// Identifies the contents.

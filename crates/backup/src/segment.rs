@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The version of the archive's file names and segments.
 pub const ARCHIVE_FORMAT: u32 = 2;
-/// Far more than a writer puts into a part of format 2.
+/// The size limit when reading a part of format 2. Writers produce far smaller parts.
 const MAX_PART_BYTES: u32 = 1 << 30;
 const HEADING: &[u8] = b"gryadka-changes 1\n";
 
@@ -34,7 +34,7 @@ pub struct Segment {
     /// The times of the revisions. The first mark covers the first change.
     #[prost(message, repeated, tag = "4")]
     pub times: Vec<TimeMark>,
-    /// The granted TTLs of the changes' leases, in seconds, unless they had ended already.
+    /// The granted TTL in seconds of each lease that the changes use. Ended leases are missing.
     #[prost(btree_map = "int64, int64", tag = "5")]
     pub leases: BTreeMap<i64, i64>,
     /// Set if `times` are only arrival times. The changes may then be as old as this Unix time.
@@ -49,7 +49,7 @@ pub struct Segment {
     /// Whether another part follows.
     #[prost(bool, tag = "9")]
     pub has_more: bool,
-    /// Whether its times are known to be the cluster's own.
+    /// Whether `times` are known to come from the cluster, rather than being arrival times.
     #[prost(bool, tag = "10")]
     pub has_cluster_times: bool,
 }

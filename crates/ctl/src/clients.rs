@@ -1,4 +1,4 @@
-//! Shows who uses the cluster, and closes a client's connections.
+//! Lists the clients of all members by the load that they cause, and closes a client's connections.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ use client::{Operator, OperatorError};
 pub const CLIENTS_PATH: &str = "/v2/admin/clients";
 const TIMEOUT: Duration = Duration::from_secs(5);
 const SHOWN_PREFIXES: usize = 3;
-/// The metrics of a client, each with the amount that weighs as much as one request per second.
+/// The metrics that rank clients, each with the amount that counts like one request per second.
 const FIGURES: [(&str, f64); 7] = [
     ("connections", 1.0),
     ("requestsPerSecond", 1.0),
@@ -32,7 +32,7 @@ fn figure(client: &Value, name: &str) -> f64 {
     client[name].as_f64().unwrap_or(0.0)
 }
 
-/// Puts the heaviest clients first.
+/// Sorts clients by the load that they cause, highest first.
 pub fn sort_clients(clients: &mut [Value]) {
     let weight =
         |it: &Value| FIGURES.iter().map(|(name, unit)| figure(it, name) / unit).sum::<f64>();

@@ -90,7 +90,7 @@ impl FileKind {
         if saved.is_ok() || staged.exists() {
             let mut file = File::open(&staged).map_err(|error| failed("$TMPDIR", error))?;
             drop(directory);
-            // A pipe may block, which must not keep Ctrl-C from being noticed.
+            // Copy on another thread, so that a blocking pipe does not delay Ctrl-C.
             let copy =
                 move || io::copy(&mut file, &mut io::stdout()).and_then(|_| io::stdout().flush());
             let copied = tokio::task::spawn_blocking(copy).await.expect("copying does not panic");
@@ -120,7 +120,7 @@ impl FileKind {
             FileKind::EtcdSnapshot => etcd_files::is_snapshot(start),
             FileKind::Deployment => match serde_json::from_slice::<Value>(start) {
                 Ok(file) => file.get("actors").or(file.get("quorum")).is_some(),
-                // Deploying again repairs a bad edit.
+                // Accept invalid JSON, so that deploying again repairs a bad edit.
                 Err(_) => String::from_utf8_lossy(start).contains(r#""actors""#),
             },
             FileKind::Plot => {

@@ -23,7 +23,7 @@ use crate::error::ControlError;
 use client::{ClusterPin, Connection, Endpoint, Operator, OperatorError};
 
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Exceeds the time that a node spends on a request.
+/// The default request timeout. It is longer than a node spends on any one request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The code of [`OperatorError::Refused`] for a node of another cluster.
 const OTHER_CLUSTER: &str = "OtherCluster";
@@ -31,7 +31,7 @@ const OTHER_CLUSTER: &str = "OtherCluster";
 #[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Timeouts {
-    /// How long the first check waits for a node.
+    /// How long the initial check of the cluster ID waits for a node.
     pub dial: Duration,
     /// How long a request is retried.
     pub request: Duration,
@@ -63,9 +63,9 @@ pub struct ClusterHandle {
 
 #[derive(Default)]
 struct Identity {
-    /// For the clients of the HTTP API, which expect every node to repeat its ID.
+    /// The expected cluster ID for HTTP API clients, which require it in every node's responses.
     pin: ClusterPin,
-    /// Also holds the ID of an etcd that reports it only over gRPC.
+    /// Like `pin`, but also set for an etcd that reports its ID only over gRPC.
     any_pin: ClusterPin,
     id: OnceCell<String>,
     is_checked: Cell<bool>,
@@ -209,7 +209,7 @@ impl ClusterHandle {
         node.observe(self.timeouts.dial, identified).await
     }
 
-    /// Longer than in the first check, so that a slow node can still be used.
+    /// The timeout for checking one node. It is at least `dial`, so that a slow node is usable.
     fn probe_timeout(&self) -> Duration {
         self.share_of(self.timeouts.request).max(self.timeouts.dial)
     }

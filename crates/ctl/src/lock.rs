@@ -136,7 +136,7 @@ async fn hold(
     }
     let plan = launcher::plan(&signals.blocked_here, command);
     let guard = Guard::spawn(&plan, key, lease, lock.variables()).map_err(failed)?;
-    // In this order, whatever the witness sees has also reached the guard or the command.
+    // Start the witness last, so any signal that it sees also reached the guard or the command.
     let mut witness = Witness::spawn();
     let exit = supervise(lock.tenure(), guard, signals, &mut witness).await;
     witness.stop().await;
@@ -161,12 +161,12 @@ async fn supervise(
     signals: &mut Signals,
     witness: &mut Witness,
 ) -> io::Result<Exit> {
-    // As a stream, a query to the witness neither delays a renewal nor is canceled by one.
+    // A stream keeps queries to the witness from delaying a renewal or being canceled by one.
     let mut arrivals = pin!(
         stream::unfold((signals, witness), |(signals, witness)| async move {
             let signal = signals.next().await.ok()?;
             sleep(SIGNAL_SPREAD).await;
-            // The witness cannot count, so a repetition within that time is merged here too.
+            // The witness cannot count signals, so repeats within `SIGNAL_SPREAD` count as one.
             signals.take(signal);
             let has_reached_group = witness.has_seen(signal).await;
             Some(((signal, has_reached_group), (signals, witness)))
@@ -181,7 +181,7 @@ async fn supervise(
             }
             renewed = tenure.renewed() => match renewed {
                 Ok(lease) => guard.extend(lease),
-                // The guard has reached the same deadline.
+                // The guard has the same deadline, and stops the command itself.
                 Err(LockLost::NotRenewed) => return guard.wait().await,
                 Err(_) => {
                     guard.stop();

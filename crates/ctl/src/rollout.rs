@@ -19,7 +19,7 @@ pub use self::removal::next_removal;
 
 pub type Ordinal = u32;
 
-/// How long a pod may be unhealthy because it is just restarting.
+/// How long a pod may be unhealthy before it is no longer assumed to be restarting.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The settings that the pods of a running cluster cannot change.
@@ -38,14 +38,14 @@ pub struct Wanted {
     pub kind: Kind,
     pub replicas: Ordinal,
     pub min_ready: Duration,
-    /// The release whose upgrade is to be finished.
+    /// The release for which the hook finishes the upgrade, by raising the feature level.
     pub finished_release: String,
 }
 
 /// The observed state of a pod, which may not exist.
 #[derive(Clone, Debug, Default)]
 pub struct Pod {
-    /// Also false while it is being deleted.
+    /// Whether the pod exists and is not being deleted.
     pub exists: bool,
     pub kind: Kind,
     pub is_outdated: bool,
@@ -85,7 +85,7 @@ pub struct Facts {
     pub replicas: Ordinal,
     /// Whether a hook is the field manager of `replicas`, which would block Helm's next apply.
     pub owns_replicas: bool,
-    /// By ordinal, for each wanted pod and each member.
+    /// The state of each wanted pod and each member's pod, indexed by ordinal.
     pub pods: Vec<Pod>,
     pub members: Members,
 }
@@ -104,7 +104,7 @@ pub enum Step {
     /// Gives a pod's claim the size of another pod's.
     Enlarge(Ordinal, Ordinal),
     ApplyUsers,
-    /// Waits until a CASPaxos pod has loaded the users of the values.
+    /// Waits until a CASPaxos pod has loaded the users that the Helm values define.
     ConfirmUsers(Ordinal),
     Add(Ordinal),
     Remove(Ordinal),
@@ -122,9 +122,10 @@ pub enum Reason {
     NoneIsReady,
     /// It is not a member, and may run on stale data that only a restart sets aside.
     HasLeftovers,
-    /// A restart moves its clients: a stopping server closes connections between requests.
+    /// The restart moves its clients to other pods. A stopping server closes connections cleanly.
     MovesClients,
-    /// An eviction respects the disruption budget, so it never coincides with the drain of a node.
+    /// It is outdated. With `evicts`, it is evicted rather than deleted. That respects the
+    /// disruption budget, so it never coincides with the drain of a Kubernetes node.
     Update { evicts: bool },
 }
 
@@ -211,7 +212,8 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
     if facts.members.are_confirmed {
         return None;
     }
-    // Their settings may be at fault. An update that keeps a server from starting stops at one pod.
+    // If every pod has started but none is ready, their old settings may be at fault, so update
+    // them. An update that keeps a server from starting then stops after one pod.
     let is_stuck = |n| facts.pod(n).has_started && !facts.pod(n).is_ready;
     let is_due = |n: &Ordinal| facts.pod(*n).is_outdated && facts.pod(*n).since >= PATIENCE;
     Some(match (0..facts.replicas).find(is_due).filter(|_| (0..facts.replicas).all(is_stuck)) {
@@ -265,7 +267,7 @@ fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     if !is_raft && has_other_release && !facts.outdated(wanted).is_empty() {
         return None;
     }
-    // The claim template cannot change, so it has the size from before any enlargement.
+    // The claim template cannot change, so a new claim lacks any enlargement. Match the largest.
     let largest = members.all.iter().copied().max_by_key(|it| facts.pod(*it).claim_bytes);
     let enlarge = largest.filter(|it| facts.pod(*it).claim_bytes > pod.claim_bytes);
     let enlarge = enlarge.map(|like| Step::Enlarge(n, like)).filter(|it| !tried.contains_key(it));
@@ -282,7 +284,7 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let (name, members, outdated) = (&wanted.name, &facts.members.all, facts.outdated(wanted));
     for &n in members.range(..wanted.replicas) {
         let pod = facts.pod(n);
-        // A hook that was killed may have updated it just now.
+        // An earlier hook may have updated this pod just before it was killed.
         let may_be_new = !outdated.is_empty() && !pod.is_outdated && pod.is_healthy;
         let is_stable = pod.is_healthy && pod.since >= wanted.min_ready;
         if (is_updated(tried, n) || may_be_new) && !is_stable {
@@ -304,7 +306,8 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
             Step::Wait(format!("{name}-{next} is not replaced while another member is unhealthy"))
         }
         None => {
-            // An unready non-member pod exhausts the disruption budget, which blocks drains too.
+            // An unready non-member pod exhausts the disruption budget, so delete instead of
+            // evicting. Drains are blocked in that case too.
             let evicts = (0..facts.replicas).all(|n| members.contains(&n) || facts.pod(n).is_ready);
             Step::Replace(next, Reason::Update { evicts })
         }

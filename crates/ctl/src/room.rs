@@ -48,7 +48,8 @@ impl Members {
         self.0.iter().any(|(_, member)| member.discards(growth))
     }
 
-    /// Says which member would discard a revision, given the changes `since` that revision.
+    /// Describes a member at which the writes would push a revision out of the history, if any.
+    /// `since` is the size of the changes after that revision.
     pub fn push_out(&self, growth: Growth, since: Growth) -> Option<String> {
         self.find(|member| member.pushes_out(growth, since))
     }

@@ -36,7 +36,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     });
     let began = Instant::now();
     let (names, mut results) = futures::join!(names(cluster), join_all(scrubs));
-    // A comparison reads the values, which would stop members with corrupt data.
+    // Compare only intact stores: reading corrupt values would stop a member.
     if results.iter().all(Result::is_ok) {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
         let started = join_all(started).await;
@@ -64,7 +64,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     }
 }
 
-/// Checks that a node's acceptors serve. A node without a store, as with Redis, can report no more.
+/// Checks that a node's acceptors serve. That is the only check for a node without a store (Redis).
 async fn check_acceptors(node: &Operator) -> Result<(), String> {
     let status = endpoint::describe(node, TIMEOUT).await.map_err(|error| error.to_string())?;
     match summary::problems(&[Report { status, ..Report::default() }]).first() {

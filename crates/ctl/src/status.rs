@@ -100,7 +100,8 @@ async fn show(
         let waits_for = Vec::from_iter(away.map(|it| it.node.as_str()));
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
-        // A failed health check may stop a node that still serves, and that the quorum needs.
+        // A health check of one node ignores repairs and corruption. Failing it may stop a node
+        // that still serves, and that the quorum needs.
         let is_health_check = statuses.len() == 1 && within.is_zero();
         let mut checked = statuses.iter().filter(|_| !is_health_check);
         let is_repairing = checked.clone().any(|it| it.status.repair.is_under_way);
@@ -244,7 +245,7 @@ async fn status(node: &Deployment, timeout: Duration) -> Report {
     complete(shown, &Operator::new(&url), timeout, told).await
 }
 
-/// A node that was given no name is shown under its own.
+/// Collects the report of a client address. Unless the user named the node, its own name is shown.
 async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
     let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
     let client = Operator::new(node.url());
@@ -372,7 +373,7 @@ async fn complete(
     }
 }
 
-/// etcd's probe names an alarm even to a caller who may not read the details.
+/// Reads the alarm from etcd's health probe, which names it even to an unauthorized caller.
 async fn alarm_of_probe(client: &Operator, timeout: Duration) -> Value {
     match client.get("/health?serializable=true", timeout).await {
         Err(OperatorError::Refused { message, .. }) => {

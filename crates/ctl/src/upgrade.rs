@@ -83,7 +83,7 @@ pub(super) async fn finish(cluster: &ClusterHandle) -> Result<(), ControlError> 
     Ok(())
 }
 
-/// The index that a server has reached, which its live keys may not show.
+/// The v2 index that a server has reached. It can exceed the index of every live key.
 pub(super) async fn reached_index(server: &Operator) -> Result<Option<u64>, OperatorError> {
     match server.get(UPGRADE, REQUEST_TIMEOUT).await {
         Ok(shown) => Ok(shown["index"].as_u64()),
@@ -129,7 +129,7 @@ pub(super) async fn raise_index_floor(
 pub(super) enum Server {
     Etcd,
     Raft,
-    /// No explicit directories.
+    /// CASPaxos, which cannot store explicit directories.
     Caspaxos,
     /// Either protocol at feature level 1: no explicit directories and no TTLs.
     BaseLevel,

@@ -1,5 +1,6 @@
 //! Reads an archive: a directory of full backups, and of segments with the v3 changes between them.
-//! Start at `Archive`. `catalog` groups the files into chains, and `choice` picks those to restore.
+//! Start at `Archive`. `catalog` groups the files into *chains* (unbroken sequences of files), and
+//! `choice` picks the files that a restore needs.
 
 pub mod catalog;
 mod choice;
@@ -39,9 +40,9 @@ pub struct State {
     pub keys: Sorter,
     /// Whether the archive may end before the time that was asked for.
     pub may_be_early: bool,
-    /// The TTLs of leases, some of which had ended by that revision.
+    /// The TTL of each lease, by ID. It may include leases that had ended by `revision`.
     leases: HashMap<i64, i64>,
-    /// The full backup on which the keys build.
+    /// The full backup to which the later changes were applied.
     pub base: FileName,
 }
 
@@ -49,7 +50,8 @@ impl Archive {
     pub fn open(path: &Path) -> Result<Archive, ControlError> {
         let directory = Directory::open(path)?;
         let mut files = directory.list()?;
-        // Such a file comes from a wrong clock, and would hide where the archive ends.
+        // Ignore idle files dated in the future. They come from a wrong clock, and would hide
+        // where the archive ends.
         let future = Time::now().plus(CLOCK_SKEW);
         files.retain(|file| file.kind != Kind::Idle || file.time <= future);
         Ok(Archive { chains: Chain::split(&files), files, directory })

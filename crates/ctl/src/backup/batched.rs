@@ -13,7 +13,7 @@ use kv::Key;
 pub struct Loader<'a> {
     run: &'a mut Run,
     keep: bool,
-    /// The advice that ends an error message.
+    /// The advice on how to resume, which is appended to error messages.
     pub how_to_go_on: &'static str,
     /// Finds the keys with a TTL, for a server that cannot preserve them itself.
     pub lookup: Option<Lookup>,
@@ -80,7 +80,8 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Leases start as late as possible, because nobody can renew them while clients are held off.
+    /// Sends the leases and their keys. They go last, because clients cannot renew a lease while
+    /// the restore blocks their requests.
     async fn push_leased(&mut self, input: &mut Input, plan: &Plan) -> Result<(), ControlError> {
         let mut leases = plan.leases.clone();
         for entry in input.entries()? {
@@ -124,7 +125,7 @@ impl<'a> Loader<'a> {
             }
         }
         self.post(permanent, false).await?;
-        // A lock that was free a moment ago may be held by now.
+        // Do not overwrite these keys: a client may have taken one as a lock since the lookup.
         self.post(absent, true).await
     }
 

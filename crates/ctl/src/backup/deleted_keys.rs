@@ -29,7 +29,7 @@ pub struct DeletedKeys {
     cluster_id: String,
     /// The name prefix of this restore's files.
     name: String,
-    /// Kept open, because release 0.8.0 accepts no new watch while it holds clients off.
+    /// Kept open, because release 0.8.0 accepts no new watch while a restore blocks clients.
     watch: Option<Fragments>,
     /// The changes up to this revision have been read.
     revision: i64,
@@ -61,7 +61,7 @@ impl DeletedKeys {
         let draft = Draft::new(self.cluster_id.clone(), self.revision, self.revision);
         let mut draft = draft.map_err(unspooled)?;
         keys.try_for_each(|pair| draft.push(pair?)).map_err(unspooled)?;
-        // An earlier run's file must stay, because the history may have lost keys since.
+        // Use a new name. An earlier run's file may have keys that the history has lost since.
         let name = format!("{}{}-{}", self.name, Time::now().0, self.revision);
         let remedy = "Set XDG_STATE_HOME to a directory with room";
         announce(&self.target, &draft.save(&name).map_err(|why| unsaved(&why, remedy))?);

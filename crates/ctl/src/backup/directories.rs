@@ -30,7 +30,8 @@ pub async fn check(connection: &mut Connection, plan: &mut Plan) -> Result<(), C
     Ok(())
 }
 
-/// Runs before the keys are written, so that an interrupted restore leaves no TTL missing.
+/// Creates the directories. Call it before the keys are written, so that an interrupted restore
+/// leaves no directory without its TTL.
 pub async fn create(
     connection: &mut Connection,
     plan: &Plan,

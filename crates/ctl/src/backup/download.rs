@@ -41,11 +41,11 @@ pub async fn back_up_in(cluster: &ClusterHandle, path: &Path) -> Result<u64, Con
     }
 }
 
-/// The outer error is a local one, where another node would not help.
+/// Saves one node's backup. The outer error is local, so trying another node would not help.
 async fn save(node: &Operator, path: &Path) -> Result<Result<u64, OperatorError>, ControlError> {
     let mut backup = Unfinished::new(path)?;
     let sent = match download(node, ROUTE, &mut backup).await? {
-        // On a client listener, the other route would be a key.
+        // Fall back only on an admin listener. A client listener would read `/backup` as a key.
         Err(OperatorError::Refused { status: 404, .. }) if is_admin(node).await => {
             download(node, ADMIN_ROUTE, &mut backup).await?
         }
@@ -66,12 +66,12 @@ pub fn node_error_first<T, E>(
     result.map_or_else(|local| Ok(Err(local)), |sent| sent.map(Ok))
 }
 
-/// Only the admin listener serves the dashboard.
+/// Whether this is an admin listener, which is the only kind that serves the dashboard.
 async fn is_admin(node: &Operator) -> bool {
     node.download("/", TIMEOUT, |_| Ok(())).await.is_ok()
 }
 
-/// The outer error is a local one, where another node would not help.
+/// Downloads a backup. The outer error is local, so trying another node would not help.
 pub async fn download(
     node: &Operator,
     route: &str,

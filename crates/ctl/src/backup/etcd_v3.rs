@@ -49,8 +49,8 @@ struct Keys {
 }
 
 impl Keys {
-    /// Catches up with the source's current revision. Returns whether clients wrote: keys that end
-    /// with their lease do not count, because they would end in a copy too.
+    /// Catches up with the source's current revision. Returns whether any client wrote. Deletions
+    /// by an ended lease do not count, because those keys would expire in the copy too.
     async fn catch_up(&mut self, client: &Client) -> Result<bool, Status> {
         let latest = header(client, &prefix_range("").0).await?.revision;
         if latest < self.revision {
@@ -135,7 +135,7 @@ impl EtcdSource {
         })
     }
 
-    /// Reads all of it into a temporary file, and restores that. Returns the number of written keys.
+    /// Copies the source to a temporary file and restores it. Returns the number of written keys.
     pub async fn import(
         &self,
         endpoints: &[Endpoint],
@@ -219,7 +219,7 @@ impl EtcdSource {
         Ok(true)
     }
 
-    /// The same keys yield the same bytes, so that an interrupted import can resume.
+    /// Writes the keys as a backup. Equal keys yield equal bytes, so that an import can resume.
     async fn export(
         &self,
         Keys { cluster_id, revision, sorter }: Keys,

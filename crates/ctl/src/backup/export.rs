@@ -50,7 +50,7 @@ async fn save(
     Ok(heading.map(|it| it.revision))
 }
 
-/// The outer error is a local one, where another node would not help.
+/// Downloads a snapshot. The outer error is local, so trying another node would not help.
 async fn download(
     node: &Operator,
     accepts_stale: bool,

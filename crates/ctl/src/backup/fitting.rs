@@ -26,13 +26,13 @@ pub struct Fitting<'a> {
 }
 
 impl<'a> Fitting<'a> {
-    /// In `growth`, every key counts as new.
+    /// Reads the members' free space. `growth` is the space needed if every key is new.
     pub async fn new(target: &'a ClusterHandle, plan: &'a Plan, growth: Growth) -> Fitting<'a> {
         let members = Members::read(target).await;
         Fitting { target, plan, members, growth }
     }
 
-    /// Takes the v3 keys that the cluster has into account, unless there is room anyway.
+    /// If space seems short, refines the estimate with the v3 keys that the cluster already has.
     pub async fn count_existing(
         &mut self,
         input: &mut Input,

@@ -69,7 +69,7 @@ struct Follower<'a> {
     /// When the last full backup began or failed; `None` if it succeeded. Kept across sessions,
     /// because that backup may have ended its session by filling the disk.
     attempted: Cell<Option<Instant>>,
-    /// Since when the disk has rejected every change.
+    /// When writes to the disk began to fail; `None` while they succeed.
     stuck: Cell<Option<Instant>>,
     clock: Clock,
 }
@@ -114,7 +114,7 @@ pub async fn follow(
             Err(Stop::Broken(why)) => {
                 warn(format!("warning: {why}; starting a new period with a full backup"));
                 (server, is_broken) = (None, true);
-                // Each new period costs the cluster and the disk a full backup.
+                // Back off, because each new timeline costs the cluster and the disk a full backup.
                 pause = if started.elapsed() < HOUSEKEEPING { pause } else { Duration::ZERO };
                 sleep(pause).await;
                 pause = (2 * pause).clamp(RETRY_AFTER / 2, HOUSEKEEPING);
@@ -140,7 +140,7 @@ pub async fn follow(
             warn(format!("warning: {why}; retrying"));
             warned = Some(Instant::now());
         }
-        // A restore may have replaced the cluster at these addresses.
+        // Forget the cluster ID: a restore may have replaced the cluster at these addresses.
         nodes.unpin();
         nodes.fail_over().await;
         if started.elapsed() < RETRY_AFTER {
@@ -150,8 +150,8 @@ pub async fn follow(
 }
 
 impl Follower<'_> {
-    /// Returns `Ok` if the next session should start immediately. `is_broken` means that the
-    /// archive's last timeline cannot be continued.
+    /// Follows one node. Returns `Ok` if the next session should start immediately. `is_broken`
+    /// means that the archive's last timeline cannot be continued.
     async fn session(
         &self,
         nodes: &mut Nodes,
@@ -223,7 +223,7 @@ impl Follower<'_> {
 
     /// Returns the position from which a chain continues, or `None` if it cannot be continued.
     async fn resume(&self, chain: &Chain) -> Option<Position> {
-        // The first full backup of a timeline may still be to come.
+        // A missing full backup is a loss only if the timeline ever had one.
         let has_lost_full =
             chain.start().is_none() && chain.tip().link.is_none_or(|_| chain.link().fulls() > 0);
         if has_lost_full || chain.last() == 0 || chain.overlap().is_some() {

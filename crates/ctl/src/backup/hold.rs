@@ -1,4 +1,7 @@
 //! The *hold*: an empty cluster rejects client requests while a backup is restored into it.
+//!
+//! The hold's ID is derived from the backup's digest. So a repeated restore of the same backup
+//! recognizes the hold and resumes, and a restore of any other backup is rejected.
 
 use std::num::NonZeroU32;
 
@@ -25,7 +28,7 @@ pub enum History {
     Goes,
 }
 
-/// The IDs under which the restore of one backup holds clients off.
+/// The two hold IDs that the restore of one backup uses in turn.
 #[derive(Clone, Copy)]
 pub struct Ids {
     /// Used until the cluster is known to be empty. Any key that is found comes from a client.
@@ -35,7 +38,8 @@ pub struct Ids {
 }
 
 impl Ids {
-    /// The IDs also encode `history`, because a resumed restore cannot read the history.
+    /// Derives the IDs from a backup's digest. They also encode `history`, because a resumed
+    /// restore cannot read the cluster's history to decide again.
     pub fn of(digest: u64, history: History) -> Ids {
         Ids::unrecorded(match history {
             History::Stays => !digest,
@@ -57,12 +61,12 @@ impl Ids {
 
 #[derive(Deserialize)]
 pub struct Status {
-    /// The backup that is being restored.
+    /// The hold ID of the unfinished restore, if there is one.
     pub unfinished: Option<NonZeroU32>,
-    /// Whether clients are held off until a restore begins.
+    /// Whether the cluster rejects clients until a restore begins (`--await-restore`).
     #[serde(default)]
     pub awaited: bool,
-    /// `None` if the cluster cannot take users.
+    /// The cluster's authentication mode; `None` if it cannot restore users.
     pub authentication: Option<Authentication>,
     /// Identifies the current run. `None` if the server's release does not identify runs.
     mark: Option<RestoreMark>,
@@ -71,7 +75,7 @@ pub struct Status {
     /// Whether a node takes the `preserve` parameter with a batch.
     #[serde(default, rename = "canPreserve")]
     pub can_preserve: bool,
-    /// Whether no key was found before `next`.
+    /// Whether the search for a key has found none so far. It continues after `next`.
     pub empty: bool,
     next: Option<String>,
 }
@@ -81,9 +85,9 @@ pub struct Status {
 #[serde(rename_all = "camelCase")]
 pub struct Merges {
     pub revision: i64,
-    /// Earlier releases do not report it.
+    /// The compacted revision. Earlier releases do not report it.
     pub compacted: Option<i64>,
-    /// Whether it can skip revisions without a compaction.
+    /// Whether the target can raise its revision without a compaction.
     pub can_skip: bool,
 }
 
@@ -120,7 +124,7 @@ impl Status {
         }
     }
 
-    /// The v3 revisions, if an earlier one than the current can be read.
+    /// Returns the target's v3 revisions if it has history: a readable revision before the current.
     pub fn history(&self) -> Option<Merges> {
         self.merges.filter(|it| it.revision > it.oldest())
     }
@@ -129,7 +133,7 @@ impl Status {
         self.awaited || self.unfinished.is_some()
     }
 
-    /// Finishes the search for a key, which takes many requests after a large delete.
+    /// Whether the cluster has no keys. After a large delete, the search takes many requests.
     pub async fn finds_no_key(&self, target: &ClusterHandle) -> Result<bool, ControlError> {
         let (mut empty, mut next) = (self.empty, self.next.clone());
         while let Some(key) = &next {
@@ -146,8 +150,8 @@ impl Status {
     }
 }
 
-/// The inner error is for a target that offers this user neither a hold nor batches. It has the
-/// reason, unless the target does not know the route.
+/// Reads the target's restore status. The inner error means that this user can use neither a hold
+/// nor batches. It carries the server's reason, or `None` if the server does not know the route.
 pub async fn status(
     target: &ClusterHandle,
 ) -> Result<Result<Status, Option<String>>, ControlError> {
@@ -166,8 +170,8 @@ pub async fn status(
     }
 }
 
-/// Holds clients off, then checks that none wrote before that. An interrupted run leaves
-/// [`Ids::checking`], so the next one repeats the check.
+/// Begins the hold, then checks that no client wrote before it. An interrupted run leaves the
+/// ID [`Ids::checking`] in place, so the next run repeats the check.
 pub async fn begin(
     target: &ClusterHandle,
     mut run: Run,

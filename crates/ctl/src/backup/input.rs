@@ -18,7 +18,8 @@ const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
 const BUFFER_BYTES: usize = 128 << 10;
 
-/// The highest numbers that the source of a backup is known to have used, also after the backup.
+/// The highest v2 index and v3 revision that a backup's source is known to have reached, even
+/// after the backup was taken.
 #[derive(Clone, Copy, Default)]
 pub struct Ceiling {
     pub index: u64,

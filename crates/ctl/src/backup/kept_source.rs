@@ -1,5 +1,5 @@
-//! Keeps the keys that a revert restores in a file until it has finished, because any client's
-//! writes may make the cluster compact their revision.
+//! Saves the past keys that a revert is restoring in a file, until the revert has finished. Any
+//! client's writes may make the cluster compact their revision, and a rerun then reads the file.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::{Path, PathBuf};
@@ -37,8 +37,8 @@ impl KeptSource {
         KeptSource { name, cluster_id, revision }
     }
 
-    /// The revisions to which reverts of this selection are unfinished. Each comes with the time
-    /// that was given for it, and with its file.
+    /// Lists the unfinished reverts of this selection. Each entry has the target revision, the time
+    /// that the operator gave for it, if any, and the saved file.
     pub fn unfinished(cluster_id: u64, selection: &Selection) -> Vec<(i64, Option<Time>, PathBuf)> {
         let parse = |(rest, path): (String, PathBuf)| {
             let revision = rest.split('-').next()?.parse().ok()?;

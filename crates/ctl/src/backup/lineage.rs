@@ -1,4 +1,4 @@
-//! Whether a backup comes from the history that a cluster has.
+//! Decides whether a backup was taken from the target cluster's own v3 history.
 //!
 //! Only then may a restore keep that history. A client of any other history would resume its watch
 //! at a revision that means something else here, and would never learn of the keys that are gone.
@@ -66,7 +66,7 @@ pub fn contradicts(
     match found {
         None => saved.is_some() && revision == saved_revision,
         Some(found) if found.mod_revision <= saved_revision => saved != Some(found),
-        // The key has changed since, but it existed then.
+        // The key existed at `saved_revision`, so the backup must have the same create revision.
         Some(found) if found.create_revision <= saved_revision => {
             saved.map(|it| it.create_revision) != Some(found.create_revision)
         }

@@ -1,4 +1,4 @@
-//! Backups through etcd's v2 API.
+//! Takes a backup through a client listener, by listing the v2 keys if no backup is streamed.
 
 use std::path::Path;
 

@@ -10,7 +10,7 @@ use crate::handle::ClusterHandle;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Method {
-    /// Batches into an empty cluster, which holds clients off.
+    /// Batches into an empty cluster, which rejects client requests until the restore ends.
     Hold,
     /// Resumes a `Hold` that was interrupted before the cluster was known to be empty.
     ResumeCheck,
@@ -72,7 +72,8 @@ impl Method {
                 false if is_merge => return Ok((Method::Online, History::Stays)),
                 false => NOT_EMPTY,
             },
-            // The plan rejects v3 keys later, with a reason. etcd may not serve v2 for the check.
+            // Skip the emptiness check if there are v3 keys: the plan rejects them later with a
+            // reason, and etcd may not serve the v2 API that the check uses.
             None if plan.v3_keys > 0 || is_merge || one_by_one::is_empty(target).await? => {
                 return Ok((Method::OneByOne, History::Stays));
             }
@@ -81,8 +82,9 @@ impl Method {
         Err(ControlError::Refused(why.into()))
     }
 
-    /// Chooses for an empty cluster. If all keys were deleted by mistake, its history has their
-    /// only copy. But it may also be a rebuilt cluster, whose clients know another history.
+    /// Chooses the method for an empty cluster. Its history is kept if the backup belongs to it,
+    /// because it may have the only copy of keys that were deleted by mistake. A rebuilt cluster's
+    /// history is discarded, because its clients know another one.
     async fn for_empty(
         target: &ClusterHandle,
         status: &Status,
@@ -95,13 +97,14 @@ impl Method {
             return Ok((Method::Hold, History::Goes));
         };
         let (is_merge, has_v3) = (merge.is_some(), plan.revision > 0);
-        // Merging lines is how part of a backup is restored.
+        // A merge of plain key lines is a partial restore, so the lineage is not checked.
         let is_part = input.are_lines && is_merge;
         if has_v3 && !is_part && !lineage::is_own(input, plan, target, history, bump).await? {
             return Ok((Method::Hold, History::Goes));
         }
         let hold_compacts = has_v3 && !status.can_preserve;
-        // On an earlier release, a merge may omit the leases, but never enabled authentication.
+        // If a hold would compact the history, a merge goes without one and omits the leases. A
+        // backup with authentication enabled always needs the hold.
         let needs_hold =
             if hold_compacts && is_merge { plan.users.is_enabled() } else { plan.needs_hold() };
         if !needs_hold && (is_merge || hold_compacts) {

@@ -13,7 +13,7 @@ use kv::Key;
 pub struct MissingKeys(Run);
 
 impl MissingKeys {
-    /// Ends earlier runs. `None` if the target takes no batches from this user.
+    /// Starts a run, which ends all earlier runs. `None` if this user cannot send batches.
     pub async fn start(target: &ClusterHandle) -> Result<Option<MissingKeys>, ControlError> {
         let Ok(status) = hold::status(target).await? else { return Ok(None) };
         if status.awaited || status.unfinished.is_some() {

@@ -88,7 +88,8 @@ enum Replaced {
     Skipped(&'static str),
 }
 
-/// The write is conditional on what was read, so a lock that is taken in between stays too.
+/// Overwrites a key unless it has a TTL. The write is conditional on the read, so it never
+/// overwrites a lock that a client takes in between.
 async fn replace_permanent(
     connection: &mut Connection,
     key: &str,

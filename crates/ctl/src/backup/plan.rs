@@ -1,4 +1,5 @@
-//! What a backup contains beyond plain keys, and how much of that a target can store.
+//! The `Plan` of a restore: a summary of the backup (key counts, directories, leases and users),
+//! which is then reduced to the data that the target can store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub struct Plan {
     pub origin: Origin,
     /// The directories that keys do not imply: those that are empty or expire.
     pub directories: Directories,
-    /// Directories that the target cannot store. Their keys take over the TTL.
+    /// Directories that the target cannot store. Their keys inherit the directory's TTL.
     flattened: Directories,
     /// The highest v3 revision; 0 if there is no v3 keyspace to restore.
     pub revision: i64,
@@ -53,7 +54,7 @@ impl Plan {
     pub fn read(input: &mut Input, prefixes: &[String]) -> Result<Plan, ControlError> {
         let mut plan = Plan { prefixes: prefixes.to_vec(), ..Plan::default() };
         let mut entries = input.entries()?;
-        // Corruption is reported first, because it may be the cause.
+        // Report an inconsistency only at the end, because corruption may be its cause.
         let mut consistent = Ok(());
         for entry in &mut entries {
             consistent = consistent.and(plan.add(entry?));
@@ -234,7 +235,7 @@ impl Plan {
         inherited.chain(item.ttl).min().map(|ttl| ttl.min(MAX_TTL))
     }
 
-    /// Leaves these directories alone. Their restored keys take over the TTL.
+    /// Excludes these directories from the restore. Their keys inherit the directory's TTL.
     pub fn flatten(&mut self, names: BTreeSet<String>) {
         self.flattened.extend(names.iter().filter_map(|name| self.directories.remove_entry(name)));
     }

@@ -79,7 +79,7 @@ pub async fn restore_at(
     options: RestoreOptions,
 ) -> Result<u64, ControlError> {
     let path = path.to_owned();
-    // A pipe may block, which must not keep Ctrl-C from being noticed.
+    // Open on another thread, so that a blocking pipe does not delay Ctrl-C.
     let opened = tokio::task::spawn_blocking(move || match at {
         _ if path.is_dir() && !are_lines => {
             let archive = Archive::open(&path)?;
@@ -222,7 +222,7 @@ impl Restore<'_> {
         let compacts = self.history == History::Goes && self.plan.revision > 0;
         if matches!(self.method, Method::ResumeCheck | Method::Resume) {
             deleted_keys::announce_earlier(self.target, digest).await;
-            // A run that was killed during its check may have missed the latest deletions.
+            // After `ResumeCheck`, save again: the killed run may have missed the latest deletions.
             if self.method == Method::Resume || !compacts {
                 return Ok(None);
             }
@@ -238,7 +238,7 @@ impl Restore<'_> {
         let first = history.oldest().max(if is_at_risk { 0 } else { self.plan.saved_revision });
         let saved = DeletedKeys::save(self.target, digest, first, history.revision).await;
         if is_at_risk {
-            // Only a compaction also discards what clients write from now on.
+            // Later deletions need saving too only if the restore compacts the history.
             return Ok(compacts.then_some(saved?));
         } else if saved.is_err() {
             warn(
@@ -252,7 +252,7 @@ impl Restore<'_> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let origin = &self.plan.origin;
         let merges_v3 = self.history == History::Stays && self.plan.revision > 0;
-        // Lines do not name their cluster. Merging them is how part of a backup is restored.
+        // Plain key lines name no cluster. A merge of them counts as a partial restore of this one.
         let is_same = (input.are_lines && merge.is_some())
             || (self.method.holds_clients() && self.history == History::Stays)
             || match lineage::has_same_id(&self.plan, self.target).await {
@@ -342,8 +342,8 @@ impl Restore<'_> {
     }
 }
 
-/// The revision of a backup, or 0 if a merge need not continue above it. The cluster's own earlier
-/// backup needs no jump, unless a bump is asked for.
+/// Returns the backup's `revision` if a merge must raise the cluster's revision above it, or else
+/// 0. An earlier backup of the same cluster needs no raise, unless `bump` is given.
 fn merge_floor(
     revision: i64,
     target: Option<Merges>,

@@ -1,4 +1,5 @@
-//! One run of a restore, merge or import: its identity, and the requests made under it.
+//! Sends the requests of one *run*: a single execution of a restore, merge or import. The cluster
+//! identifies the current run by a *mark*, so that it can reject late batches of earlier runs.
 
 use std::num::NonZeroU32;
 
@@ -18,12 +19,12 @@ pub const ROUTE: &str = "/v2/admin/restore";
 const STILL_HELD: &str = "another restore has begun and still holds clients off; let it finish, \
                           or run `gryadkactl abort-restore`";
 
-/// No batch of a run takes effect once it has finished or another has started.
+/// One run. Its batches have no effect once it has finished or another run has started.
 pub struct Run {
     target: ClusterHandle,
     /// Identifies the run. `None` if the server's release knows only the ID of a hold.
     mark: Option<RestoreMark>,
-    /// The ID under which it holds clients off.
+    /// The ID of the hold, if the cluster rejects client requests during this run.
     backup: Option<NonZeroU32>,
     /// Whether the next step ends the run and enables authentication, so that a retry is denied.
     pub ends_own_access: bool,
@@ -42,7 +43,7 @@ pub enum Preserve {
 }
 
 impl Run {
-    /// A run that has not started, on a cluster that has reported this mark and this hold.
+    /// Creates a run without starting it. `mark` and the hold ID `backup` come from the cluster.
     pub fn new(
         target: &ClusterHandle,
         mark: Option<RestoreMark>,
@@ -58,7 +59,7 @@ impl Run {
         }
     }
 
-    /// Ends every earlier run. With a `backup`, clients are held off.
+    /// Starts the run, which ends all earlier runs. With `backup`, it begins a hold with that ID.
     pub async fn start(&mut self, backup: Option<NonZeroU32>) -> Result<(), ControlError> {
         match self.mark {
             Some(after) => self.advance(RestoreStep::Start { after, backup }).await?,

@@ -112,7 +112,7 @@ fn install(contents: &mut File, path: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// The name is fixed, so that a repeated revert removes what a killed one has left.
+/// The path of the file while it is written. It is fixed, so that a rerun removes any leftover.
 fn partial(path: &Path) -> PathBuf {
     path.with_extension("partial")
 }
@@ -129,7 +129,7 @@ fn state_directory() -> Option<PathBuf> {
     Some(variable("XDG_STATE_HOME").or_else(in_home)?.join("gryadka"))
 }
 
-/// Another user must not be able to plant keys for a revert.
+/// Whether only this user can write to the directory, so that nobody else can plant keys in it.
 fn is_private(directory: &Path) -> bool {
     let found = fs::symlink_metadata(directory);
     found.is_ok_and(|it| it.is_dir() && it.uid() == user() && it.mode() & 0o022 == 0)

@@ -16,7 +16,7 @@ use client::{ClientError, Connection, ErrorKind, Retries};
 /// The pause before a rejected write is retried.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-/// How long a node may send nothing.
+/// How long a node may send no data before the request fails.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a cluster that was just started may take to serve.

@@ -1,4 +1,4 @@
-//! One node of a handle, and what is known about it.
+//! Tracks one node of a `ClusterHandle`: whether it hangs, and when it last confirmed its cluster.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Deref;
@@ -13,7 +13,7 @@ use client::{ClusterPin, Operator, OperatorError};
 
 /// A node whose request fails faster than this is not treated as hung.
 const QUICK_FAILURE: Duration = Duration::from_secs(1);
-/// Within this time, another cluster is assumed not to take over an address unnoticed.
+/// How long a confirmed cluster ID is trusted before the node is checked again.
 const CONFIRMED_FOR: Duration = Duration::from_secs(1);
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -1,4 +1,4 @@
-//! What `gryadkactl` needs of a lock, in either keyspace.
+//! The `Contender` trait, through which `gryadkactl` acquires and releases both v2 and v3 locks.
 
 use crate::KeyError;
 use crate::watch::tolerate_outage;

@@ -154,8 +154,8 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
     let mut job = Job { command: Some(launcher.pid), group: getpgrp(), deadlines, code: None };
     // Only a session leader cannot do this, and the guard is never one.
     let _ = setpgid(None, None);
-    // These may have reached the group before the launcher existed. It still blocks them, so
-    // they cannot arrive twice.
+    // Forward pending signals, which may have reached the group before the launcher existed. The
+    // launcher still blocks them, so they cannot arrive twice.
     while let Some(signal) = signals.take_any() {
         job.handle(Message::Forward { signal: signal as i32, has_reached_group: false });
     }
@@ -169,8 +169,8 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
         tokio::select! {
             message = receive(&mut messages), if is_connected => match message {
                 Some(Message::Forward { signal, has_reached_group }) => {
-                    // The guard is outside the group. If it has the signal too, the sender chose
-                    // processes, as `kill $(pidof gryadkactl)` does, and the witness misleads.
+                    // The guard is outside the group. If it got the signal too, the sender picked
+                    // single processes, as `kill $(pidof gryadkactl)` does, so ignore the witness.
                     let is_shared = signal.try_into().is_ok_and(|signal| signals.take(signal));
                     let has_reached_group = has_reached_group && !is_shared;
                     job.handle(Message::Forward { signal, has_reached_group });

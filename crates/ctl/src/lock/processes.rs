@@ -1,4 +1,4 @@
-//! This process and its descendants.
+//! Starts the helper processes of `gryadkactl lock`, and signals and reaps its descendants.
 
 use std::collections::HashMap;
 use std::io::{self, PipeReader};

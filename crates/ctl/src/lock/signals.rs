@@ -28,7 +28,7 @@ const FORWARDED: [Signal; 7] = [
     Signal::SIGALRM,
 ];
 
-/// Ignored signals stay ignored, so that the command inherits the effect of `nohup`.
+/// Whether a signal is forwarded. Ignored signals are not, so `nohup` applies to the command too.
 pub fn is_forwarded(signal: Signal) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
@@ -112,10 +112,10 @@ pub fn catch_exits() -> io::Result<unix::Signal> {
 
 /// Ends the process by a signal that has no handler.
 pub fn die_of(signal: Signal) -> ! {
-    // A core dump of this process could replace the command's.
+    // Disable core dumps, because this process's dump could overwrite the command's.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
     let _ = SigSet::from(signal).thread_unblock().and_then(|()| raise(signal));
-    // The first process of a container survives its own signals.
+    // PID 1 of a container survives its own signals, so exit with the matching code.
     process::exit(Exit::Signal(signal).code())
 }
 

@@ -13,12 +13,12 @@ pub struct Change {
     pub identity: (String, String),
     pub changes_storage: bool,
     pub had_users: bool,
-    /// Whether a ready pod has rejected a request without a login, once one has responded.
+    /// Whether a ready pod rejects requests without a login; `None` until a pod has responded.
     pub requires_login: Option<bool>,
-    /// The replicas in the new manifest. They are more than the wanted ones if the tool that rendered
-    /// it could see the running StatefulSet.
+    /// The replica count in the new manifest. It can exceed the wanted count if the tool that
+    /// rendered the manifest could read the running StatefulSet.
     pub rendered_replicas: Ordinal,
-    /// Whether other values change too, in a manifest that was rendered without that access.
+    /// Whether other values change too, in a manifest rendered without reading the StatefulSet.
     pub changes_more: bool,
 }
 

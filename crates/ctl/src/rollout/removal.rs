@@ -15,7 +15,7 @@ pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried
         return Some(Step::Serve(*n, false));
     }
     let has_moved = |n| has_done(tried, &Step::Replace(n, Reason::MovesClients));
-    // With two members neither may stop, so the last one's clients move while there are three.
+    // Neither of two members may restart, so move the second leaver's clients while three remain.
     let moves_early = members.all.len() == 3 && leaving.len() == 2;
     // A member that is down goes first, so that the others keep a quorum at every step.
     let down = leaving.iter().copied().find(|n| !facts.pod(*n).is_healthy);

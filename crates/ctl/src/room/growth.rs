@@ -1,4 +1,4 @@
-//! What writes add to a member's quota, memory and disk. This is an estimate.
+//! Estimates how many bytes a set of writes adds to a member's quota, memory and disk usage.
 
 use ::room::Resource;
 use etcd_proto::KeyValue;
@@ -9,7 +9,7 @@ const STORED_OVERHEAD_BYTES: i64 = 64;
 const KEY_MEMORY_BYTES: i64 = 128;
 const VERSION_MEMORY_BYTES: i64 = 40;
 
-/// A change in bytes. What a write replaces moves from the live data to the history.
+/// A change in size, in bytes. A value that a write replaces moves from live data to history.
 #[derive(Clone, Copy, Default)]
 pub struct Change {
     pub live_bytes: i64,

@@ -16,8 +16,8 @@ struct Account {
 }
 
 impl Member {
-    /// Describes the space that the member lacks, if any. `fit` makes room by discarding history,
-    /// and so does a restore that `frees_history`.
+    /// Describes the space that the member lacks, if any. The `fit` retention mode frees space by
+    /// discarding history, and so does a restore for which `frees_history` is set.
     pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         let has_alarm = self.0.get_where("gryadka_alarm_active", "alarm", "NOSPACE") == Some(1.0);
         if has_alarm && !frees_history && growth.of(Resource::Quota).total_bytes() > 0 {
@@ -36,7 +36,7 @@ impl Member {
         None
     }
 
-    /// The bytes that are left of a limit, and those that the writes need of it.
+    /// Returns the bytes that are free under a limit, and the bytes that the writes need.
     fn balance(
         &self,
         resource: Resource,
@@ -67,7 +67,8 @@ impl Member {
         Resource::ALL.into_iter().any(|it| self.kept_after(growth, it).is_some())
     }
 
-    /// Says why the writes make `fit` discard a revision, given the changes `since` that revision.
+    /// Explains why the writes would make `fit` discard a revision, if they would. `since` is the
+    /// size of the changes after that revision.
     pub fn pushes_out(&self, growth: Growth, since: Growth) -> Option<String> {
         for resource in Resource::ALL {
             let Some(kept) = self.kept_after(growth, resource) else { continue };

@@ -1,4 +1,4 @@
-//! What a node reports about its links to the others.
+//! Describes the problems that a node reports about its connections to other nodes.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What a node reports about the checks and the repair of its store.
+//! Describes the problems that a node reports about scrubbing and repairing its store.
 
 use node_status::Repair;
 

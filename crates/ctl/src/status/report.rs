@@ -1,4 +1,4 @@
-//! What the survey has found out about one node.
+//! `Report`: the facts that `gryadkactl status` has collected about one node.
 
 use node_status::{Alarms, NodeStatus};
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 #[cfg_attr(test, derive(serde::Deserialize), serde(default))]
 pub(crate) struct Report {
     pub node: String,
-    /// `None` if it serves no clients.
+    /// Whether the node is ready; `None` if it serves no clients.
     pub ready: Option<bool>,
     pub reason: Option<String>,
     pub has_store_problem: bool,

@@ -1,4 +1,4 @@
-//! What the statuses of all nodes say about the cluster as a whole.
+//! Builds the cluster-wide lines below the `status` table: quorum, failed members, space, v3 data.
 
 use health::Cause;
 use node_status::Redundancy;
@@ -34,7 +34,7 @@ pub fn lines(statuses: &[Report]) -> Vec<String> {
         let Report { node, unused_acceptor: Some(id), .. } = status else { return None };
         Some(format!("{node}: holds no copy: acceptor {id} is not in the configuration"))
     });
-    // Scripts read the last lines.
+    // The quorum and v3 lines come last, because scripts read the last lines.
     let first =
         space(statuses).into_iter().chain(history(statuses)).chain(alarms(statuses)).chain(unused);
     first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
@@ -137,7 +137,7 @@ fn space(statuses: &[Report]) -> Option<String> {
     (!parts.is_empty()).then(|| format!("space: {}", parts.join(", ")))
 }
 
-/// How far back undo reaches, once anything discards history.
+/// A line that says how far back a revert can reach, if any history is being discarded.
 fn history(statuses: &[Report]) -> Option<String> {
     let replicas = statuses.iter().flat_map(|it| &it.status.v3);
     let v3 = replicas.max_by_key(|v3| (v3.compacted_revision, v3.fits_history))?;
@@ -153,7 +153,7 @@ pub fn has_problems(statuses: &[Report]) -> bool {
     !problems(statuses).is_empty()
 }
 
-/// The v3 keyspace on the most current replica, and the watchers of all.
+/// A line on the v3 keyspace of the most current replica, and the watchers of all replicas.
 fn v3(statuses: &[Report]) -> Option<String> {
     let replicas = statuses.iter().filter_map(|it| Some((&it.status, it.status.v3.as_ref()?)));
     let watchers: u64 = replicas.clone().filter_map(|(_, v3)| v3.watchers).sum();

@@ -1,4 +1,4 @@
-//! The changes from a revision on, found by watching.
+//! Reads the v3 changes from a given revision on through a watch, one whole revision at a time.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Finds the revision for a time, among time marks that may come from a wrong clock. No I/O.
+//! Finds the revision that was current at a given time. The input is *time marks*: revisions with
+//! timestamps, which may come from a wrong clock. The module does no I/O.
 //!
 //! Where the times go backwards, either the earlier marks are ahead or the later ones are behind.
 //! Neither side is trusted, with one exception. A clock that was behind must jump forward again, at

@@ -136,7 +136,7 @@ impl Nodes {
         self.cluster.share_of(self.timeout)
     }
 
-    /// Lets the nodes belong to another cluster than before.
+    /// Forgets the expected cluster ID, so that the nodes may belong to a new cluster.
     pub fn unpin(&mut self) {
         self.cluster = self.cluster.with_new_pin();
     }

@@ -1,4 +1,4 @@
-//! Which keys a command works on.
+//! Selects the v3 keys that a command works on, by prefix or by pattern.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! Turns keys and their changes into the resulting keys, in order and in bounded memory.
+//! An external merge sort: applies changes to keys, and returns them sorted, in bounded memory.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -8,7 +8,7 @@ use etcd_proto::KeyValue;
 
 use super::spool::{Spool, detached, size_bytes};
 
-/// Beyond this, the keys in memory go to a file.
+/// The keys in memory are spilled to a file when they exceed this size.
 const MEMORY_BYTES: usize = if cfg!(test) { 2000 } else { 16 << 20 };
 /// This many files are merged into one.
 const MAX_RUNS: usize = if cfg!(test) { 3 } else { 24 };

@@ -11,12 +11,12 @@ use prost::Message;
 const COMPRESSION: i32 = 1;
 const PAGE_BYTES: usize = 1 << 20;
 
-/// What a key takes in memory, roughly.
+/// Estimates the memory that a key takes, in bytes.
 pub fn size_bytes(pair: &KeyValue) -> usize {
     2 * size_of::<KeyValue>() + pair.key.len() + pair.value.len()
 }
 
-/// A copy, because a slice would keep its whole response or page in memory.
+/// Copies a key's bytes, because a slice would keep its whole response or page in memory.
 pub fn detached(pair: KeyValue) -> KeyValue {
     let (key, value) = (Bytes::copy_from_slice(&pair.key), Bytes::copy_from_slice(&pair.value));
     KeyValue { key, value, ..pair }

@@ -1,4 +1,4 @@
-//! The times of a cluster's revisions.
+//! Converts between times and revisions, using the time marks that a cluster keeps.
 
 use bytes::Bytes;
 use etcd_proto::times::{TimeMark, TimesRequest, TimesResponse};

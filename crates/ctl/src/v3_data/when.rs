@@ -1,4 +1,4 @@
-//! A point in the history, as an operator writes it.
+//! Parses and prints `When`, a point in the v3 history: a revision, a time, or the present.
 
 mod spelling;
 

@@ -14,8 +14,8 @@ use crate::v3_data::nodes::{Nodes, etcd_error};
 use crate::v3_data::times::resolve;
 use crate::v3_data::when::When;
 
-/// A member with a full quota takes the write only once it has reclaimed the compacted versions.
-/// Each attempt waits for that at the member.
+/// The attempts for the write in `all`. A member with a full quota accepts it only after
+/// reclaiming the compacted versions, and each attempt waits for that at the member.
 const WRITE_ATTEMPTS: usize = 3;
 
 /// Discards the history before a point. Returns the oldest revision that stays.
@@ -28,7 +28,7 @@ pub async fn before(nodes: &mut Nodes, when: When) -> Result<(i64, CompactionRes
     let compact = CompactionRequest { revision, physical: false };
     let is_explicit = matches!(when, When::Revision(_));
     let response = match nodes.try_write(&lowest_key, compact).await? {
-        // A scheduled compaction finds no new history on an idle cluster.
+        // Not an error: on an idle cluster, a scheduled compaction has nothing new to discard.
         Err(status) if !is_explicit && etcd_error(&status) == Error::Compacted => {
             CompactionResponse { header: Some(nodes.header(&lowest_key).await?) }
         }
@@ -56,7 +56,7 @@ pub async fn all(nodes: &mut Nodes) -> Result<(i64, CompactionResponse), KeyErro
             }
         }
     }
-    // Another client's write serves as well.
+    // Even if the write failed, another client's write may have created the later revision.
     let (revision, response) = before(nodes, When::Current).await?;
     if revision == first {
         warn(

@@ -115,8 +115,8 @@ impl Revert {
         Ok(())
     }
 
-    /// Checks for space. Running out halfway would stop all clients' writes, and pushing the target
-    /// revision out of the history would end undo for the keys that are not selected.
+    /// Checks that the writes fit. Running out of space halfway would stop all clients' writes. If
+    /// the target revision left the history, the unselected keys could no longer be reverted to it.
     async fn find_shortage(
         &self,
         nodes: &mut Nodes,

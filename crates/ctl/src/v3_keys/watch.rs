@@ -22,7 +22,8 @@ impl Watch {
         count: Option<usize>,
         format: KeyFormat,
     ) -> Watch {
-        // Progress keeps the resume point of a quiet key ahead of compaction.
+        // Progress notifications advance the revision to resume from, so that a compaction does not
+        // overtake the watch of a key that rarely changes.
         let request = WatchCreateRequest { progress_notify: true, ..request };
         Watch { request, events_left: count.unwrap_or(usize::MAX), format, has_warned: false }
     }

@@ -1,10 +1,11 @@
 //! Derives from an archive's file names which periods can be restored and which files are obsolete.
 //!
-//! A *timeline* is one unbroken history. The next one starts when changes could not be followed,
-//! because they were compacted, or the cluster was replaced or restored.
+//! A *timeline* is one unbroken history. The *follower* (`backup --follow`) starts a new one when
+//! it cannot read the next changes: they were compacted, or the cluster was replaced or restored.
 //!
-//! Files belong together only if their links say so. A copy may therefore hold several archives, or
-//! the branches that a rollback has made, and each is a chain of its own. The module does no I/O.
+//! Each file name has a *link*, the IDs of the file's predecessors, and only linked files form a
+//! *chain*. So a directory may hold several archives, or the branches that a rollback has made,
+//! each as a chain of its own. The module does no I/O.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
@@ -15,7 +16,7 @@ use crate::v3_data::when::{CLOCK_SKEW, Time};
 /// A non-empty sequence of linked files. Branches share the files before their fork.
 #[derive(Clone, Default)]
 pub struct Chain {
-    /// In the order in which they were taken.
+    /// The full backups, in the order in which they were taken.
     pub fulls: Vec<FileName>,
     pub segments: Vec<FileName>,
     idle: Vec<FileName>,
@@ -37,7 +38,7 @@ impl Chain {
         let mut ends = HashMap::new();
         for chain in &mut chains {
             chain.fulls.sort_by_key(|full| (full.link().fulls(), full.last, full.time));
-            // A rollback repeats numbers.
+            // A rollback reuses backup numbers. In that case, sort by revision and time instead.
             if !chain
                 .fulls
                 .is_sorted_by(|a, b| a.link.is_none() || a.link().fulls() < b.link().fulls())
@@ -61,7 +62,8 @@ impl Chain {
         }
     }
 
-    /// Adds the format 1 files of `old` that this chain continues. Returns whether that is all.
+    /// Adds the format 1 files of `old` that this chain continues. Returns whether this chain
+    /// continues from the very end of `old`.
     fn prepend(&mut self, old: &Chain) -> bool {
         let first = *self.first();
         let is_named =
@@ -82,7 +84,7 @@ impl Chain {
         self.files().next().expect("a chain has a file")
     }
 
-    /// The file with its last revision.
+    /// The file that holds the chain's last revision.
     pub fn tip(&self) -> &FileName {
         self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
     }
@@ -101,7 +103,7 @@ impl Chain {
         self.first().timeline
     }
 
-    /// Its first full backup. Nothing before that can be restored.
+    /// The chain's first full backup. No earlier point can be restored.
     pub fn start(&self) -> Option<&FileName> {
         self.fulls.first()
     }
@@ -258,7 +260,8 @@ pub fn obsolete(chains: &[Chain], oldest: Time, now: Time) -> Vec<FileName> {
     files.retain(|file| excluded.insert(*file));
     files.extend(own[at].idle.iter().filter(|it| it.link().fulls() < base.link().fulls()));
     files.extend(own[at].fulls.iter().take_while(|full| *full != base));
-    // The segment that ends with the base shows a follower whether the history is still the same.
+    // Keep the segment that ends at the base's revision. A follower needs it to check that the
+    // cluster still has the same history.
     files.extend(own[at].segments.iter().filter(|it| it.last < base.last));
     let shared: HashSet<_> = own[at + 1..].iter().flat_map(|it| it.files()).collect();
     files.into_iter().filter(|file| !shared.contains(file)).copied().collect()

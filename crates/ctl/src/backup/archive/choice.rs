@@ -1,4 +1,6 @@
-//! Chooses the files and the revision for a point in the history. The module does no I/O.
+//! Chooses the files and the revision to restore for a given time or revision. The *base* is the
+//! full backup to which segments are applied. If several histories match, the choice fails rather
+//! than guess. The module does no I/O.
 
 #[cfg(test)]
 mod tests;
@@ -20,7 +22,7 @@ const MAX_LAG: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub struct SegmentTimes {
     pub marks: Vec<TimeMark>,
-    /// Set if the changes may be as old as this, whatever the marks say.
+    /// Set if `marks` are only arrival times. The changes may then be as old as this time.
     pub late_since: Option<Time>,
 }
 
@@ -37,8 +39,8 @@ pub struct Choice<'a> {
     pub bases: &'a [FileName],
     /// Whether the archive may end before the time that was asked for.
     pub may_be_early: bool,
-    /// Whether the base may not be the last full backup before that time. The v3 keys do not depend
-    /// on that.
+    /// Whether the base might not be the last full backup before the requested time. This does not
+    /// affect the v3 keys.
     pub is_base_uncertain: bool,
 }
 
@@ -114,7 +116,8 @@ impl<'a> Chooser<'a, '_> {
     fn latest(&self) -> Result<Choice<'a>, NoChoice> {
         let (newest, others) = self.chains.split_last().ok_or(NoChoice::NoLatest)?;
         let choice = Choice::at(newest, newest.last()).ok_or(NoChoice::NoLatest)?;
-        // A cluster that has started again empty must not hide the data of its predecessor.
+        // Fail if another chain may hold later data, so that a cluster that has restarted empty
+        // does not hide the data of its predecessor.
         let is_hidden = |other: &Chain| {
             newest.last() == 0
                 || other.last() > newest.last()
@@ -140,7 +143,8 @@ impl<'a> Chooser<'a, '_> {
         if choice.may_be_early && !self.chains.last().is_some_and(is_chosen) {
             return Err(NoChoice::NoTime(time));
         }
-        // A branch looks idle for as long as another one was being written.
+        // A chain looks idle while another branch is being written. So the time is ambiguous if
+        // another branch has a file between the chosen files and that time.
         let known = choice.ends().map(|file| file.time).fold(Time(0), Time::max);
         let is_newer = |file: &&FileName| known < file.time && file.time <= time;
         let rivals = self
@@ -157,11 +161,11 @@ impl<'a> Chooser<'a, '_> {
     fn in_chain(&self, chain: &'a Chain, time: Time) -> Result<Choice<'a>, NoChoice> {
         let Place { mut revision, after, .. } = self.place(chain, time)?;
         if after.is_some_and(|mark| mark.time_ms <= time.plus(MAX_LAG).0) {
-            // A full backup may have overtaken the changes that it contains.
+            // The first full backup may be dated earlier than the last changes that it contains.
             revision = revision.max(chain.fulls[0].last);
         }
         let mut choice = Choice::at(chain, revision).ok_or(NoChoice::NoTime(time))?;
-        // Other keys and users change without a revision, so the base must precede the time too.
+        // v2 keys and users change without a revision, so the base must also precede the time.
         let mut search = Search::new(time);
         for (number, full) in (1..).zip(&chain.fulls) {
             search.push(TimeMark { revision: number, time_ms: full.time.0 });
@@ -183,7 +187,8 @@ impl<'a> Chooser<'a, '_> {
         Ok(choice)
     }
 
-    /// Reads only the segments around the time. For the others, the time in the name is enough.
+    /// Finds the revision that was current at `time`. It reads only the segments around that time,
+    /// and uses the times in the file names for the others.
     fn place(&self, chain: &Chain, time: Time) -> Result<Place, NoChoice> {
         let mut search = Search::new(time);
         let is_later = |at: usize| chain.segments.get(at).is_none_or(|it| it.time > time);

@@ -59,7 +59,7 @@ impl Directory {
         if path.join(MARKER).exists() {
             Directory::open(path)?;
         }
-        // A reader of format 1 would overlook the new files, and restore an old state.
+        // Update the marker, or a format 1 reader would miss new files and restore an old state.
         let marker = format!("{}\n", json!({ "archive": ARCHIVE_FORMAT }));
         if !fs::read(path.join(MARKER)).is_ok_and(|it| it == marker.as_bytes()) {
             files::replace(&path.join(MARKER), marker.as_bytes(), 0o600).map_err(invalid)?;

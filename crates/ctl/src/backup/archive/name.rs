@@ -27,7 +27,7 @@ pub struct Link {
     pub full: u64,
     /// The ID of the segment before this file, or of the start of the timeline.
     pub previous: u64,
-    /// What the next file names as `previous`. Only a segment has a new ID.
+    /// The ID that the next file records as `previous`. Only a segment gets a new ID.
     pub id: u64,
 }
 
@@ -74,7 +74,7 @@ pub struct FileName {
     pub timeline: u32,
     /// A segment has the changes after this revision. In other files, this equals `last`.
     pub after: i64,
-    /// 0 in a full backup without v3 data.
+    /// The last revision in the file; 0 for a full backup without v3 data.
     pub last: i64,
     /// When a full backup ended, or a segment's last change happened.
     pub time: Time,

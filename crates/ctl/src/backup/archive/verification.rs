@@ -77,7 +77,8 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
         for full in chain.before_missing_fulls() {
             report(format!("the full backup after {full} is missing"));
         }
-        // A compaction may have ended an earlier timeline during its first full backup.
+        // Only the newest timeline must have a full backup. A compaction may have ended an earlier
+        // timeline before its first full backup was complete.
         match chain.start().is_none()
             && chains.last().map(Chain::timeline) == Some(chain.timeline())
         {

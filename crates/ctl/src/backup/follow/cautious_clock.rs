@@ -7,7 +7,8 @@ use crate::v3_data::when::Time;
 
 pub struct CautiousClock {
     delay: Duration,
-    /// Two samples of the monotonic and wall clocks, at least `delay` apart once that has passed.
+    /// Two samples of the monotonic and wall clocks. They start equal, and are later at least
+    /// `delay` apart.
     readings: Cell<Option<[(Instant, Time); 2]>>,
 }
 

@@ -14,7 +14,7 @@ use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::v3_data::when::Time;
 
-/// A hung member must not hold the archive up.
+/// The timeout for reading a member's clock, so that a hung member does not delay the archive.
 const TIMEOUT: Duration = Duration::from_secs(2);
 const READ_INTERVAL: Duration = Duration::from_secs(10);
 /// How far a `Date` may be behind: it is rounded down, and servers cache it.
@@ -31,7 +31,7 @@ pub struct Clock {
     was_missing: Cell<bool>,
 }
 
-/// A member's time at an instant, which is at most `error` later than `earliest`.
+/// A reading of a member's clock: at `instant`, it was between `earliest` and `earliest + error`.
 #[derive(Clone, Copy)]
 struct Reading {
     instant: Instant,
@@ -103,7 +103,8 @@ impl Clock {
         cluster_time(&self.readings.borrow(), Instant::now(), Time::now())
     }
 
-    /// A time that has passed on both clocks. `None` until the cluster has reported a time.
+    /// A time that has passed on both the cluster's clock and this host's. `None` until the cluster
+    /// has reported a time.
     pub fn certainly_passed(&self) -> Option<Time> {
         let cluster = if self.is_set() {
             self.now()

@@ -1,4 +1,4 @@
-//! A segment that is being written. Only its last part is in memory.
+//! Writes one archive segment to a temporary file, in chunks (*parts*). Only the last is in memory.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -32,7 +32,7 @@ pub struct Draft<'a> {
     template: Segment,
     part: Segment,
     part_bytes: usize,
-    /// The size of all its changes.
+    /// The total size of the segment's changes, over all parts.
     pub bytes: usize,
 }
 
@@ -114,8 +114,8 @@ impl<'a> Draft<'a> {
             marks.extend(mark.filter(|mark| marks.last() != Some(mark)));
         }
         let Some(first) = marks.first_mut() else { return Ok(()) };
-        // The first revisions may have no marks, after a compaction or an upgrade. They get the next
-        // time, which is late.
+        // After a compaction or an upgrade, the first revisions may have no time marks. They get
+        // the time of the first mark, which is later than their true time.
         let revision = self.part.changes[0].mod_revision;
         self.part.late_since_ms.take_if(|_| first.revision <= revision);
         first.revision = if self.part.part == 0 { self.part.after + 1 } else { revision };

@@ -1,4 +1,5 @@
-//! The full backups of an archive.
+//! Takes an archive's full backups: at the start of a timeline, at regular intervals, and in place
+//! of a backlog of changes that does not fit on the disk.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -33,7 +34,8 @@ const BACKLOG_PATIENCE: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
 impl Follower<'_> {
-    /// Only the failure of a timeline's first full backup ends the session.
+    /// Takes each full backup when it is due. A failure ends the session only if the timeline has
+    /// no full backup yet.
     pub(super) async fn take_fulls(
         &self,
         recording: &Recording<'_>,
@@ -47,7 +49,7 @@ impl Follower<'_> {
             };
             if recording.is_restorable() && self.stuck.get().is_some() && !recording.has_advanced()
             {
-                // A full backup would take the disk space that the changes need.
+                // Postpone the full backup, which would take the disk space that the changes need.
                 wait = wait.max(RETRY_AFTER);
             }
             if wait.is_zero()

@@ -1,4 +1,5 @@
-//! The end of a timeline, and the evidence that a cluster still has the history up to it.
+//! The position at which an archive continues. Before appending, the follower checks that the
+//! cluster still has the last archived revision unchanged, which detects a rollback.
 
 use etcd_proto::{Error, KeyValue, RangeRequest};
 
@@ -56,9 +57,10 @@ pub struct Position {
     pub has_full: bool,
     /// A change in the last revision. A cluster that lacks it was rolled back to another history.
     pub witness: Option<KeyValue>,
-    /// The cluster's time of that revision, which differs even if the same change was made again.
+    /// The cluster's timestamp of the last revision. It detects a rollback even if the same change
+    /// was made again.
     time: Option<Time>,
-    /// The digest of all keys, which serves the same purpose while the timeline has no changes.
+    /// The digest of all keys, which detects a rollback while the timeline has no segments.
     digest: Option<u64>,
 }
 
@@ -88,7 +90,7 @@ impl Position {
         Ok(position)
     }
 
-    /// Checks all evidence but the witness, which only a watch can find.
+    /// Fails if the cluster contradicts `time` or `digest`. Only a watch can check `witness`.
     pub async fn compare(&self, client: &Client) -> Result<(), Stop> {
         let revision = self.head.revision;
         if let Some(time) = self.time

@@ -40,7 +40,7 @@ pub struct Recording<'a> {
     /// A connection for the changes alone, so that no other response waits behind them.
     bulk: Client,
     start: Position,
-    /// The end of what is on the disk.
+    /// The end of the timeline, as far as it has been written to disk.
     head: Cell<Head>,
     /// Whether the timeline has a full backup.
     is_restorable: Cell<bool>,
@@ -109,7 +109,8 @@ impl<'a> Recording<'a> {
         Ok(name)
     }
 
-    /// Records that nothing had changed by `idle_at`. A failure only narrows the restorable period.
+    /// Writes an idle file, which records that nothing had changed by `idle_at`. Errors are
+    /// ignored, because they only shorten the restorable period.
     pub fn add_idle(&self) {
         if let Some(time) = self.idle_at.take() {
             let name = self.head.get().name(Kind::Idle, self.revision(), time, 0);
@@ -178,7 +179,8 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Reads the last archived revision up to the witness, and returns the response that has it.
+    /// Reads the last archived revision until the change `Position::witness` appears, and returns
+    /// the response that contains it.
     async fn find_witness(&self, changes: &mut Fragments) -> Result<Option<Fragment>, Stop> {
         let Some(witness) = &self.start.witness else { return Ok(None) };
         if !self.start.has_events(&self.client).await? {

@@ -1,4 +1,4 @@
-//! Where the full backups of a session come from.
+//! Downloads a full backup for an archive, from a gryadka cluster or as a snapshot from etcd.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Why a session ends.
+//! The errors that end a session of `backup --follow`, which is one attempt to follow one node.
 
 use crate::ControlError;
 use crate::v3_data::changes::WatchEnd;

@@ -44,8 +44,8 @@ impl Source {
         warn(format!("warning: the keys come from {why}"));
     }
 
-    /// Whether the revert's own writes could take its source away. A revert that has begun must be
-    /// able to finish, and has saved its keys.
+    /// Whether the target revision must stay in the history during the revert. A resumed revert
+    /// does not need it: its keys are saved, and it must be able to finish.
     pub fn needs_history(&self) -> bool {
         matches!(&self.origin, Origin::History { has_begun: false, .. })
     }

@@ -1,4 +1,4 @@
-//! Which writes turn the present keys into the past ones.
+//! Compares the present keys with the past ones, and plans the writes (*steps*) of a revert.
 
 use std::io;
 use std::iter::Peekable;
@@ -80,8 +80,8 @@ impl Plan {
         self.add(None, Some(present))
     }
 
-    /// The steps come in the order in which their keys were created. So an owner precedes its
-    /// dependents, which Kubernetes deletes if they lack it.
+    /// Returns the steps in the order in which their keys were created, and the counts. So a
+    /// Kubernetes owner precedes its dependents, which would be garbage-collected without it.
     pub fn finish(mut self) -> io::Result<(Keys, Counts)> {
         while let Some(past) = self.past.next() {
             self.add(Some(past?), None)?;

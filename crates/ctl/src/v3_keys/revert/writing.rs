@@ -1,6 +1,6 @@
 //! Carries out the steps of a revert, each as a conditional write.
 //!
-//! Each key gets a revision of its own, because Kubernetes takes a revision to name one change.
+//! Each key gets a revision of its own, because Kubernetes assumes one change per revision.
 
 use std::cell::{Cell, RefCell};
 
