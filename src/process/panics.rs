@@ -41,7 +41,8 @@ pub fn end_on_panic() {
             end()
         });
         output::flush();
-        // The journal gives the standard report the priority of ordinary output.
+        // Repeat the message as an error, because the journal logs the standard report as ordinary
+        // output.
         if ctl::journal::is_journal(std::io::stderr()) {
             ctl::report_error(panic);
         }

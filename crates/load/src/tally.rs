@@ -1,4 +1,4 @@
-//! Counts and latencies, a row for each node or client.
+//! Accumulates the counts and latencies of a load run, with a row for each node or client.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -169,7 +169,7 @@ pub struct Redundancy {
 }
 
 impl Redundancy {
-    /// Whether too few members serve reads. A full member still does.
+    /// Whether too few members serve reads. A member that is out of space still serves them.
     #[doc(hidden)]
     pub fn lacks_quorum(&self) -> bool {
         let full = self.members.values().filter(|member| member.is_full).count() as i64;

@@ -1,4 +1,4 @@
-//! How much more a node can store, and its warning when memory runs short.
+//! The status fields for a node's free capacity and memory use, and its low-memory warning.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,13 +18,13 @@ pub struct MemoryUse {
     pub used_bytes: u64,
     pub limit_bytes: u64,
     pub is_low: bool,
-    /// Whether the clients that add the most are rejected.
+    /// Whether memory is so low that the node rejects writes from the clients adding the most data.
     pub limits_clients: bool,
     pub is_full: bool,
     /// While memory is low, its largest consumer: a kind of live data, or one of the
     /// constants of this type.
     pub growing: Option<String>,
-    /// While memory is low, the address of the client that adds the most, and its user.
+    /// While memory is low, the address of the client adding the most data. `top_user` is its user.
     pub top_client: Option<String>,
     pub top_user: Option<String>,
 }
@@ -39,7 +39,7 @@ impl MemoryUse {
     /// Other processes under the same limit.
     #[doc(hidden)]
     pub const OTHER_PROCESSES: &str = "other processes";
-    /// Memory that the process holds, but no count explains.
+    /// Memory that the process holds, but that none of its counters accounts for.
     #[doc(hidden)]
     pub const UNCOUNTED: &str = "uncounted";
 
@@ -86,7 +86,7 @@ impl MemoryUse {
             text += &format!("; adding most: {}{address}", user.unwrap_or_default());
         }
         text += match self.growing.as_deref() {
-            // A delete only adds to the history.
+            // Do not advise deleting data, because a delete only adds to the history.
             Some(Self::HISTORY) => "; raise the limit",
             _ => "; raise the limit or delete data",
         };

@@ -10,7 +10,7 @@ use crate::given::{Given, invalid};
 
 const DASHBOARD: &str = "listen-dashboard-urls";
 
-/// A URL that no other member calls. So it may have port 0, or name a Unix socket by its path.
+/// A URL that other members do not connect to, so it may have port 0 or be a Unix socket's path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Url {
     text: String,

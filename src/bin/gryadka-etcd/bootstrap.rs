@@ -32,7 +32,8 @@ impl Bootstrap {
         }
     }
 
-    /// One peer URL per member that is certainly listed. All `others` may belong to one member.
+    /// Returns one peer URL for each member that is known to be distinct. It takes only one of
+    /// `others`, because all of them may belong to the same member.
     pub fn one_url_each(&self) -> Vec<HttpUrl> {
         let members = match self {
             Bootstrap::New(initial) => Vec::from_iter(initial.urls.values()),

@@ -1,4 +1,6 @@
-//! Runs a member's part in the [bootstrap](etcd_bootstrap) of a cluster over the peer listeners.
+//! The network side of the [bootstrap](etcd_bootstrap) of a cluster: polls the peers, and takes the
+//! steps that the protocol allows. A *candidate* is a member that has no cluster yet, and the
+//! *charter* is the initial state on which a majority of candidates agrees.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -34,7 +36,8 @@ pub struct Bootstrapping<'a> {
     pub election_timeout: Duration,
     /// Empty unless the flags describe a new cluster.
     pub initial: InitialCluster,
-    /// The peers to ask if the member's data does not list it, as it had only begun to join etcd.
+    /// The peers to ask if the member's own data does not list it, because it had only begun to
+    /// join the etcd cluster.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
     /// Whether an operator has asked for a restore. `flags` does not distinguish this from
@@ -128,7 +131,7 @@ impl Bootstrapping<'_> {
                 Some(Step::Enter(charter)) => return Ok(Outcome::Bootstrap(charter.into())),
                 Some(step @ (Step::Promise(_) | Step::Accept(..))) => me.take(step),
                 Some(Step::Exit(why)) => {
-                    // The others log the reason too, if they see this member for long enough.
+                    // Wait before exiting, so the others see this member and log the reason too.
                     sleep(MIN_PATIENCE).await;
                     return Err(refusal(me, &why));
                 }
@@ -163,7 +166,7 @@ impl Bootstrapping<'_> {
     /// Finds a wiped member's identity in the running cluster. The ID from its flags is wrong after
     /// a change of its URL, or a restore with another token.
     async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
-        // A peer that has not responded may belong to another cluster.
+        // Ask only the peers that have responded, because the rest may belong to another cluster.
         let mut peers = lookout.borrow().member_urls();
         peers.retain(|url| lookout.borrow().heard.contains_key(url));
         if !self.flags.self_repair || me.origin.data.is_some() || peers.is_empty() {
@@ -184,7 +187,8 @@ impl Bootstrapping<'_> {
                 return None;
             }
         };
-        // An initial member that starts late has lost nothing, and enters with its nonce.
+        // Rejoin only if the cluster knows this member by another store. An initial member that
+        // merely starts late has lost nothing, and enters with its own nonce.
         lookout.borrow().knows_other_store(id, me.nonce).then_some(Identity {
             id,
             members,
@@ -213,7 +217,7 @@ struct Wait {
     peers: Vec<HttpUrl>,
 }
 
-/// Reports the latest wait to systemd, until it turns out to be a cold start.
+/// Reports to systemd why the member is waiting, until the start is reported as successful.
 async fn announce_wait(mut waits: watch::Receiver<Option<Wait>>) {
     let (inquirer, mut reports) = (Inquirer::default(), node::SystemdReports::default());
     while node::systemd_listens() && waits.changed().await.is_ok() {

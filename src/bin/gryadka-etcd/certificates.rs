@@ -45,8 +45,8 @@ pub enum Authorities {
     Unused,
 }
 
-/// Returns `None` if none of the side's `urls` uses https, unless it has a certificate for calling
-/// peers.
+/// Derives one side's TLS configuration. Returns `None` if none of its `urls` uses https and it has
+/// no certificate for calling peers.
 pub fn plan(
     given: &Given,
     (side, urls): (Side, &[Url]),
@@ -70,7 +70,7 @@ pub fn plan(
             notes.push((Level::Warn, line));
         }
     }
-    // Other members may have moved to https already.
+    // Even a member with plain HTTP URLs needs TLS to call members that have moved to https.
     let calls_peers = is_peer && (own.is_some() || is_generated && !is_required);
     if !serves_tls && !calls_peers {
         return Ok(None);
@@ -139,7 +139,7 @@ fn policy(given: &Given, side: Side, is_required: bool) -> Result<Policy, String
     Ok(policy)
 }
 
-/// Offering fewer suites than permitted is safe, as long as one remains.
+/// Checks `--cipher-suites`. Unsupported suites are safe to omit, as long as one suite remains.
 pub fn check_cipher_suites(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> {
     let mut suites = given.list("cipher-suites");
     // As in Go, the suites of TLS 1.3 are always offered.

@@ -21,7 +21,8 @@ use crate::plan::CLUSTER;
 
 /// The operator's consent to convert without etcd's v2 keys.
 const SKIP_V2: &str = "GRYADKA_SKIP_V2_KEYS";
-/// Together with the margin that `Disk::has_space_for` adds, a little over the store's reserve.
+/// The free space that a converted store must have. With the margin that `Disk::has_space_for`
+/// adds, it is a little over the store's reserve.
 const HEADROOM_BYTES: u64 = 20 << 20;
 
 /// etcd's files, with the log already read.
@@ -169,7 +170,8 @@ impl Source {
     /// Returns the membership as an `Origin` without data.
     pub fn members(&self) -> Origin {
         let History { id, members, committed_members, .. } = &self.history;
-        // If the others lack this member's removal, they may need its longer log.
+        // If the log removes this member, use the committed list. The others may lack that removal,
+        // and then need this member's longer log.
         let members = if members.removed.contains(id) { committed_members } else { members };
         let all = urls(committed_members).into_iter().chain(urls(members)).collect();
         let voters = |members: &Members| {

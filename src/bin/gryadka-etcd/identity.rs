@@ -25,7 +25,7 @@ pub fn read(directory: &Path) -> Result<Option<Identity>, String> {
     }
 }
 
-/// The member at this URL, according to the repair record.
+/// Recovers the identity of the member with this peer URL from the repair record.
 pub fn recorded(directory: &Path, peer_url: &HttpUrl) -> Option<Identity> {
     #[derive(Deserialize)]
     struct Record {

@@ -167,7 +167,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         (true, false) => log::warn!("--force-new-cluster has no effect: this member has no data"),
         (false, _) => {}
     }
-    // A repair restarts the process, which would force a new cluster again.
+    // Disable self-repair, which restarts the process and so would force a new cluster again.
     let mut node = plan.node;
     node.self_repair &= !plan.forces_new_cluster;
     let ended = process::run_as_etcd(deployment, node, front, stop);

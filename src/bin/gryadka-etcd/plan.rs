@@ -32,7 +32,7 @@ const MAX_ELECTION_MS: u64 = 50_000;
 #[derive(Debug)]
 pub struct Plan {
     pub member: Member,
-    /// An error matters only to a member without data.
+    /// How to bootstrap or join. An error here is fatal only for a member without data.
     pub bootstrap: Result<Bootstrap, String>,
     pub forces_new_cluster: bool,
     pub listeners: Listeners,

@@ -103,7 +103,7 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         let current = Held::current(member)?;
         let is_own = current.is_some();
         let etcd = if is_own { None } else { etcd_that_ran(layout)? };
-        // A member that was down during the switch has nothing that the others lack.
+        // A member that was down during the switch from etcd has no data that the others lack.
         let was_down = |id| {
             saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
         };
@@ -175,7 +175,8 @@ fn check_nothing_is_lost(held: &Held, snapshot: &Database) -> Result<(), String>
     ))
 }
 
-/// Returns a round number, so that lagging members get the same one and no revision is reused.
+/// Returns how many revisions the restore skips, so that no revision is reused. The number is
+/// rounded, so that lagging members compute the same one.
 fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64> {
     let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
     let ahead = held.map_or(0, |it| it.remains.v3.revision().saturating_sub(revision).max(0));
@@ -259,7 +260,7 @@ fn give_back(layout: &Layout) -> Result<(), String> {
     let owner = owners.into_iter().flatten().find(|it| it.uid() != 0);
     let Some(owner) = owner.filter(|_| rustix::process::geteuid().is_root()) else { return Ok(()) };
     let mut paths: Vec<PathBuf> = [layout.member(), layout.snap(), layout.wal()].into();
-    // Each of these may be a symbolic link.
+    // Each of these may be a symbolic link, which the trailing `.` follows.
     paths.iter_mut().for_each(|path| path.push("."));
     while let Some(path) = paths.pop() {
         let Ok(found) = fs::symlink_metadata(&path) else { continue };

@@ -24,7 +24,8 @@ use crate::layout::{Layout, create_private, failed, remove, rename};
 use crate::plan::Plan;
 use crate::survey::{self, CONVERTED, RECORD, explain, inspect, read_facts};
 
-/// The Helm chart sets this, because it passes `--await-restore` without an operator's decision.
+/// If this variable is on, `--await-restore` does not count as an operator's request for a restore.
+/// The Helm chart sets it, because it passes that flag automatically.
 const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
 
 /// The file to which the [`Record`] is renamed once the member has its identity.
@@ -70,13 +71,14 @@ fn look_up(plan: &Plan) -> Result<Identity, String> {
     Ok(Identity { id, members, join: true })
 }
 
-/// The bootstrap charter, for initial members that start later. `None` on a member added later.
+/// Returns the agreed initial state of the cluster, for initial members that start late. `None` on
+/// a member that was added later.
 pub fn charter(layout: &Layout) -> Option<Charter> {
     let record = survey::read::<Record>(&layout.own().join(FOUNDED)).ok().flatten();
     record?.charter
 }
 
-/// Deletes data that nobody relies on. A partly deleted store must not look like a complete one.
+/// Deletes this server's data. It is renamed first, so a partly deleted store never looks complete.
 fn discard(layout: &Layout) -> Result<(), String> {
     let (own, staged) = (layout.own(), layout.staged());
     remove(&staged)?;

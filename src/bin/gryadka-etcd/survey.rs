@@ -119,13 +119,13 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
     }
     let source = match Source::open(layout, false) {
         Ok(source) => source,
-        // An operator may have deleted some of etcd's files.
+        // An operator may have deleted some of etcd's files, so compare only the database.
         Err(_) => {
             let database = etcd_files::DataDirectory::open(&layout.data_dir, None).ok().flatten();
             return Ok(database.is_some_and(|it| it.digest().is_ok_and(|it| it == file_digest)));
         }
     };
-    // Two restores of one snapshot have the same contents.
+    // Two restores of one snapshot have the same contents, so only file times distinguish them.
     let restored_at = fs::metadata(layout.database()).and_then(|file| file.modified());
     let restored_at = restored_at.map_err(failed(&layout.database()))?;
     if source.history.is_restored && is_after_last_use(restored_at, &file_times(&layout.own())) {

@@ -1,4 +1,4 @@
-//! `gryadkactl clients`.
+//! `gryadkactl clients`: lists the clients that cause the most load, or disconnects them.
 
 use std::net::IpAddr;
 

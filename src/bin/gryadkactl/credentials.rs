@@ -164,7 +164,7 @@ impl Credentials {
     pub fn token(&self, falls_back: bool, may_ask: bool) -> Result<Option<String>, Error> {
         let has_option = self.user.is_some() || self.password.is_some();
         let ours = self.auth_jwt_token.clone().or_else(|| variable(TOKEN_VARIABLE));
-        // A login would override the user of our certificate.
+        // Skip etcdctl's login, which would override our token or the user of our certificate.
         if !has_option && (ours.is_some() || path_variable("GRYADKA_CERT").is_some()) {
             return Ok(ours);
         }

@@ -1,4 +1,4 @@
-//! `gryadkactl deploy`.
+//! `gryadkactl deploy`: generates each node's deployment file from a cluster file.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! `gryadkactl import-etcd`.
+//! `gryadkactl import-etcd`: copies a running etcd's v3 keys and leases to a cluster or a file.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -89,7 +89,7 @@ impl Source {
             skips_verification: theirs.skips_verification
                 && is_etcdctls
                 && self.source_cacert.is_none(),
-            // With its own CA, a source may reject etcdctl's certificate.
+            // Omit etcdctl's certificate if the source has its own CA, which may reject it.
             own: own.or(theirs.own.filter(|_| self.source_cacert.is_none())),
             authority: self.source_cacert.or(theirs.authority),
         };

@@ -1,4 +1,4 @@
-//! `gryadkactl status` and `top`.
+//! `gryadkactl status` and `top`: show the nodes' health, and their live request rates and latency.
 
 use std::time::{Duration, Instant};
 

@@ -166,7 +166,7 @@ pub fn run_with_hint(
     runtime::run_boxed(Box::pin(explained), interrupted)
 }
 
-/// Boxed, so that it is not compiled again for each command.
+/// Opens the cluster. The future is boxed, so that it is not compiled again for each command.
 fn open(
     settings: &Settings,
     is_destructive: bool,

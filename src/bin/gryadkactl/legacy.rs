@@ -1,4 +1,4 @@
-//! Translates command lines of release 900dea8 to the current syntax.
+//! Translates command lines of the first release (900dea8) to the current syntax.
 //!
 //! That release took the cluster file of `status`, `acceptors` and `chaos` as the first
 //! positional argument, and allowed spaces between `--endpoints`. clap cannot declare
@@ -33,7 +33,7 @@ fn rewrite(words: &[&str]) -> Option<Vec<String>> {
     let (first, count) = (*positions.first()?, positions.len());
     let cluster_first = || cluster_to_option(arguments, first);
     let arguments = match (&command[1..], count) {
-        // Each count is one more than the current syntax takes.
+        // Each count is one more than the current syntax takes, so the first is the cluster file.
         (["status"] | ["acceptors", "dump" | "rescan"] | ["chaos", "heal"], 1)
         | (["acceptors", "grow" | "shrink" | "ls" | "wipe"], 2)
         | (["acceptors", "replace"], 3)

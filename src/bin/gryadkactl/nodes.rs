@@ -62,8 +62,8 @@ pub struct Nodes {
     option: Option<&'static str>,
 }
 
-/// The variable that a command uses if both are set. Commands that once knew only the cluster
-/// file prefer it, so that they still reach the same cluster.
+/// Whether a command uses the endpoints variable or the cluster file variable if both are set.
+/// Commands that took only a cluster file in earlier releases prefer it, to reach the same cluster.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Prefer {
     Endpoints,
@@ -162,7 +162,7 @@ impl Nodes {
             (_, Err(why)) => fail(EXIT_BAD_CONFIG, format!("{name}: {why}")),
             (_, Ok(addresses)) if !addresses.is_empty() => (Chosen::Addresses(addresses), name),
             (Some(file), _) => (of_file(&file), OUR_CLUSTER),
-            // etcdctl would reach another cluster than the one at the default endpoint.
+            // Do not use the default endpoint, because etcdctl would discover a different cluster.
             (None, _) if variable(ETCDCTL_DISCOVERY).is_some() => fail(
                 EXIT_BAD_CONFIG,
                 format!("no nodes; {HOW_TO_NAME} ({ETCDCTL_DISCOVERY} is not supported)"),

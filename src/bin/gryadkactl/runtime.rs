@@ -27,7 +27,7 @@ pub async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 
     tokio::task::spawn_blocking(work).await.expect("a panic ends the process")
 }
 
-/// Not generic, so that the runtime is compiled once for all commands.
+/// Implements `run`. It is not generic, so that the runtime is compiled once for all commands.
 pub fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted: &str) -> ! {
     // The system is never dropped, because that would wait for pending DNS lookups.
     let system = actix::System::new();

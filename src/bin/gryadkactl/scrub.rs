@@ -1,4 +1,4 @@
-//! `gryadkactl scrub`.
+//! `gryadkactl scrub`: has each node verify its stored data, and Raft members compare their states.
 
 use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;

@@ -1,4 +1,4 @@
-//! `gryadkactl upgrade`.
+//! `gryadkactl upgrade`: shows or raises the cluster's feature level after a rolling upgrade.
 
 use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;

@@ -1,4 +1,4 @@
-//! The file that `--plot` names.
+//! Opens the destination of `--plot`, and keeps the text report out of it.
 
 use std::io::{self, Write};
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! `--rebuild`: checks that a successor could start, then replaces this member with it.
+//! `--rebuild`: replaces this member with an empty one under a new ID (its *successor*), after
+//! checking that the successor could start.
 
 use std::error::Error;
 use std::io;

@@ -18,7 +18,7 @@ fn key(number: u64) -> String {
     format!("{}/{number:08}", if number.is_multiple_of(4) { "kept" } else { "deleted" })
 }
 
-/// The load ends when disk use has not fallen for `settle`.
+/// Runs the workload. The client load ends when disk use has not fallen for `settle`.
 pub(super) async fn measure(
     cluster: &RunningCluster,
     clients: &Clients,

@@ -12,7 +12,7 @@ use super::{BenchError, RunningCluster};
 
 const CONNECTIONS: u64 = 64;
 
-/// A server may stall or reject requests briefly, as etcd does while it snapshots many keys.
+/// The attempts to preload keys. A server may stall briefly, as etcd does during a large snapshot.
 const ATTEMPTS: u32 = 10;
 
 /// Writes these keys, named as in [`Load`](super::Load), over etcd's v2 API. Every subject but

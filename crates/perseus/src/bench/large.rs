@@ -1,4 +1,5 @@
-//! A large store: a follower returns after every value was replaced, and all defragment.
+//! Benchmarks a store with 400 MB of values: how long a follower takes to catch up after every
+//! value was replaced, and how much disk the members use after defragmentation.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};

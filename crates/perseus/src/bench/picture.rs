@@ -1,4 +1,4 @@
-//! Curves side by side, as SVG.
+//! Draws benchmark results as SVG line charts, side by side.
 
 use plotters::prelude::*;
 

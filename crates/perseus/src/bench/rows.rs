@@ -1,5 +1,5 @@
-//! Workloads that can be selected one by one. Those here get a fresh cluster for each run;
-//! the rows of [`speed`] share one.
+//! The workloads of `gryadka-bench` that can be selected by name. Each workload in this file gets a
+//! fresh cluster for each run, whereas the workloads of [`speed`] share one cluster.
 
 use std::num::NonZeroUsize;
 use std::str::FromStr;

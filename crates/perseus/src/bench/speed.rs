@@ -1,4 +1,4 @@
-//! Rates, and the CPU time per operation of each server thread.
+//! Measures throughput, and each server thread's CPU time per operation. A *row* is one workload.
 //!
 //! A machine with few cores cannot show how a server scales, but it can show the limit: with
 //! cores to spare, the rate is at most the inverse of the busiest thread's time per operation.

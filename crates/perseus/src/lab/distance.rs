@@ -13,10 +13,10 @@ use super::hosts::{Host, HostError, run};
 
 /// How often the queue is polled, which bounds the error of a delay.
 const RESOLUTION: Duration = Duration::from_micros(100);
-/// How many packets may travel in one direction.
+/// The capacity of a netfilter queue, which limits the packets in flight in one direction.
 const MAX_PACKETS: u32 = 1 << 16;
 
-/// Separates hosts by `round_trip(from, to)` for the rest of this process's life.
+/// Adds the delay `round_trip(from, to)` between each pair of hosts, until this process exits.
 pub fn separate(
     hosts: &[Host],
     round_trip: impl Fn(usize, usize) -> Duration,

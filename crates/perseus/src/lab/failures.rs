@@ -1,4 +1,4 @@
-//! How many requests failed at the nodes that a fault did not hit.
+//! Counts the requests that failed at nodes other than the *victim*, the node that a fault hit.
 //!
 //! [`Run::failures`](super::Run::failures) includes the victim's clients, which fail whatever the
 //! product does. These counts have their own file, so that the public `Run` keeps its fields.
@@ -13,11 +13,11 @@ use super::fault::Fault;
 
 const FILE: &str = "failures.json";
 
-/// The count of each run, by the name of its history.
+/// The number of failed requests in each run, keyed by the name of the run's history.
 pub struct Failures(BTreeMap<String, u32>);
 
 impl Failures {
-    /// The results of earlier releases have no such file, and so no counts.
+    /// Reads the counts. They are empty for results of earlier releases, which lack the file.
     pub fn read(directory: &Path) -> Result<Failures, LabError> {
         let path = directory.join(FILE);
         let counts = match fs::read(&path) {

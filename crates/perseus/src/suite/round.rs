@@ -1,4 +1,4 @@
-//! One round of a dynamic suite.
+//! The result of one round of a dynamic suite, in which a node is killed or revived under load.
 
 use std::fmt;
 use std::time::Duration;

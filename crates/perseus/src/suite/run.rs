@@ -1,4 +1,4 @@
-//! One run of a suite.
+//! `Suite`: runs the clients round by round, reports the results, and cleans the cluster up.
 
 use std::cell::{Ref, RefCell};
 use std::io::Write;

@@ -20,7 +20,7 @@ fn user(role: Role, keys: Option<String>, password: &str) -> User {
     User { role, keys, token: Some(Token::of(password)) }
 }
 
-/// A user other than root is left out if it has no password, so that the server still starts.
+/// Reads the users. Any but root is left out if it has no password, so the server still starts.
 fn read(release: &Release) -> Result<Users> {
     let root = user(Role::Admin, None, &release.password("root")?);
     let mut users = Users([("root".into(), root)].into());
@@ -35,7 +35,8 @@ fn read(release: &Release) -> Result<Users> {
     Ok(users)
 }
 
-/// Includes root's plain password, so the result cannot be derived from the users file's hashes.
+/// Hashes all users together with root's plain password, so that the result cannot be derived from
+/// the hashes in the users file.
 fn witness_password(release: &Release, users: &Users) -> Result<String> {
     let hash = Token::of(&json!([release.password("root")?, users]).to_string());
     Ok(json!(hash).as_str().ok_or("a hash is not a string")?.to_owned())

@@ -138,7 +138,7 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
     hook.wanted.min_ready = Duration::from_secs(arguments.min_ready_seconds);
     hook.wanted.finished_release = arguments.finished_release;
     if hook.wanted.kind.has_users {
-        // A CASPaxos node keeps its users if the new ones are invalid, but could not restart.
+        // Validate the users first. A CASPaxos node ignores invalid ones, but could not restart.
         release.password("root")?;
         release.users()?.iter().try_for_each(|user| release.password(&user.name).map(drop))?;
         if !release.is_raft() {
@@ -190,7 +190,7 @@ impl<'a> Hook<'a> {
         let (mut tried, mut deadline) = (Tried::new(), Instant::now() + self.wait);
         loop {
             let survey = self.survey_patiently().await?;
-            // A hook keeps running after Helm has stopped waiting for it.
+            // Stop if a later upgrade has begun, because a hook outlives Helm's wait for it.
             if !survey.set.is_claimed_by(&id) || values.is_some_and(|it| !survey.set.has_values(it))
             {
                 return Err("a later upgrade has taken over".into());

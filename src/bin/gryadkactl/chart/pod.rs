@@ -128,7 +128,7 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     let command = || {
         let mut command = Command::new(program);
         command.args(flags);
-        // Unlike an unknown flag, a variable does not make an earlier release fail.
+        // Pass a variable, because an unknown flag would make an earlier release fail.
         let is_protected = release.is_raft() && release.kind().has_users;
         command.envs(
             is_protected.then(|| ("ETCD_ROOT_PASSWORD_FILE", release.passwords().join("root"))),
@@ -139,7 +139,8 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     let view = if recovers { None } else { settle(&volume, own).await? };
     let (mut server, credentials) = (command(), digest_of_credentials(release));
     server.args((release.restores && volume.has(AWAITS_RESTORE)).then_some("--await-restore"));
-    // `restore.from` may be left over, and an absent pod may have newer data than the backup.
+    // Do not let `--await-restore` excuse absent pods: `restore.from` may be left over, and an
+    // absent pod may have newer data than the backup.
     server.env("GRYADKA_RESTORE_NEEDS_ALL", "1");
     let mut wanted = BTreeSet::from_iter((0..release.replicas).chain([own]));
     if view.is_none() && volume.stored(own).is_none() {
@@ -250,7 +251,7 @@ async fn recover_replica(volume: &Volume<'_>, mut server: Command, own: Ordinal)
     child.wait().map(drop).map_err(|error| error.to_string())
 }
 
-/// Unlike gryadka-etcd, gryadka reads its certificates and users again only on SIGHUP.
+/// Whether the server needs SIGHUP to reload certificates and users. gryadka-etcd does not.
 fn reloads(release: &Release) -> bool {
     !release.is_raft() && (release.kind().has_tls || release.kind().has_users)
 }

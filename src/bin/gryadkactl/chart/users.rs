@@ -59,7 +59,7 @@ async fn set_password(release: &Release, url: &str, root: &Operator, name: &str)
     let password = release.password(name)?;
     let user = json!({ "name": name, "password": password });
     unless("already exists", call(root, "auth/user/add", user.clone()).await)?;
-    // If the password was set with a byte order mark or CR, its clients send those too.
+    // Keep a password that was set with a byte order mark or CR, because its clients send those.
     let verbatim = release.verbatim_password(name);
     if verbatim != password && call(root, "auth/status", json!({})).await?["enabled"] == true {
         let is_rejected = rejects_login(url, name, &verbatim).await;

@@ -14,9 +14,9 @@ use crate::error::{Context, Result};
 use crate::source::Source;
 use crate::target::Target;
 
-/// Added to every member's age, which preserves their order. It locks out proposers of
-/// 900dea8, which write to Redis directly: their age is too low, and they cannot decode the
-/// fence that would update it.
+/// Added to every acceptor's CASPaxos age, which preserves their order. It locks out proposers
+/// of the first release (900dea8), which write to Redis directly: their age is too low, and they
+/// cannot decode the fence that would update it.
 const AGE_OFFSET: u64 = 1 << 20;
 
 /// An acceptor's metadata in release 900dea8.
@@ -26,13 +26,13 @@ pub struct Standing {
     pub configuration: Option<OldConfiguration>,
     pub age: Age,
     pub floor: TombstoneFloor,
-    /// Only of use to proposers with requests in flight.
+    /// Not migrated, because only proposers with requests in flight need it.
     pub _collected: Vec<u64>,
     pub is_enrolled: bool,
 }
 
 impl Standing {
-    /// `counter` is the highest ballot counter in the acceptor's registers.
+    /// Converts the metadata. `counter` is the highest ballot counter in the acceptor's registers.
     pub fn into_membership(self, cluster: &KnownCluster, counter: u64) -> Membership {
         // 900dea8 enrolled acceptors at the first membership change. After that, one that is
         // not enrolled has lost its data or was removed, and must not count toward a quorum.

@@ -1,4 +1,5 @@
-//! CASPaxos configurations of release 900dea8, and what they reveal about the cluster.
+//! Reads the CASPaxos configurations of the first release (900dea8), and derives the cluster's
+//! epoch and acceptors from them.
 
 use std::collections::BTreeMap;
 
@@ -105,8 +106,8 @@ impl KnownCluster {
         self.newest.iter().flat_map(Configuration::acceptors).any(|member| member == id)
     }
 
-    /// Members come first: a removed acceptor's server may have been reused under a new name,
-    /// and the first name that it is migrated under is permanent.
+    /// Lists the Redis acceptors, current members first. A removed acceptor's server may have been
+    /// reused under a new name, and it permanently keeps the first name that it is migrated under.
     pub fn redis_acceptors(&self) -> Vec<RedisAcceptor> {
         let mut all = self.stored.clone();
         all.extend(self.declared.clone());

@@ -69,7 +69,7 @@ fn replace_store(
             )
             .into());
         }
-        // A second conversion would bring the member back without its later writes.
+        // Do not convert again: that would bring the member back without its later writes.
         (false, true) => {
             return Err(
                 "the migrated store is missing; replace this member (docs/run/disasters.md)".into(),

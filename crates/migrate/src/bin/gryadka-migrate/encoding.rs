@@ -1,4 +1,5 @@
-//! Stored values are a version byte followed by postcard in both releases.
+//! Decodes and re-encodes stored values. In both the old and the new format, a value is a version
+//! byte followed by its `postcard` encoding.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -6,7 +7,7 @@ use serde::de::DeserializeOwned;
 use crate::error::Result;
 
 const OLD_VERSION: u8 = 1;
-/// Old registers that end in a request table.
+/// The version of old registers that end in a request table.
 const OLD_REGISTER_VERSION: u8 = 2;
 /// The version of all values in store format 5.
 pub const NEW_VERSION: u8 = 3;

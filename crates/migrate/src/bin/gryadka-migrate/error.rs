@@ -1,4 +1,4 @@
-//! Errors are only ever shown to the operator, so they are messages.
+//! The migration's error type. Errors are only shown to the operator, so they are plain messages.
 
 use std::fmt::Display;
 

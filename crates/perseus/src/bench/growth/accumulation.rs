@@ -7,7 +7,7 @@ use super::super::grpc::{Clients, failed};
 use super::super::{BenchError, ClusterSize, Place, RunningCluster, Subject};
 use super::workloads::{self, Accumulation};
 
-/// A linear cost grows 10 times, and a quadratic one 100 times.
+/// The limit on the cost at 10N over the cost at N: 10 if it is linear, and 100 if it is quadratic.
 const GOAL: Goal = Goal::AtMost(20.0);
 /// CPU time comes in steps of 10 ms, so a shorter time at N counts as this.
 const MIN_SECONDS: f64 = 0.05;
@@ -17,7 +17,7 @@ const MIN_SECONDS: f64 = 0.05;
 pub(super) struct Cost {
     accumulation: Accumulation,
     subject: Subject,
-    /// At N and at 10N, or why they are missing.
+    /// The CPU times at sizes N and 10N, or the error that prevented the measurement.
     times: Result<[CpuTimes; 2], String>,
 }
 

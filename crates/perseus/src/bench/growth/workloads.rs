@@ -1,4 +1,4 @@
-//! The workload of each [`Accumulation`]. All of its parts are proportional to `count`.
+//! The workload of each [`Accumulation`]. Its setup and its measured work both scale with `count`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,7 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// With this many keys of this length, a revocation is stored as one range.
 const LEASE_KEYS: usize = 100;
 const LEASE_KEY_BYTES: usize = 320;
-/// The changes of other keys for each watcher, and the previously deleted keys for each deletion.
+/// The amount of unrelated history: changes of other keys per watcher, and previously deleted keys
+/// per deletion.
 const UNRELATED: usize = 20;
 const VERSIONED_KEYS: usize = 4;
 

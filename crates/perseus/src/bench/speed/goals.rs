@@ -1,4 +1,4 @@
-//! The goals of the rows. Each is a ratio between two results of the same round.
+//! The performance goals of the speed workloads. Each is a ratio of two results of the same round.
 
 use super::super::Subject::{Caspaxos, CaspaxosBefore, Raft};
 use super::super::goals::Goal::{self, AtLeast, AtMost};
@@ -38,15 +38,15 @@ const RATES: &[(&str, f64)] = &[
 ];
 /// The rows in which our busiest thread is compared with etcd's total CPU time.
 const SERIAL: &[&str] = &["put", "range", "kube-update"];
-/// Up to this share, that thread keeps up with an etcd that makes full use of eight cores.
+/// The limit on that ratio. Within it, our thread keeps up with an etcd that saturates eight cores.
 const MAX_SERIAL: f64 = 1.0 / 8.0;
 /// Goals for the ratio of a row's rate to another row's rate on the same server.
 const RATES_OVER_ROWS: &[(&str, &str, Goal)] = &[
-    // These pairs use different clients.
+    // These pairs have no goal, because they use different load generators.
     ("redis-set", "v2-put", Goal::None),
     ("redis-get", "v2-get", Goal::None),
     ("redis-incr-hot", "redis-incr", AtLeast(0.5)),
-    // Two commits would halve the rate.
+    // Both commands must share one commit. Two commits would halve the rate.
     ("pipeline-one-incr-expire", "pipeline-one-incr", AtLeast(0.8)),
 ];
 

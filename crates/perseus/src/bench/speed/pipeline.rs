@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use super::super::table::KEYS;
 use super::sample::Outcome;
 
-/// 2,000 commands a second.
+/// The interval between commands in `Load::Renewals`: 2,000 commands a second.
 const PERIOD: Duration = Duration::from_micros(500);
 const COMMANDS_PER_RENEWAL: u64 = 20;
 const RENEWAL: &str = "EVAL \"if redis.call('get', KEYS[1]) == ARGV[1] then return \
@@ -23,7 +23,7 @@ pub enum Load {
     Incr,
     /// `INCR` and `EXPIRE` in one packet, which counts as one operation.
     IncrAndExpire,
-    /// Increments at a fixed rate. The latency is that of a lock's renewals among them.
+    /// Increments at a fixed rate, mixed with lock renewals. Only the renewals' latency counts.
     Renewals,
 }
 

@@ -56,7 +56,7 @@ pub async fn measure(
     measured.map_err(|error| BenchError::Program { program: "redis-benchmark".into(), error })
 }
 
-/// The program takes a number of requests, so a warm-up finds how many fill the duration.
+/// Runs `redis-benchmark`. It takes a request count, so a warm-up finds how many fill the duration.
 async fn plain(
     fill: &[&str],
     words: &[&str],

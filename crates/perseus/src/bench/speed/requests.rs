@@ -1,4 +1,4 @@
-//! The gRPC requests of the rows, encoded before the clock starts.
+//! Builds the gRPC requests of the speed workloads. They are encoded before the clock starts.
 
 use bytes::Bytes;
 use etcd_proto::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -27,7 +27,7 @@ pub enum Grpc {
 }
 
 impl Grpc {
-    /// The requests that create the keys which this one uses.
+    /// Returns the kind of request that creates the keys that this kind needs.
     pub fn keys(self) -> Grpc {
         match self {
             Grpc::Put | Grpc::Range => Grpc::Put,
@@ -46,7 +46,7 @@ impl Grpc {
                 small.map(|key| Call::new("Range", &get(key), VALUE_BYTES..usize::MAX)).collect()
             }
             Grpc::CreateObject => objects.map(|key| write(put(key, object()))).collect(),
-            // After a failed comparison, the response would hold the object.
+            // The size limit detects a failed comparison, whose response would hold the object.
             Grpc::UpdateObject => {
                 objects.map(|key| Call::new("Txn", &update(key), 1..OBJECT_BYTES)).collect()
             }

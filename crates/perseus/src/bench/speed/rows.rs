@@ -1,4 +1,4 @@
-//! The rows: which requests go to which nodes, and how many at a time.
+//! Defines the speed workloads (*rows*): which requests go to which nodes, and how many at a time.
 
 use super::super::table::CONNECTIONS;
 use super::super::{Subject, Work};

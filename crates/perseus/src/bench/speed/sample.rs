@@ -1,4 +1,4 @@
-//! One run of a row: what the clients saw, and what the servers' threads spent on it.
+//! The result of one run of a speed workload: client throughput and latency, and server CPU time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
