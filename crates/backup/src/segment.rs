@@ -37,7 +37,8 @@ pub struct Segment {
     /// The granted TTL in seconds of each lease that the changes use. Ended leases are missing.
     #[prost(btree_map = "int64, int64", tag = "5")]
     pub leases: BTreeMap<i64, i64>,
-    /// Set if `times` are only arrival times. The changes may then be as old as this Unix time.
+    /// Set if the segment began while its writer was catching up, and some changes lack the
+    /// cluster's times. They may then be older than `times` say, and as old as this Unix time.
     #[prost(int64, optional, tag = "6")]
     pub late_since_ms: Option<i64>,
     /// The ID in the name of its file; 0 in format 1.

@@ -54,7 +54,8 @@ pub struct RaftState {
     /// The committed commands after the database's recorded index. It may still reflect them,
     /// because etcd 3.4 does not record those that leave the revision unchanged.
     pub unrecorded: Vec<Command>,
-    /// Whether the database lacks a committed change to users, roles or the authentication setting.
+    /// Whether the database lacks committed changes that `unrecorded` cannot supply: those to
+    /// users, roles or the authentication setting, or those in a snapshot that is newer than it.
     pub lacks_changes: bool,
     /// By term, the index of the last change after `commit_index`. Such a change may have been
     /// acknowledged, because etcd does not sync its commit index.

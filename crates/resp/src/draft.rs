@@ -144,7 +144,8 @@ pub(crate) struct Draft {
     replacements: u64,
     /// Whether the latest deletion was due to an absolute deadline.
     has_expired: bool,
-    /// The request that stored the value, if that is known.
+    /// The request that stored the value or last changed its expiry, if that is known. An increment
+    /// keeps a known origin.
     pub origin: Option<Origin>,
     /// The request that is running.
     pub writer: Option<Origin>,

@@ -21,7 +21,7 @@ const CONTESTED_FOR: Duration = Duration::from_millis(200);
 const QUIET_ROUND_TRIPS: u32 = 3;
 /// About how many round trips a proposer waits for a rival that keeps writing.
 const PATIENCE_ROUND_TRIPS: u32 = 16;
-/// The upper limit of the wait for a rival, which matters on slow links and disks.
+/// Caps the mean wait for a rival on slow links and disks. Jitter adds or removes up to half.
 const MAX_PATIENCE: Duration = Duration::from_millis(30);
 
 impl Context {

@@ -6,9 +6,9 @@
 //! members with their nonces. All must respond, because an unresponsive member may hold the data of
 //! an earlier cluster. The ID also covers the feature level of their release, which the first
 //! leader commits before it records any member's profile.
+//!
 //! The flags may be out of date, so an initial member also treats calls from a cluster as
 //! [evidence](identity::signs) that one exists, and queries the members which it announces.
-//! of a cluster that calls it, and queries the members which that cluster announces.
 //!
 //! `gryadka-etcd` agrees on its cluster before the replica starts, and needs only a majority.
 //!

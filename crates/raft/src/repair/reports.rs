@@ -33,7 +33,7 @@ pub enum SelfRepair {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Doubt {
-    /// The end of the store's log was truncated, so it may lack its last writes.
+    /// The store may lack its last writes, for example because the end of its log was truncated.
     Torn,
     /// The store is new, and replaces a store that was lost or set aside.
     Emptied,

@@ -116,8 +116,8 @@ pub fn read(reader: &Reader, request: &ChangesRequest) -> Result<ChangesResponse
     let next = rest.as_ref().map_or(query.first - 1, |rest| rest.revision);
     let mut resume = String::new();
     match rest {
-        // If the count stopped early, also search the rest for range deletions, so that a mass
-        // deletion always shows.
+        // If the count stopped early, search the rest for range deletions, so that many small
+        // changes do not hide a mass deletion. That search has a work limit too.
         Some(rest) if range.count_only => {
             let deletions = RecentQuery { only_range_deletions: true, ..query };
             found.extend(reader.recent(&deletions, rest)?.0);

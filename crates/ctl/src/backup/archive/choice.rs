@@ -22,7 +22,8 @@ const MAX_LAG: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub struct SegmentTimes {
     pub marks: Vec<TimeMark>,
-    /// Set if `marks` are only arrival times. The changes may then be as old as this time.
+    /// Set if the segment began while the follower was catching up, and some changes lack the
+    /// cluster's times. They may then be older than `marks` say, and as old as this time.
     pub late_since: Option<Time>,
 }
 

@@ -11,7 +11,8 @@ use std::time::Duration;
 pub const DECAY_INTERVAL: Duration = Duration::from_secs(30);
 /// A client that has added less than this is never singled out.
 pub const MODEST_BYTES: u64 = 256 << 10;
-/// A connection is quiet if it adds less than this for each second since it opened.
+/// A connection is quiet if it has added less than this for each second since it opened, and less
+/// than an eighth as much as its client's busiest connection.
 const QUIET_BYTES_PER_SECOND: u64 = 8 << 10;
 
 pub fn decayed(bytes: u64) -> u64 {

@@ -1,8 +1,8 @@
 //! A large response on its way to a client, on gRPC or HTTP/1.
 //!
 //! A quick reader gets it from memory. For a slow one, it moves to the [spool](super::spool), and
-//! only a small window stays reserved. A connection is closed for other clients' sake only if it
-//! *pins* memory, that is, holds memory that spooling cannot free.
+//! only a small window stays reserved. A slow connection is closed to free memory for other
+//! requests only if it *pins* memory, that is, holds memory that spooling cannot free.
 
 use std::io;
 use std::sync::{Arc, Mutex, Weak};
