@@ -245,7 +245,7 @@ impl Consensus {
         }
     }
 
-    /// Does nothing on a learner.
+    /// Starts an election. Does nothing on a learner.
     pub async fn campaign(&self, with_pre_vote: bool) {
         let _ = self.raft.trigger().elect(with_pre_vote).await;
     }
@@ -259,7 +259,7 @@ impl Consensus {
         let _ = self.raft.trigger().transfer_leader(to).await;
     }
 
-    /// Does nothing while a snapshot is being made.
+    /// Starts building a snapshot, unless one is already being built.
     pub async fn start_snapshot(&self) {
         let _ = self.raft.trigger().snapshot().await;
     }

@@ -26,12 +26,11 @@ pub enum PeerRequest {
     Priority(u32),
     /// For the leader's successor: an operator has chosen the receiver to lead this term.
     Pin(u64),
-    /// For the leader: the sender's priority, and the number of voters it lacks two-way contact
-    /// with.
+    /// For the leader: the sender's priority, and how many voters it lacks two-way contact with.
     Standing { priority: u32, unreached: u32 },
     /// For the leader: stop appending the sender's writes with IDs up to this one.
     Revoke(WriteId),
-    /// For a follower: call the sender.
+    /// For a follower: try to call the leader, which checks that renewals can reach it.
     CallBack,
     /// For a follower: restart all countdowns, because leases and TTLs could not be renewed.
     RestartCountdowns,

@@ -8,7 +8,7 @@
 //! only when a majority has seen the failure. Followers take turns in the order of their IDs, which
 //! avoids split votes.
 //!
-//! No safety rule depends on this: the lease only protects a working leader from needless elections.
+//! No safety rule depends on this: the lease only shields a working leader from needless elections.
 
 use std::future::pending;
 use std::sync::{Arc, Mutex};
@@ -31,11 +31,12 @@ use crate::types::{TransferRequest, Vote, VoteResponse};
 use identity::ReplicaId;
 use util::lock;
 
-/// The time between the two calls that must fail. Listeners that reopen together do so within it.
+/// The pause between the two probes that must both fail before a leader counts as dead. Listeners
+/// that reopen together do so within it.
 const RECHECK: Duration = Duration::from_millis(8);
-/// The time between the turns of two followers, in addition to their round trips.
+/// The gap between two followers' campaigns, in addition to their round trips.
 const TURN: Duration = Duration::from_millis(15);
-/// The extra turns that a member waits if it has priority 0, or has granted a pre-vote.
+/// How many extra `TURN` gaps a member waits if it has priority 0, or has granted a pre-vote.
 const DEFERRED_TURNS: u32 = 6;
 
 /// Watches the connections of a follower's leader.
@@ -116,7 +117,7 @@ impl Failover {
         let voters = Vec::from_iter(self.consensus.metrics().membership_config.voter_ids());
         let rivals = || voters.iter().filter(|id| ![me, leader].contains(id));
         let distance = rivals().map(|id| self.quorum.reachability.distance(*id)).max();
-        // A voter makes two calls before it responds to a pre-vote.
+        // A pre-vote takes three round trips, since the voter first probes the leader twice.
         let turn = TURN + 3 * distance.unwrap_or_default();
         let round = turn * (1 + rivals().count() as u32);
         let mut pause = match self.priority {

@@ -209,7 +209,7 @@ type Restored<T> = Result<T, &'static str>;
 #[derive(Serialize, Deserialize)]
 struct LeaderIdFormat {
     term: u64,
-    /// Never `None`.
+    /// Always `Some`: decoding rejects `None`.
     voted_for: Option<ReplicaId>,
 }
 

@@ -22,7 +22,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`types`](Types), [`message`] | log entries, responses, and the messages between replicas |
-//! | `envelope` | the place for new messages between replicas |
+//! | `envelope` | the extensible format in which new kinds of message go between replicas |
 //! | `format` | the bytes of openraft's types, on disk and between replicas |
 //! | `consensus` | the only handle on the running openraft instance |
 //! | `storage` | the Raft log, its compaction, snapshots, and the order in which writes become durable |
@@ -50,8 +50,8 @@
 //!    together with the data, so no entry is applied twice.
 //! 2. A client gets its response after its entry is committed and applied. If the leader is lost
 //!    meanwhile, a follower finds the outcome of a forwarded write in its own log
-//!    (`machine/forwarded_writes.rs`); otherwise it is unknown. A request that can never be committed is
-//!    sent again, or has failed.
+//!    (`machine/forwarded_writes.rs`); otherwise it is unknown. A request that can never be
+//!    committed is sent again, or has failed.
 //! 3. A linearizable read waits for a read index whose term a quorum confirmed after the read
 //!    began (§8; §6.4 of the dissertation). Reads never rely on a leader lease, which would
 //!    trust clocks. (Followers do reject votes while they hear from a leader, §4.2.3 of the
@@ -82,25 +82,26 @@
 //! 3. **The conflict of a pipelined message is withheld** (`transport/pipeline.rs`) if the message
 //!    may have overtaken another. openraft sees it as lost, which Raft tolerates.
 //!    Bug: `ReportsEarlyConflicts`.
-//! 4. **A waiting message without entries is replaced by the next message** (`transport/thrifty.rs`).
-//!    openraft lets a transport merge messages. The newer one has the same vote, and a commit index
-//!    that is no lower. Bug: `SendsOlderMessage`, which a unit test finds.
+//! 4. **A waiting message without entries is replaced by the next message**
+//!    (`transport/thrifty.rs`). openraft lets a transport merge messages. The newer one has the
+//!    same vote, and a commit index that is no lower. Bug: `SendsOlderMessage`, which a unit test
+//!    finds.
 //! 5. **A follower ends the lease of a dead leader** (`failover.rs`). It passes openraft a
 //!    synthetic leadership transfer to another member. openraft then never renews that lease, so
 //!    the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
-//! 6. **A snapshot that the log covers is treated as a commit notice** (`serving/receiving.rs`). The
-//!    follower passes openraft a synthetic heartbeat that names the snapshot's last entry. If that
-//!    entry matches, so do all before it (§5.3), and the follower keeps its state and its log.
+//! 6. **A snapshot that the log covers is treated as a commit notice** (`serving/receiving.rs`).
+//!    The follower passes openraft a synthetic heartbeat that names the snapshot's last entry. If
+//!    that entry matches, so do all before it (§5.3), and the follower keeps its state and its log.
 //!    Bug: `SkipsSnapshot`.
-//! 7. **A distant leader confirms reads with its own heartbeats** (`serving/reads.rs`). They name no
-//!    entry and no commit index, so a follower only compares the vote. A quorum that accepts it after
-//!    the read began shows that no later leader existed then. Bug: `CountsAnyReply`.
+//! 7. **A distant leader confirms reads with its own heartbeats** (`serving/reads.rs`). They name
+//!    no entry and no commit index, so a follower only compares the vote. A quorum that accepts it
+//!    after the read began shows that no later leader existed then. Bug: `CountsAnyReply`.
 //! 8. **A leader sends the request for a transfer itself** (`placement/handover.rs`). Its own
 //!    openraft keeps leading until it sees the successor's term, so a failed transfer needs no
 //!    election. No read relies on the lease that the successor overrides. Bug: `TransfersBlindly`.
 //! 9. **Granted pre-votes are held back while a rival with a lower ID campaigns**
-//!    (`transport/precedence.rs`). openraft drops its own round of pre-votes when it grants the rival's
-//!    vote, and then ignores the late grants. Bug: `CampaignsBesideRival`.
+//!    (`transport/precedence.rs`). openraft drops its own round of pre-votes when it grants the
+//!    rival's vote, and then ignores the late grants. Bug: `CampaignsBesideRival`.
 //!
 //! # Not implemented
 //!

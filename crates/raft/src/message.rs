@@ -29,7 +29,7 @@ pub use raft_rpcs::{AppendResponse, VoteRequest};
 pub struct Message {
     /// The sender's cluster, or the cluster that it wants to join. `None` if it knows neither yet.
     pub cluster: Option<ClusterId>,
-    /// The request.
+    /// What the receiver is asked to do.
     pub call: Call,
 }
 
@@ -50,7 +50,7 @@ pub enum Call {
     ReadIndex,
     /// For the leader: runs a command on one key.
     Submit {
-        /// The key.
+        /// The key that the command reads or changes.
         key: Key,
         /// The command, and its request ID.
         submission: Submission,
@@ -59,7 +59,7 @@ pub enum Call {
     },
     /// For the leader: changes the membership.
     Change {
-        /// The change.
+        /// The member to add, remove or move.
         change: MemberChange,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
@@ -77,7 +77,7 @@ pub enum Call {
     Probe,
     /// Announces the generation of the sender's store, so that a stale copy is detected.
     Announce(Announcement),
-    /// For the leader: raises a cluster-wide number.
+    /// For the leader: raises the feature level, the floor of v2 indices, or the restore status.
     Raise {
         /// The number and its new value.
         raise: Raise,
@@ -86,7 +86,7 @@ pub enum Call {
     },
     /// For the leader: runs a command of a state machine.
     Execute {
-        /// The command.
+        /// A forwarded write, or a request to the receiver such as a step of a repair.
         command: Command,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
@@ -107,9 +107,9 @@ pub struct Announcement {
 /// A replica's cluster and nonces: its response to [`Call::Identify`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// Its cluster, if it knows it.
+    /// The replica's cluster, if it knows it.
     pub cluster: Option<ClusterId>,
-    /// The nonce of its store.
+    /// The random number that identifies the replica's store.
     pub nonce: Nonce,
     /// The hash of its initial member list, or `None` if it joins a running cluster.
     pub started_with: Option<u64>,
@@ -122,7 +122,7 @@ pub struct Identity {
 /// A chunk of a snapshot, in the format of a snapshot file. The last chunk installs the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotChunk {
-    /// The leader that sends it.
+    /// The term and ID of the leader that sends the snapshot.
     #[serde(with = "format")]
     pub vote: Vote,
     /// The snapshot's last entry and membership.
@@ -189,12 +189,12 @@ pub enum ChangeError {
 /// A member's response to a probe.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Probed {
-    /// Whether it can call the prober.
+    /// Whether the responder can call the prober.
     pub reaches_prober: bool,
-    /// Whether it and a quorum can call one another, and it has space for entries. A member
-    /// that is full counts as having space if compacting its store will free enough.
+    /// Whether the responder has two-way contact with a quorum, a working and trusted store, and
+    /// space for entries. A full member counts as having space if compaction will free enough.
     pub is_eligible: bool,
-    /// Whether its disk or its memory is full.
+    /// Whether the responder's disk or memory is full.
     pub is_full: bool,
 }
 
@@ -208,27 +208,27 @@ impl Probed {
 /// The response to a [`Call`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Reply {
-    /// To [`Call::Append`].
+    /// Whether the follower accepted the entries or heartbeat of a [`Call::Append`].
     Appended(AppendResponse),
-    /// To [`Call::Vote`].
+    /// Whether the receiver granted the vote requested by a [`Call::Vote`].
     Voted(#[serde(with = "format")] VoteResponse),
-    /// To [`Call::PreVote`].
+    /// Whether the receiver granted the pre-vote requested by a [`Call::PreVote`].
     PreVoted(#[serde(with = "format")] VoteResponse),
-    /// To [`Call::TransferLeader`].
+    /// Whether the receiver accepted a [`Call::TransferLeader`].
     Transferred(#[serde(with = "format")] Result<(), TransferError>),
-    /// To [`Call::Snapshot`].
+    /// The receiver's progress after the chunk in a [`Call::Snapshot`].
     Snapshot(SnapshotReply),
     /// To [`Call::ReadIndex`]: the index that must have been applied.
     ReadIndex(LogPosition),
-    /// To [`Call::Submit`].
+    /// The outcome of the command in a [`Call::Submit`].
     Submitted(Result<Answer, Refusal>),
-    /// To [`Call::Change`] and [`Call::Raise`].
+    /// The outcome of a [`Call::Change`] or a [`Call::Raise`].
     Changed(Result<Changed, ChangeError>),
-    /// To [`Call::Hello`].
+    /// An acknowledgement without data, as for a [`Call::Hello`].
     Noted,
-    /// To [`Call::Publish`].
+    /// Whether the nonce and profile in a [`Call::Publish`] were recorded.
     Published(Published),
-    /// To [`Call::Identify`].
+    /// The receiver's cluster and nonces, in response to [`Call::Identify`].
     Identity(Identity),
     /// To [`Call::Join`]: whether the sender may start.
     Joined(Published),
@@ -247,9 +247,9 @@ pub enum Reply {
     Removed,
     /// To any call: it was rejected for this reason.
     Refused(String),
-    /// To [`Call::Probe`].
+    /// The receiver's connectivity and free space, in response to [`Call::Probe`].
     Probed(Probed),
-    /// To [`Call::Announce`].
+    /// The receiver's known generations and membership, in response to [`Call::Announce`].
     Announced {
         /// The generations that the receiver knows, including its own. The sender's is the
         /// announced generation, unless the receiver knew a later one.
@@ -258,7 +258,7 @@ pub enum Reply {
         #[serde(with = "format")]
         members: StoredMembership,
     },
-    /// To [`Call::Execute`].
+    /// The outcome of the command in a [`Call::Execute`].
     Executed(Result<Box<Indexed<Output>>, Refusal>),
 }
 
@@ -278,17 +278,16 @@ pub enum SnapshotReply {
     },
     /// A newer leader is known.
     HigherVote {
-        /// Its vote.
+        /// The receiver's vote, which is higher than the sender's.
         #[serde(with = "format")]
         vote: Vote,
     },
 }
 
-/// A class of calls. Each lane has its own link to a replica, so that lanes do not block each
-/// other.
+/// A class of calls. Each lane has its own link to a replica, so that none blocks another.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Lane {
-    /// Entries of the log.
+    /// AppendEntries requests that replicate the log.
     Log,
     /// Heartbeats and votes: small and urgent.
     Control,
@@ -298,7 +297,7 @@ pub enum Lane {
     Forward,
     /// Membership changes, which may wait for a new member.
     Members,
-    /// Snapshots.
+    /// The chunks of snapshots, which are large and must not delay other calls.
     Snapshot,
 }
 

@@ -40,10 +40,10 @@ pub enum Bug {
     SnapshotBypassesWatchers,
     /// A bug in etcd v3's store, watches or leases.
     V3(mvcc::Bug),
-    /// A client's write is checked against the restore hold only when a member receives it.
+    /// Only the member that receives a client's write checks whether a restore blocks it.
     #[cfg(feature = "planted-bugs")]
     ChecksHoldOnReceipt,
-    /// A batch is checked against the identity of its restore only when a member receives it.
+    /// Only the member that receives a restore's batch checks that the restore is still running.
     #[cfg(feature = "planted-bugs")]
     ChecksBatchOnReceipt,
     /// A bug in what a follower concludes from a reply of the leader.
@@ -64,8 +64,8 @@ pub enum ReplyBug {
     CommitsLaterLog,
 }
 
-/// A way to break the rules of repair and failover, or those by which openraft's messages are
-/// answered or hidden. [`Bug`] cannot be extended, so these are planted in all replicas of a thread.
+/// Further planted bugs, mostly in repair, failover and the departures from openraft. [`Bug`]
+/// cannot be extended, so these are planted in all replicas of a thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ShortcutBug {
@@ -95,7 +95,7 @@ pub enum ShortcutBug {
     CopiesUnverifiedStore,
     /// A follower forwards a write again before its log shows that the first attempt is lost.
     ResendsEarly,
-    /// A follower mistakes the receipts of other followers for its own.
+    /// A follower mistakes other followers' write IDs in an entry for its own.
     ClaimsOthersWrites,
     /// A follower considers a write lost although a snapshot may cover it.
     OverlooksSnapshots,

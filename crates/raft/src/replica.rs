@@ -79,7 +79,7 @@ pub struct Inner {
     pub(super) placement: Placement,
     /// The remaining bytes that TTL refreshes may write to a full disk.
     pub(super) refresh_bytes: tokio::sync::Semaphore,
-    /// The leader's commit index, and when this follower first got entries with it while it was full.
+    /// The last commit index that this follower saw while full, and since when it has not changed.
     pub(super) commit_seen: std::sync::Mutex<Option<(Option<u64>, tokio::time::Instant)>>,
     /// Held during a membership change, so that only one runs at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
@@ -123,7 +123,7 @@ impl Replica {
         self.consensus.effective_membership().await.is_ok_and(|it| it.nodes().count() > 1)
     }
 
-    /// Counts a connection from another replica for as long as the result is kept.
+    /// Records an incoming connection until the result is dropped, to detect a dead leader early.
     #[doc(hidden)]
     pub fn note_connection(&self, from: ReplicaId) -> Connection {
         self.failover.note_connection(from)

@@ -62,7 +62,7 @@ pub enum StartError {
          http://ANOTHER-MEMBER/{id}) and add a new member at {own} with an id that was never used"
     )]
     Moved {
-        /// The replica.
+        /// The ID of the replica that cannot start.
         id: ReplicaId,
         /// The configured address.
         own: String,
@@ -114,7 +114,8 @@ impl Replica {
             let stored = lock(&log).belonging.as_ref().map(|belonging| belonging.cluster);
             let initial = first_condition(state.disk(), options, stored, first_last);
             let initial = initial.map_err(|error| StartError::Raft(error.to_string()))?;
-            // The tag is random for each start, and the ID distinguishes members with equal seeds.
+            // Forwarded writes need a sender ID that is unique to this run. The store's tag is
+            // random, and the replica ID distinguishes members with equal seeds.
             let drawn = settings.seed ^ lock(&log).generations.own.tag;
             state
                 .forwarded_writes()

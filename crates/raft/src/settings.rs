@@ -12,7 +12,7 @@ use identity::{ClusterId, ReplicaId};
 /// The configuration of a replica.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The replica's ID.
+    /// The replica's ID, which is unique in its cluster and never reused after a removal.
     pub id: ReplicaId,
     /// The peer URLs of the initial members, including this one, or of the known members of the
     /// cluster that it joins.
@@ -31,7 +31,7 @@ pub struct Settings {
     pub snapshot_bytes: u64,
     /// How many entries before a snapshot are kept for slow members.
     pub keep_entries: u64,
-    /// The maximum size of those entries, in bytes.
+    /// The maximum total size of the entries that are kept before a snapshot, in bytes.
     pub keep_bytes: u64,
     /// The seed for random choices, such as election timeouts.
     pub seed: u64,
@@ -43,8 +43,8 @@ pub struct Settings {
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
-    /// As in etcd, only the membership says where a member is, so that one can move while it is
-    /// down. All members must agree on that.
+    /// Skips the check that the configured peer URL matches the membership. As in etcd, a member's
+    /// URL can then be changed while it is down. All members must agree on this setting.
     pub ignores_address: bool,
     /// What the replica does about a store that may have lost data.
     pub self_repair: SelfRepair,
@@ -52,15 +52,15 @@ pub struct Options {
     pub doubt: Option<Doubt>,
     /// Whether it has a peer listener, where an existing cluster could call it.
     pub can_be_called: bool,
-    /// Whether only its own cluster can call it, because that has a name of its own.
+    /// Whether the cluster has a distinctive name, so that any caller must belong to it.
     #[doc(hidden)]
     pub trusts_callers: bool,
     /// Whether it bootstraps in order to replace an existing cluster with a backup.
     pub awaits_restore: bool,
     /// The cluster that its process has bootstrapped without data before the replica started.
     pub empty_cluster: Option<ClusterId>,
-    /// The fit voter with the highest priority leads, and one with 0 only if no other can. The
-    /// default is 1.
+    /// The priority for leadership (default: 1). The healthy voter with the highest one leads, and
+    /// a voter with 0 leads only if no other can.
     pub priority: Option<u32>,
     /// Makes openraft assert that no follower's log shrinks, for simulations in which none can.
     #[doc(hidden)]

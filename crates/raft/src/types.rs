@@ -87,7 +87,7 @@ pub fn elapsed_since(moment: alias::SerdeInstantOf<Types>) -> Duration {
     moment.into_inner().elapsed()
 }
 
-/// The term and the index.
+/// Converts a log ID to a `(term, index)` pair.
 pub fn position_of(id: LogId) -> Position {
     (**id.committed_leader_id(), id.index)
 }
@@ -97,7 +97,7 @@ pub fn position_of(id: LogId) -> Position {
 pub struct Member {
     /// The base URL of its peer listener, such as `http://10.0.0.1:12379`.
     pub peer_url: String,
-    /// The nonce of an initial member, or a reserved value: see [`Member::admission`].
+    /// An initial member's store nonce. Added members may encode [`Member::admission`] here.
     pub nonce: Option<Nonce>,
 }
 
@@ -107,7 +107,7 @@ impl Member {
         Member { peer_url, nonce: admission.to_nonce() }
     }
 
-    /// How it was added. This has no effect once it votes.
+    /// Whether the member was added to be promoted automatically. This is ignored once it votes.
     pub fn admission(&self) -> Admission {
         Admission::from_nonce(self.nonce)
     }
@@ -140,7 +140,7 @@ pub enum Request {
     Submit(Vec<(Key, Submission)>),
     /// A starting member's nonce, name and client URLs.
     Publish(Publication),
-    /// A cluster-wide number rises.
+    /// Raises the feature level, the floor of v2 indices, or the restore status.
     Raise(Raise),
     /// Commands of any state machine, in order.
     Execute(Vec<Command>),
@@ -219,7 +219,7 @@ pub enum Response {
 /// The data that a member records about itself in the log when it starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publication {
-    /// The member.
+    /// The ID of the member that this record describes.
     pub id: ReplicaId,
     /// A random number that was generated with its store. It changes if the member loses its data.
     pub nonce: Nonce,
@@ -251,7 +251,7 @@ pub enum Published {
     Noted,
     /// There is no such member.
     NotMember,
-    /// The member had another nonce before.
+    /// The cluster knows the member by another nonce, so the member has lost or replaced its store.
     OtherNonce,
 }
 
@@ -262,8 +262,7 @@ mod tests {
     use disk::{decode, encode};
     use kv::{Command, RequestId};
 
-    /// What is on the disks of running members. When this test fails, the format
-    /// changed: add a feature level.
+    /// Running members have these bytes on disk. If the format changes, add a feature level.
     #[test]
     fn entries_are_stored_as_they_were() {
         let key = Key::try_from("k").unwrap();

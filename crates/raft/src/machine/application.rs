@@ -1,4 +1,5 @@
-//! Applies committed entries to the records and the membership.
+//! Applies committed entries to the keys and the membership. An `Application` runs the commands of
+//! several entries in memory, and returns their changes for the store to write in one commit.
 
 use std::sync::Arc;
 
@@ -41,11 +42,11 @@ impl Awaited<'_> {
 /// A batch of entries that are being applied, and whose changes are not yet written.
 pub struct Application<'a> {
     summary: Summary,
-    /// Whether the members have changed.
+    /// Whether an entry of this batch has changed the membership, or a member's profile or nonce.
     pub are_members_changed: bool,
-    /// Whether the last entry raised the index over changes that a recovery may have lost.
+    /// Whether the last entry raised the v2 index, to skip changes that a recovery may have lost.
     pub has_skipped: bool,
-    /// Whether members compare their states at the last entry.
+    /// Whether the last entry asks all members to hash their states for a comparison.
     pub is_compared: bool,
     rows: Transaction<'a>,
     v3: mvcc::Batch<'a, Current<'a>>,
@@ -75,8 +76,8 @@ impl<'a> Application<'a> {
         }
     }
 
-    /// Whether the batch must be committed before the next entry. A sweep changes request tables,
-    /// so it has to run at the same point of the log on every replica.
+    /// Whether the batch must be committed before the next entry. Removing a cleared range changes
+    /// request tables, so that has to happen at the same point of the log on every replica.
     pub fn is_full(&self) -> bool {
         self.rows.size_bytes() + self.v3.size_bytes() >= MAX_APPLIED_BYTES
             || self.rows.has_sweep()
@@ -89,8 +90,8 @@ impl<'a> Application<'a> {
         self.apply_with(entry, if is_awaited { Awaited::All } else { Awaited::Claims(&[]) })
     }
 
-    /// Applies the next entry, and returns the outputs of the [claimed](super::forwarded_writes::ForwardedWrites::claims)
-    /// commands with their ID numbers.
+    /// Applies the next entry. Returns the ID number and output of each write that this replica
+    /// forwarded, as listed in [`claims`](super::forwarded_writes::ForwardedWrites::claims).
     pub fn apply_claimed(
         &mut self,
         entry: Entry,
@@ -134,7 +135,7 @@ impl<'a> Application<'a> {
                 }
                 Ok(Response::Nothing)
             }
-            // Only an `Output` can report a rejection.
+            // A restore blocks these writes, and only `execute_all` can report that rejection.
             Payload::Normal(Request::Submit(commands)) if !self.summary.restore.admits(None) => {
                 let commands = commands.into_iter().map(|(key, it)| Command::Submit(key, it));
                 self.execute_all(&commands.collect::<Vec<_>>(), awaited)
@@ -170,8 +171,8 @@ impl<'a> Application<'a> {
         Ok(Response::Executed(outputs))
     }
 
-    /// Whether the restore mark permits a command. Always true below [`LEVEL_3`], as on old
-    /// releases.
+    /// Whether a command may take effect, given that a restore may be blocking clients. Always true
+    /// below [`LEVEL_3`], as on old releases.
     fn admits(&self, command: &Command) -> bool {
         self.summary.level < LEVEL_3
             || command.is_admitted(self.summary.restore)
@@ -223,7 +224,7 @@ impl<'a> Application<'a> {
     fn load(&mut self, writes: &[Write]) -> Result<Vec<Error>, StoreError> {
         let (needs_previous, mut rejected) = (self.rows.needs_previous, Vec::new());
         for write in writes {
-            // A small batch may replace gigabytes, which its events must not hold.
+            // A small batch may overwrite gigabytes, so events stop carrying the previous values.
             self.rows.needs_previous &= self.rows.size_bytes() < MAX_APPLIED_BYTES;
             if let Err(Failure::Rejected(error)) = tree::write(&mut self.rows, write, false)? {
                 rejected.push(error);
@@ -351,7 +352,7 @@ mod tests {
         use super::Command::{CountDown, Load, Submit, V3, Write as WriteNode};
         let (key, set) = named("k", "", Command::Set("v".into()));
         let write = Write::new("k", Operation::Set, "v".into());
-        // Only its own crate can construct one.
+        // Only the `tree` crate can construct a `Countdown`, so decode one.
         let expiry = disk::decode(&disk::encode(&(tree::Kind::Key, &key, 9_u64, 0_u64))).unwrap();
         let lease_expiry = mvcc::CountDown { id: 1, stamp: 1, remaining_ms: 0 };
         let writes = [
@@ -395,7 +396,7 @@ mod tests {
     #[test]
     fn who_follows_now_and_then_has_the_state_of_who_leads() {
         let commands = [Command::Set("7".into()), Command::Add(1), Command::Delete];
-        // All runs of three commands: each with a name or without, awaited or not.
+        // All sequences of three commands: each with or without a request ID, awaited or not.
         for run in 0..12_usize.pow(3) {
             let (mut leader, mut other) = (Replica::new(), Replica::new());
             for step in 0..3 {

@@ -45,7 +45,7 @@ pub struct Members {
     pub membership: StoredMembership,
     /// The name and client URLs that each member has published.
     pub profiles: BTreeMap<ReplicaId, Profile>,
-    /// The nonce of each member that has started.
+    /// For each member that has started, the random number that identifies its store.
     pub nonces: BTreeMap<ReplicaId, Nonce>,
     /// The IDs of removed members, which are never reused.
     pub retired: BTreeSet<ReplicaId>,

@@ -18,8 +18,8 @@ impl CatchUpLimits {
         self.budget_bytes / 4 / PLACE_BYTES + rows / 2
     }
 
-    /// The memory that a snapshot's view may use to track changes while it is sent. A compaction
-    /// always fits, because tracking a removed row takes no more memory than the row did.
+    /// The memory that the disk view of an outgoing snapshot may use to track later changes. A v3
+    /// compaction always fits, because tracking a removed row takes no more than the row did.
     pub fn max_noted_bytes(self, rows: u64) -> u64 {
         self.budget_bytes / 2 + rows * PLACE_BYTES
     }

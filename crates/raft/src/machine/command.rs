@@ -51,22 +51,22 @@ pub enum Command {
     V3(mvcc::Proposal),
     /// A batch of a restore: writes that store a node and have no request id.
     Load(Vec<Write>),
-    /// A batch of a restore, which takes effect only while its run is the restore mark.
+    /// A batch of a restore. It takes effect only while the mark (the restore's ID) is current.
     Restore(RestoreMark, RestoreBatch),
     /// A membership change on its way to the leader, which appends a membership entry instead.
     Members(MemberRequest),
     /// A write on its way to the leader, from a member that has checked the client against etcd's
     /// users. The leader appends the write itself.
     Authenticated(Box<UnsignedWrite>),
-    /// A write of the v2 API that leaves its parents implicit.
+    /// A write of the v2 API that does not store the parent directories of its key.
     ImplicitWrite(Write),
     /// A step of a member's repair, or a comparison of states. It has an entry of its own.
     #[doc(hidden)]
     Repair(RepairCall),
-    /// A client's write on its way to the leader, which appends the write itself and a receipt.
+    /// A forwarded write with its ID. The leader appends the write, and lists the ID in `Receipts`.
     #[doc(hidden)]
     Tracked(WriteId, Box<ClientWrite>),
-    /// The last command of an entry that has writes with IDs. It changes nothing.
+    /// Ends an entry that has forwarded writes, and lists their IDs. It changes nothing.
     #[doc(hidden)]
     Receipts(Receipts),
     /// A message about who should lead, as feature level 5 sends it. It never enters the Raft log.
@@ -77,15 +77,15 @@ pub enum Command {
     Envelope(Envelope),
 }
 
-/// A write that may have an ID. It cannot hold a [`Command`], whose decoding would recurse.
+/// A client's write inside `Command::Tracked`. Nesting a [`Command`] would make decoding recurse.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClientWrite {
-    /// As [`Command::Submit`], [`Command::Write`] or [`Command::ImplicitWrite`].
+    /// A [`Command::Submit`], [`Command::Write`] or [`Command::ImplicitWrite`], without a login.
     Unsigned(UnsignedWrite),
-    /// As [`Command::Authenticated`].
+    /// A write whose sender has checked the client's login, as in [`Command::Authenticated`].
     Authenticated(UnsignedWrite),
-    /// As [`Command::V3`].
+    /// A command of the v3 keyspace, as in [`Command::V3`].
     V3(mvcc::Proposal),
 }
 
@@ -112,11 +112,11 @@ impl From<LeadershipCall> for PeerRequest {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum UnsignedWrite {
-    /// As [`Command::Submit`].
+    /// A command on one key, as in [`Command::Submit`].
     Submit(Key, Submission),
-    /// As [`Command::Write`].
+    /// A write of the v2 API, as in [`Command::Write`].
     Write(Write),
-    /// As [`Command::ImplicitWrite`].
+    /// A v2 write that does not store its parent directories, as in [`Command::ImplicitWrite`].
     ImplicitWrite(Write),
 }
 
@@ -140,15 +140,15 @@ impl From<UnsignedWrite> for Command {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RestoreBatch {
-    /// As [`Command::Load`].
+    /// Writes that each store one v2 key or directory, as in [`Command::Load`].
     Nodes(Vec<Write>),
     /// An import into the v3 keyspace.
     V3(mvcc::Proposal),
 }
 
 impl Command {
-    /// Whether the command may take effect under this restore mark. While a restore blocks clients,
-    /// nothing expires either, because they could not renew it.
+    /// Whether the command may take effect, given the restore status `mark`. While a restore blocks
+    /// clients, no TTL or lease expires either, because clients could not renew it.
     pub(crate) fn is_admitted(&self, mark: RestoreMark) -> bool {
         match self {
             Command::Restore(run, _) => mark.admits(Some(*run)),
@@ -176,7 +176,7 @@ impl Command {
         }
     }
 
-    /// Whether this is a restore batch that does not name its restore run.
+    /// Whether this is a restore batch that does not say which restore it belongs to.
     pub(crate) fn is_unmarked_batch(&self) -> bool {
         matches!(self, Command::Load(_))
             || matches!(self, Command::V3(it) if matches!(it.command(), Ok(mvcc::Command::Import(_))))
@@ -187,7 +187,8 @@ impl Command {
         matches!(self, Command::Submit(..) | Command::Write(_) | Command::ImplicitWrite(_))
     }
 
-    /// Marks an unsigned write as checked by this member. Other commands need no mark.
+    /// Wraps a write that names no user, to tell the leader that this member has checked the login.
+    /// Other commands are returned unchanged.
     pub(crate) fn authenticated(self) -> Command {
         Command::Authenticated(Box::new(match self {
             Command::Submit(key, submission) => UnsignedWrite::Submit(key, submission),
@@ -197,7 +198,7 @@ impl Command {
         }))
     }
 
-    /// Whether it is a client's write that must take effect only once. A keep-alive may be repeated.
+    /// Whether this is a client's write that must take effect only once. Keep-alives may repeat.
     pub(crate) fn needs_id(&self) -> bool {
         self.is_unsigned_write()
             || matches!(self, Command::Authenticated(_) | Command::V3(_)) && !self.is_keep_alive()
@@ -338,22 +339,22 @@ pub enum Output {
     V3(Result<mvcc::Output, mvcc::Error>),
     /// The result of [`Command::Load`]: the errors of the rejected writes.
     Loaded(Vec<Error>),
-    /// This restore mark did not permit the command. The leader turns that into an error.
+    /// The restore status in this mark forbade the command. The leader turns that into an error.
     NotAdmitted(RestoreMark),
     /// The result of [`Command::Repair`].
     #[doc(hidden)]
     Repair(RepairReply),
-    /// The result of [`Command::Receipts`].
+    /// The empty result of [`Command::Receipts`], which changes nothing.
     #[doc(hidden)]
     Nothing,
-    /// The result of [`Command::Envelope`].
+    /// The encoded response to the request in a [`Command::Envelope`].
     #[doc(hidden)]
     Envelope(Envelope),
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.
 pub trait Observer: Send + Sync {
-    /// These changes have become readable.
+    /// Reports v2 changes, in index order, once they have become readable.
     fn changed(&mut self, events: Vec<Event>);
 
     /// The changes up to `index` are not reported: a snapshot or an index floor skipped them.

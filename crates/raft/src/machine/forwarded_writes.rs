@@ -3,7 +3,7 @@
 //! A write is appended only in the term of its [`WriteId`], and terms never decrease along the
 //! committed log. So once an entry of a later term is applied, the write has either been applied
 //! or never will be. In the second case it may be sent again. A snapshot hides the entries that it
-//! covers, so after one the absence of a receipt proves nothing.
+//! covers, so after one is installed, not having seen a write's ID proves nothing.
 
 use std::collections::BTreeMap;
 
@@ -16,11 +16,11 @@ use kv::v2::Indexed;
 /// The known outcome of one forwarded write.
 #[derive(Debug, PartialEq)]
 pub enum WriteOutcome {
-    /// It has taken effect, with this output.
+    /// The write has taken effect, with this output.
     Applied(Box<Indexed<Output>>),
-    /// It is not committed, and never will be.
+    /// The write is not committed, and never will be.
     Lost,
-    /// It may have taken effect.
+    /// The write may or may not have taken effect.
     Unknown,
 }
 
@@ -47,7 +47,7 @@ impl ForwardedWrites {
         self.sender = sender;
     }
 
-    /// Issues `count` consecutive IDs, and returns the first. [`ForwardedWrites::close`] must follow.
+    /// Opens a batch of `count` IDs, and returns the first. [`ForwardedWrites::close`] must follow.
     pub fn open(&mut self, term: u64, count: usize) -> WriteId {
         let number = self.next_number;
         self.next_number += count.max(1) as u64;
@@ -66,7 +66,7 @@ impl ForwardedWrites {
         self.batches.remove(&first.number);
     }
 
-    /// The positions and ID numbers of this replica's writes in an entry, by position.
+    /// Finds this replica's forwarded writes in an entry: the position and ID number of each.
     pub fn claims(&self, entry: &Entry) -> Vec<(usize, u64)> {
         let Payload::Normal(Request::Execute(commands)) = &entry.payload else {
             return Vec::new();
@@ -76,7 +76,8 @@ impl ForwardedWrites {
         receipts.of(is_own, commands.len()).collect()
     }
 
-    /// Records that entries up to one of `term` are applied, with the outputs of their claims.
+    /// Records that the last applied entry has this `term`. `outputs` has the ID number and result
+    /// of each newly applied write that this replica forwarded.
     pub fn note_applied(&mut self, term: u64, outputs: Vec<(u64, Indexed<Output>)>) {
         assert!(term >= self.applied_term, "terms never decrease along the committed log");
         self.applied_term = term;
@@ -97,8 +98,8 @@ impl ForwardedWrites {
         }
     }
 
-    /// Records that the entry after the [revocation](crate::serving::revoking) of a batch has been
-    /// applied.
+    /// Records that the leader has [promised](crate::serving::revoking) not to append this batch
+    /// any more, and that this replica has applied all that the leader appended before the promise.
     pub fn note_revoked(&mut self, first: WriteId) {
         self.batches.get_mut(&first.number).expect("the batch is open").is_revoked = true;
     }

@@ -1,4 +1,4 @@
-//! The hash of all rows of a state.
+//! Hashes all rows of the applied state, so that replicas can check that their data is identical.
 
 use std::sync::Arc;
 

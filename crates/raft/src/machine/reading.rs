@@ -16,7 +16,7 @@ use kv::v2::{Failure, Indexed, Listing, Node, Ttl};
 use kv::{Key, Record, Refusal};
 use tree::{Directory, Kind, Nodes};
 
-/// The size of the parts of an export.
+/// An export passes nodes to its caller in chunks of about this size.
 const PART_BYTES: usize = 128 << 10;
 
 impl State {
@@ -162,7 +162,7 @@ impl<'a> Reader<'a> {
                 let below = &key.as_str()[prefix.len()..];
                 match below.split_once('/') {
                     None => skipped.push(format!("{key}/").into()),
-                    // Its parents may be too deep to be stored.
+                    // Skip a deeper directory only if its ancestor in this listing is stored.
                     Some((child, _)) => {
                         let child = self.directory(&format!("{prefix}{child}"));
                         if child.map_err(unreadable)?.is_some() {

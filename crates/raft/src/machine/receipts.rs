@@ -1,7 +1,7 @@
 //! The IDs by which a follower finds its forwarded writes in the Raft log.
 //!
-//! A follower sends each write with a [`WriteId`]. The leader appends the write without it, and ends
-//! the entry with [`Receipts`] that say which commands came with which IDs.
+//! A follower sends each write with a [`WriteId`]. The leader appends the write without the ID, and
+//! ends the entry with [`Receipts`], a list of which commands came with which IDs.
 
 use serde::{Deserialize, Serialize};
 

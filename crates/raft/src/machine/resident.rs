@@ -17,9 +17,9 @@ pub struct Resident {
     pub records: Cache<Record>,
     /// All stored directories.
     pub directories: BTreeMap<String, Directory>,
-    /// The sum of their [`directory_bytes`].
+    /// The sum of [`directory_bytes`] over all stored directories.
     pub directory_bytes: usize,
-    /// All leases.
+    /// The stored TTL of every v2 key and directory that has one.
     pub leases: BTreeMap<(Kind, Key), Lease>,
 }
 

@@ -4,9 +4,10 @@
 //! prefix of another kind of row, and those rows sort after all records. The bytes `0xf5` to `0xf9`
 //! belong to [`mvcc`], and so does the extended row `t`.
 //!
-//! All one-byte prefixes are taken. A new kind of row is an *extended row*: its prefix is `0xfa` and
-//! a second byte of its own, which leaves room for 256 kinds. It needs feature level 6 or later. No
-//! range that is read or cleared covers these rows, and snapshots and the state hash include them.
+//! All one-byte prefixes are taken. A new kind of row is an *extended row*: its prefix is `0xfa`
+//! and a second byte of its own, which leaves room for 256 kinds. It needs feature level 6 or
+//! later. No range that is read or cleared covers these rows, and snapshots and the state hash
+//! include them.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -21,7 +22,7 @@ pub const TREE_LEVEL: FeatureLevel = FeatureLevel::new(2);
 
 /// The first byte of the two-byte prefix of an extended row.
 pub const EXTENDED: u8 = 0xfa;
-/// The row of the [`RestoreMark`]. It has no second byte, so it is not an extended row.
+/// The row of the [`RestoreMark`], the status of the latest restore. It is not an extended row.
 pub const RESTORE_MARK: &[u8] = &[EXTENDED];
 /// The prefix of a stored directory.
 pub const DIRECTORY: u8 = 0xfb;
@@ -80,7 +81,7 @@ pub fn record(disk: &Disk, state_number: u32, key: &Key) -> Result<Record, Store
     }
 }
 
-/// The restore mark of a state.
+/// Reads the status of the latest restore from a state, or the default if there has been none.
 pub fn restore_mark(disk: &Disk, state_number: u32) -> Result<RestoreMark, StoreError> {
     let value = disk.get(Space::State(state_number), RESTORE_MARK)?;
     value.map_or(Ok(RestoreMark::default()), |value| decode_row(RESTORE_MARK, &value))

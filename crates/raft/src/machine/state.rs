@@ -30,15 +30,15 @@ use util::lock;
 /// The applied state apart from the records.
 #[derive(Clone, Debug, Default)]
 pub struct Summary {
-    /// How far the log has been applied.
+    /// The last applied entry, and the v2 index after it.
     pub applied: Applied,
-    /// The cluster's members.
+    /// The membership as of the last applied entry.
     pub members: Arc<Members>,
     /// The number of the state on the disk: each installed snapshot begins a new one.
     pub state_number: u32,
     /// The feature level of the cluster.
     pub level: FeatureLevel,
-    /// The v3 keyspace.
+    /// The in-memory part of the v3 keyspace as of the last applied entry.
     pub(crate) v3: mvcc::Moment,
     pub(crate) restore: RestoreMark,
 }
@@ -66,8 +66,8 @@ pub struct Expiry {
 struct Visible {
     summary: Summary,
     expiry: Expiry,
-    /// The rows as of the summary, during a commit that does more than put records. Otherwise
-    /// readers may see records that are newer than the summary, and report their index.
+    /// A view that matches `summary`, set during a commit that does more than put records. Without
+    /// it, readers may see records that are newer than the summary, and report their index.
     isolated: Option<Arc<DiskView>>,
     is_being_replaced: bool,
     catch_up_limits: CatchUpLimits,
@@ -83,7 +83,7 @@ pub struct State {
     clock: Clock,
     /// Publishes the last applied index to waiting tasks.
     progress: watch::Sender<Option<u64>>,
-    /// The term of that entry, which seldom changes.
+    /// The term of the last applied entry. It has its own channel because it seldom changes.
     applied_term: watch::Sender<u64>,
     forwarded_writes: Arc<Mutex<ForwardedWrites>>,
     /// The state at the latest entry where members compare theirs, until it is taken.
@@ -202,7 +202,7 @@ impl State {
         visible.isolated = None;
         visible.is_being_replaced = false;
         drop(visible);
-        // After a snapshot, this may free a whole index.
+        // Dropped outside the lock: after a snapshot, this may free a whole in-memory index.
         drop(previous);
     }
 
@@ -216,7 +216,7 @@ impl State {
         lock(&self.forwarded_writes)
     }
 
-    /// Wakes the tasks that wait for the end of an earlier term. The forwarded writes must be up to date.
+    /// Wakes the tasks that wait for an earlier term to end. Update `forwarded_writes` first.
     pub(crate) fn wake_in_term(&self, term: u64) {
         self.applied_term.send_if_different(term);
     }
@@ -238,7 +238,7 @@ impl State {
         FeatureLevel::new(self.level.load(Ordering::Relaxed))
     }
 
-    /// The applied restore mark.
+    /// The status of the latest restore as of the last applied entry. A restore may block clients.
     pub fn restore_mark(&self) -> RestoreMark {
         self.read().summary.restore
     }
@@ -367,13 +367,14 @@ impl State {
         (self.disk.view(), visible.summary.clone())
     }
 
-    /// The rows and the summary for a reader: only records that were put may be newer.
+    /// A view and the summary for a reader. Only plain puts may be newer than the summary.
     pub(super) fn isolated_view(&self) -> Result<(Arc<DiskView>, Summary), Refusal> {
         let visible = self.read_rows()?;
         Ok((self.rows_of(&visible), visible.summary.clone()))
     }
 
-    /// The rows for a reader. While the lock is held, no isolation begins and no state is dropped.
+    /// The view for a reader. Under the caller's lock, `isolate` cannot run, nor the state be
+    /// dropped.
     fn rows_of(&self, visible: &Visible) -> Arc<DiskView> {
         visible.isolated.clone().unwrap_or_else(|| Arc::new(self.disk.view()))
     }

@@ -1,4 +1,4 @@
-//! Removing ranges of any size in commits of bounded size.
+//! A *sweep* removes a key range of any size, such as a deleted directory, in bounded commits.
 //!
 //! The commit that applies an entry only records which prefixes it cleared. The rows are then
 //! removed in further commits, before anything else is applied. Meanwhile readers see the state

@@ -15,8 +15,8 @@ use kv::v2::{Action, Event, Node, Ttl};
 use kv::{Key, Record, RequestTable, Weighed};
 use tree::{Directory, Kind, Lease, Nodes, NodesMut};
 
-/// Blind writes are cached only while the cache has fewer records than this. In a small keyspace
-/// their events then have the previous node; in a large one they do not churn the cache.
+/// Blind writes, which do not read the old record, are cached only below this many cached records.
+/// In a small keyspace their events then have the previous node; a large one avoids cache churn.
 const MAX_BLINDLY_CACHED: usize = 4096;
 
 /// Changes that are not written yet. A storage error stops the replica, so there is no rollback.
@@ -27,7 +27,7 @@ pub struct Transaction<'a> {
     resident: &'a mut Resident,
     /// The index of the latest change.
     pub index: u64,
-    /// Whether blind writes read the previous record for their event.
+    /// Whether a write reads the previous record even if only its watch event needs it.
     pub needs_previous: bool,
     /// Whether a record was read since the last one was written.
     has_read: bool,
@@ -53,9 +53,10 @@ pub struct Effects {
     pub sweep: Sweep,
     /// The timers to start and stop, in order.
     pub leases: Vec<(Kind, Key, Option<Lease>)>,
-    /// The changes, in order.
+    /// The watch events, in index order.
     pub events: Vec<Event>,
-    /// Whether the commit does more than put records, so that rows do not reveal a read's index.
+    /// Whether readers must keep the old view during the commit. Only a put leaves a record with
+    /// its index, so after other changes a reader could not tell which index it had seen.
     pub needs_isolation: bool,
 }
 
@@ -89,7 +90,7 @@ impl<'a> Transaction<'a> {
         self.size_bytes + self.effects.writes.size_bytes()
     }
 
-    /// Whether it has cleared a range.
+    /// Whether the transaction has cleared a range, whose rows remain to be removed.
     pub fn has_sweep(&self) -> bool {
         !self.effects.sweep.is_empty()
     }
@@ -277,7 +278,7 @@ impl NodesMut for Transaction<'_> {
     }
 
     fn retire_requests(&mut self, key: &Key) -> Result<(), StoreError> {
-        // A key that awaits the sweep counts as live here; the sweep retires it.
+        // A key in a cleared range counts as live here. `Sweep::run` gives it a slot later.
         let is_live = |other: &Key| match self.records.get(other) {
             Some(changed) => Ok(changed.record.is_live()),
             None => Ok(record(self.disk, self.state_number, other)?.is_live()),

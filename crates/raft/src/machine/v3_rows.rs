@@ -1,4 +1,4 @@
-//! The rows of the v3 keyspace on the disk.
+//! Implements `mvcc`'s `Rows` trait on the store, so that the v3 keyspace can read its rows.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ pub fn add_rows(writes: &mut Writes, state: u32, rows: Vec<RowWrite>) {
     }
 }
 
-/// Converts a [`storage_error`] back.
+/// Converts an `mvcc` error, such as one made by [`storage_error`], into a fatal store error.
 pub fn broken(error: Error) -> StoreError {
     StoreError::Broken { path: "the v3 keyspace".into(), why: error.to_string() }
 }

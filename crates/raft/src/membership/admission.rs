@@ -7,8 +7,8 @@ use identity::{Nonce, ReplicaId};
 /// The most members that may wait for a promotion. The leader sends its log to each.
 pub const MAX_LEARNERS: usize = 32;
 
-/// Only an initial member has a nonce in the membership entry. For the others, these reserved
-/// values store the admission there, so that a member and its admission are committed together.
+/// Reserved values of `Member::nonce` that encode an `Admission`. Only initial members need that
+/// field for a real nonce. This way a new member and its admission are committed in one entry.
 const VOTER: Nonce = Nonce(u64::from_be_bytes(*b"\0\0\0voter"));
 const LEARNER: Nonce = Nonce(u64::from_be_bytes(*b"\0learner"));
 
@@ -16,12 +16,12 @@ const LEARNER: Nonce = Nonce(u64::from_be_bytes(*b"\0learner"));
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Admission {
-    /// It votes once it has caught up. Until then it is listed as a learner.
+    /// The member votes once it has caught up. Until then it is listed as a learner.
     Automatic,
-    /// It votes once it has caught up. It is listed as a voter from the start, as etcd's tools
-    /// expect, unless a voter is removed meanwhile.
+    /// The member votes once it has caught up. It is listed as a voter from the start, as etcd's
+    /// tools expect, unless a voter is removed meanwhile.
     Voter,
-    /// It votes once an operator promotes it.
+    /// The member stays a learner until an operator promotes it.
     Learner,
 }
 
@@ -53,7 +53,7 @@ pub enum MemberRequest {
         id: ReplicaId,
         /// The base URL of its peer listener.
         peer_url: String,
-        /// When it becomes a voter.
+        /// Whether the member becomes a voter automatically, and how it is listed until then.
         admission: Admission,
     },
     /// Makes a learner a voter, if it is running and has caught up.

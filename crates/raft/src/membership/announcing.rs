@@ -51,9 +51,9 @@ use util::lock;
 
 /// How long a replica waits for unresponsive members before it participates without them.
 const SILENCE: Duration = Duration::from_millis(300);
-/// The pause between announcements until then.
+/// The pause between announcements while a starting replica waits for a quorum to record one.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-/// The interval between marks of a growing store, and between retries to unresponsive members.
+/// The interval between new generations of a growing store, and between retried announcements.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 /// How often to check whether the store has a new generation.
 const TICK: Duration = Duration::from_millis(100);
@@ -73,7 +73,7 @@ impl Replica {
                 tokio::task::spawn_local(self.clone().reach_floor());
                 return Some(noted);
             }
-            // Retry only if the store was found stale and is fenced. Otherwise storage has stopped.
+            // Retry only if the store was found stale and awaits repair. Otherwise storage stopped.
             self.doubt()?.1?;
         }
         None
@@ -111,7 +111,7 @@ impl Replica {
             aware.insert(self.settings.id);
             let has_waited = began.elapsed() >= SILENCE;
             if is_quorum(&aware, members.membership()) && (silent.is_empty() || has_waited) {
-                // The next vote or entry marks the store as having participated.
+                // The next vote or entry advances the generation, which makes earlier copies stale.
                 lock(&self.log).generations.is_mark_due = true;
                 self.discovery.forget_reported();
                 return self.repair.confirm().then_some(noted);
@@ -133,8 +133,8 @@ impl Replica {
         None
     }
 
-    /// Marks the store regularly while it grows, and announces each generation. Keeps retrying
-    /// unresponsive members.
+    /// Advances the store's generation about once a second while the log grows, and announces each
+    /// generation. Keeps retrying unresponsive members.
     pub(crate) async fn go_on_announcing(self, mut noted: Noted) {
         let mut due = Instant::now() + MARK_EVERY;
         let (mut announced, mut reminded) = (self.generation(), Instant::now());
@@ -144,7 +144,7 @@ impl Replica {
             if is_due {
                 due = Instant::now() + MARK_EVERY;
                 lock(&self.log).generations.is_mark_due = true;
-                // A member that has lost its store learns from an announcement where the others are.
+                // Announce again to unresponsive members: one that lost its store finds us by this.
                 let contacts = self.contacts();
                 noted.retain(|id, _| {
                     contacts.get(id).is_none_or(|contact| contact.silence < SILENCE)

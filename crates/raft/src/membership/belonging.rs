@@ -1,14 +1,15 @@
 //! Determines a replica's cluster: how initial members bootstrap one, and how added members join.
 //!
+//! A *nonce* is the random number that identifies a member's store.
+//!
 //! **Initial members** ("founders") that know no cluster query each other. Once all have responded,
 //! are new, and have the same member list, each computes the cluster ID from all nonces
 //! ([`identity`]) and makes it durable. Each then writes the same first log entry, which lists the
 //! members with their nonces. All must respond, because an unresponsive member may hold the data of
 //! an earlier cluster. The ID also covers the feature level of their release, which the first
-//! leader commits before it records any member's profile.
-//!
-//! The flags may be out of date, so an initial member also treats calls from a cluster as
-//! [evidence](identity::signs) that one exists, and queries the members which it announces.
+//! leader commits before it records any member's profile. The flags may be out of date, so an
+//! initial member also treats calls from a cluster as [evidence](identity::signs) that one exists,
+//! and queries the members that this cluster announces.
 //!
 //! `gryadka-etcd` agrees on its cluster before the replica starts, and needs only a majority.
 //!
@@ -218,7 +219,7 @@ impl Replica {
         answers
     }
 
-    /// Whether its cluster began without data, and has been neither restored nor recovered.
+    /// Whether this replica bootstrapped `cluster` empty, and no restore or recovery followed.
     pub(crate) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
         let is_founder =
             lock(&self.log).belonging.as_ref().is_some_and(|own| !own.founders.is_empty());
@@ -280,15 +281,15 @@ impl Replica {
             (Start::Join, _) => self.join().await,
             (Start::Bootstrap | Start::Wait(_), Some(why)) => Err(NoCluster::NotYet(why)),
             (Start::Bootstrap, None) => self.confirm_founders(self.found_with(&answers)?).await,
-            // A member that is missing or differs is the more useful reason.
+            // Prefer the error that names a missing or misconfigured member, if there is one.
             (Start::Wait(obstacle), None) => {
                 self.found_with(&answers).and(Err(NoCluster::NotYet(obstacle.to_string())))
             }
         }
     }
 
-    /// Asks the initial members again. Their replies to one survey do not show that all were empty at
-    /// one moment: two may have bootstrapped between those replies, and one of them lost its disk.
+    /// Asks the initial members again. One round of replies does not show that all were empty at
+    /// the same time: two may have bootstrapped between the replies, and one then lost its disk.
     async fn confirm_founders(&self, found: Belonging) -> Result<Belonging, NoCluster> {
         let again = self.identify(&self.settings.members).await;
         let mut clusters = again.iter().filter_map(|(_, it)| it.as_ref()?.cluster);
@@ -417,7 +418,7 @@ impl Replica {
         let id = self.settings.id;
         let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
         for witness in witnesses {
-            // The call names the cluster, because the witness may belong to another one by now.
+            // The call names the cluster, because that member may belong to another one by now.
             let Some(url) = self.seed_members().remove(&witness) else { continue };
             let (meant, to) = (Some(cluster), (witness, url.as_str()));
             let call = Call::Join(self.publication());

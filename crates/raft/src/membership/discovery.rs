@@ -24,9 +24,9 @@ pub struct Discovery(Mutex<Learned>);
 #[derive(Default)]
 struct Learned {
     signs: Signs<ReplicaId>,
-    /// The newest members that the latest cluster to call has announced.
+    /// The peer URLs in the newest membership announced by the cluster that called last.
     announced: Urls,
-    /// That cluster, and the position of those members in its log.
+    /// The cluster that sent `announced`, and the position of that membership in its log.
     source: Option<(ClusterId, Option<Position>)>,
     /// Whether no peer responds at the URLs that the replica was started with.
     are_flags_outdated: bool,
@@ -103,7 +103,7 @@ impl Discovery {
         lock(&self.0).reported.clone()
     }
 
-    /// Called once the replica participates, and so learns the membership from its leader.
+    /// Drops the reported membership. A replica that participates learns it from its leader.
     pub fn forget_reported(&self) {
         lock(&self.0).reported = StoredMembership::default();
     }

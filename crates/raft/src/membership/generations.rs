@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use identity::ReplicaId;
 use identity::generation::Generation;
 
-/// How far a count may exceed the known count. At one a second, that takes 34,000 years.
+/// How far an announced generation may exceed the known one. At one a second, that is 34,000 years.
 const MAX_COUNTS: u64 = 1 << 40;
 
 /// The highest known generation of each member.
@@ -24,9 +24,9 @@ pub type KnownGenerations = BTreeMap<ReplicaId, Generation>;
 /// The generation of a store as it is saved on disk.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct StoredGeneration {
-    /// The generation.
+    /// The store's current generation: a counter, and the random tag of the run that set it.
     pub own: Generation,
-    /// Whether votes or entries were written in it.
+    /// Whether votes or entries were written in this generation. If so, reopening advances it.
     pub took_part: bool,
 }
 
@@ -83,8 +83,8 @@ impl ReplicaGenerations {
         announced.count <= self.of(member).count.saturating_add(MAX_COUNTS)
     }
 
-    /// Returns the store's next generation, if one is due. The tag stays the same until the next
-    /// start, because only one history of the store can have it.
+    /// Returns the store's next generation, if one is due. Its random tag changes only at a
+    /// restart, because copies of a store can diverge only when they are opened.
     pub fn next_mark(&mut self) -> Option<StoredGeneration> {
         let is_due = std::mem::take(&mut self.is_mark_due);
         is_due.then(|| StoredGeneration { own: self.own.next(self.own.tag), took_part: true })

@@ -11,7 +11,7 @@ use identity::{ClusterId, ReplicaId};
 /// The evidence that an empty replica has about itself and its callers.
 pub struct Evidence<'a> {
     pub own: ReplicaId,
-    /// The members in its flags.
+    /// The IDs and peer URLs of the members that the replica was started with.
     pub given: &'a BTreeMap<ReplicaId, String>,
     /// The members that the callers have named.
     pub announced: &'a BTreeMap<ReplicaId, String>,
@@ -22,11 +22,11 @@ pub struct Evidence<'a> {
 
 /// The response of a member that only a caller has named.
 pub enum Testimony {
-    /// It was started with the same member list, or its cluster was bootstrapped with that list.
+    /// The member or its cluster was started with the same member list as this replica.
     SharesFlags,
-    /// Its cluster has removed these members.
+    /// The member's cluster has removed the members with these IDs.
     Retired { cluster: ClusterId, ids: BTreeSet<ReplicaId> },
-    /// Its release cannot report which members were removed.
+    /// The member runs a release that cannot report which members were removed.
     OlderRelease,
 }
 
@@ -35,7 +35,7 @@ pub enum Testimony {
 pub enum Kinship {
     /// It is the replica's own cluster. No further response changes this.
     Own,
-    /// It is presumed to be: an earlier release cannot say, and a repair must not await an upgrade.
+    /// Assumed to be the replica's own: an old release cannot say, and a repair cannot wait.
     Presumed,
     Unknown,
     Foreign(ClusterId),

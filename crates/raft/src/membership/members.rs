@@ -33,7 +33,7 @@ const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(1);
 const CAUGHT_UP_ENTRIES: u64 = 200;
 
 impl Replica {
-    /// Changes the members.
+    /// Adds, removes or moves a member, on the leader.
     pub(crate) async fn change_members(
         &self,
         change: &MemberChange,
@@ -153,7 +153,7 @@ impl Replica {
         }))
     }
 
-    /// The learner must be running: the new quorum may need it to commit its own promotion.
+    /// Makes a learner a voter. It must be running: the new quorum may need it to commit that.
     async fn promote_learner(
         &self,
         id: ReplicaId,
@@ -343,8 +343,8 @@ impl Replica {
         matched() >= applied
     }
 
-    /// Counts the live voters among these. They must be able to commit their own first entry, so a
-    /// new or busy leader waits briefly for a majority of them.
+    /// Counts the live members among `voters`. A new or busy leader may not have heard from them
+    /// lately, so this waits briefly for a majority of them.
     async fn count_alive(&self, voters: &BTreeSet<ReplicaId>, deadline: Instant) -> usize {
         let soon = deadline.min(Instant::now() + NEWCOMER_TIMEOUT);
         loop {
@@ -371,7 +371,7 @@ impl Replica {
         answers.map(|(id, _)| id).chain([self.settings.id]).collect()
     }
 
-    /// Takes the second step of a change whose leader died after the first.
+    /// Leaves joint consensus, completing a change whose leader died after entering it.
     async fn finish_change(&self, deadline: Instant) -> ChangeResult {
         self.commit_change(MembershipChange::AddVoterIds(BTreeSet::new()), deadline).await
     }
@@ -404,7 +404,7 @@ fn conflict(why: &str) -> ChangeResult {
     Ok(Err(ChangeError::Conflict(why.into())))
 }
 
-/// Whether a change is between its two steps.
+/// Whether the membership is a joint configuration, with both the old and the new voters (§6).
 fn is_joint(membership: &Membership) -> bool {
     membership.get_joint_config().len() > 1
 }

@@ -1,4 +1,5 @@
-//! The entry in which a member records its nonce, its name and its client URLs.
+//! Appends a member's *publication*: the entry that records its name, its client URLs, and its
+//! nonce, the random number that identifies its store.
 
 use tokio::time::Instant;
 

@@ -46,13 +46,13 @@ impl fmt::Display for VoteRequest {
 /// A follower's response to entries or to a heartbeat (§5.3).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AppendResponse {
-    /// Its log has all of the entries durably.
+    /// The follower has durably stored all of the entries.
     Success,
-    /// Its log has the entries up to this one. No release sends this.
+    /// The follower has the entries up to this one. No release sends this.
     PartialSuccess(#[serde(with = "format")] Option<LogId>),
-    /// Its log lacks the entry that precedes them.
+    /// The follower's log lacks the entry that precedes the new entries.
     Conflict,
-    /// It has voted in a later term.
+    /// The follower has voted in a later term, so the sender no longer leads.
     HigherVote(#[serde(with = "format")] Vote),
 }
 

@@ -4,9 +4,9 @@
 //! 2. It delays new entries, and finishes those in flight. Reads go on.
 //! 3. Once the successor has the whole log, the leader asks it to campaign.
 //!
-//! The successor has one election timeout for the rest of the log and its campaign together, or more
-//! if it is known to be distant or slow. The leader then appends the delayed entries, so a failed
-//! transfer costs no request and no election. If it has not asked yet, it returns to the first step.
+//! The successor has one election timeout for the rest of the log and its campaign together, or
+//! more if it is known to be distant or slow. The leader then appends the delayed entries, so a
+//! failed transfer costs no request and no election. If it has not asked yet, it returns to step 1.
 //! openraft's own transfer cannot be cancelled, which is why the leader sends the request itself.
 
 use std::pin::pin;
@@ -34,7 +34,8 @@ pub struct Handover {
     /// Entries in flight hold read locks. A transfer takes the write lock to drain and delay
     /// entries.
     entries_in_flight: RwLock<()>,
-    /// Held from the second step on, because two successors would split the vote.
+    /// Allows one transfer at a time to pause entries and ask its successor to campaign, because
+    /// two successors would split the vote.
     turn: Mutex<()>,
 }
 
@@ -69,7 +70,7 @@ impl Handover {
     }
 
     /// Transfers leadership, if this replica leads. Returns whether `to` leads by the deadline.
-    /// `round` is the time that `to` gets for one exchange.
+    /// `round` is the time that `to` gets to fetch the entries that it lacks.
     pub async fn run(&self, to: ReplicaId, round: Duration, deadline: Instant) -> bool {
         let vote = self.consensus.vote();
         let transfer = async {
@@ -86,8 +87,9 @@ impl Handover {
         self.consensus.elected() == Some(to)
     }
 
-    /// Skips to the last step, if this replica still leads with `vote` and `to` has the committed
-    /// entries. The entries in flight may be lost. If `to` loses, an ordinary election follows.
+    /// Asks `to` to campaign without draining the entries in flight, which may be lost. This
+    /// replica must still lead with `vote`, and `to` must have the committed entries, or nothing
+    /// happens. If `to` loses, an ordinary election follows.
     pub async fn force(&self, vote: Vote, to: ReplicaId) {
         let _turn = self.turn.lock().await;
         let has_committed = |it: &Metrics| matched(it, to) >= it.cluster_committed;
@@ -112,7 +114,7 @@ impl Handover {
             let has_all = |it: &Metrics| matched(it, to).map(|id| id.index) == it.last_log_index;
             let drained_at = Instant::now();
             if timeout(round, self.consensus.until_metrics(has_all)).await.is_ok() {
-                // Entries that overtook the request would make the successor lose its election.
+                // New entries stay blocked: one that overtook the request would make `to` lose.
                 let rest = round.max(self.election_timeout.saturating_sub(drained_at.elapsed()));
                 let _ = timeout(rest, self.request_campaign(vote, to)).await;
                 return;
@@ -132,7 +134,7 @@ impl Handover {
         }
     }
 
-    /// Resolves only if `to` will certainly not campaign.
+    /// Asks `to` to start an election. Resolves only if `to` will certainly not campaign.
     async fn request_campaign(&self, vote: Vote, to: ReplicaId) {
         let Some(url) = self.consensus.url_of(to) else { return };
         let last = self.consensus.with_metrics(|it| matched(it, to));

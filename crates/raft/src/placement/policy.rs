@@ -1,9 +1,9 @@
 //! Decides when a working leader should hand over, and to whom. No I/O.
 //!
-//! There are three reasons: a voter is in contact with more voters, the leader's disk is much slower
-//! than those of a majority, or a fit voter has a higher priority. The first decides which members
-//! serve at all, so it overrides the others, and an operator's choice too. These rules keep a
-//! hand-over from making things worse:
+//! There are three reasons: a voter is in contact with more voters, the leader's disk is much
+//! slower than those of a majority, or a *fit* voter (well connected, caught up and not slow) has a
+//! higher priority. Contact decides which members can serve at all, so it overrides the other
+//! reasons, and an operator's choice too. These rules keep a hand-over from making things worse:
 //!
 //! - A reason must hold for some time. That time doubles each time that the leader's disk has been
 //!   slow again, that the preferred voter has lost the leadership again, or that a transfer to it
@@ -29,9 +29,10 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Members notice the loss of a voter within this many election timeouts of one another.
 pub const NOTICE_ELECTIONS: u32 = 3;
 const MAX_DOUBLINGS: u32 = 6;
-/// Earlier incidents are forgotten once there has been none for this long.
+/// The counts that lengthen a backoff are reset after this long without a new incident.
 const MEMORY: Duration = Duration::from_secs(600);
-/// A leader hands over if its disk is slower by this factor and margin. A voter is unfit at half.
+/// A leader hands over if its disk is slower than a majority's by both this factor and this margin.
+/// Half of each is enough to rule a voter out as a successor.
 const SLOW_FACTOR: u32 = 4;
 const SLOW_MARGIN: Duration = Duration::from_millis(10);
 
@@ -40,18 +41,18 @@ const SLOW_MARGIN: Duration = Duration::from_millis(10);
 pub struct Voter {
     pub id: ReplicaId,
     pub priority: u32,
-    /// How long it takes to make an entry durable, the network included.
+    /// How long the voter takes to make an entry durable, including the network round trip.
     pub append_time: Option<Duration>,
     /// The network's share of `append_time`: the round-trip time.
     pub distance: Duration,
-    /// Whether it can call and be called by a quorum, and has disk space.
+    /// Whether the voter can call and be called by a quorum, and has disk space.
     pub is_eligible: bool,
-    /// The number of voters with which it lacks two-way contact.
+    /// The number of other voters with which this voter lacks two-way contact.
     pub unreached: u32,
-    /// Whether the nearby voters that it reaches are not a majority without the leader.
+    /// Whether this voter needs the current leader to form a majority of nearby, reachable voters.
     pub needs_leader: bool,
     pub is_caught_up: bool,
-    /// The index of the last entry that it is known to have.
+    /// The index of the last entry that the voter is known to have.
     pub matched: Option<u64>,
 }
 
@@ -85,7 +86,8 @@ pub enum Advice {
 }
 
 impl Voter {
-    /// Whether its disk is slower than `other`'s, by the factor and margin divided by `fraction`.
+    /// Whether this voter's disk is slower than `other`'s by `SLOW_FACTOR / fraction` and by
+    /// `SLOW_MARGIN / fraction`.
     fn is_slower_than(&self, other: &Voter, fraction: u32) -> bool {
         let Some((own, others)) = self.append_time.zip(other.append_time) else { return false };
         let own = own.saturating_sub(self.distance);
@@ -114,7 +116,7 @@ impl Voters<'_> {
             && !self.is_slow(voter, 2)
     }
 
-    /// The follower that should lead next. It may be unfit, if all are.
+    /// The best follower to lead next. It may be lagging, slow or badly connected, if all are.
     pub fn successor(&self) -> Option<&Voter> {
         let rank = |it: &&Voter| {
             let priority = if it.is_caught_up { it.priority } else { 0 };
@@ -130,7 +132,7 @@ impl Voters<'_> {
         self.followers.iter().max_by_key(rank)
     }
 
-    /// A follower that has the `committed` entries, and could be elected and serve without the leader.
+    /// A follower that has the `committed` entries, and can win and serve without this leader.
     pub fn replacement(&self, committed: Option<u64>) -> Option<&Voter> {
         let can_take_over =
             |it: &&Voter| it.is_eligible && !it.needs_leader && it.matched >= committed;
@@ -146,7 +148,7 @@ pub struct Policy {
     /// Since when some voter has been in contact with more voters than the leader.
     outreached_since: Option<Instant>,
     failed_transfers: BTreeMap<ReplicaId, Incidents>,
-    /// A fit voter with a higher priority, and since when it is the best one.
+    /// The best successor, if its priority exceeds the leader's, and since when it has been best.
     preferred: Option<(ReplicaId, Instant)>,
     /// This member's handovers because of a slow disk.
     slow_handovers: Incidents,
@@ -194,7 +196,7 @@ impl Policy {
         self.failed_transfers.get(&id).copied().unwrap_or_default()
     }
 
-    /// Forgets the current reasons, because this member does not lead or may not hand over.
+    /// Resets the timers of all reasons to hand over, while this member does not lead or may not.
     pub fn reset(&mut self) {
         (self.slow_since, self.outreached_since, self.preferred) = (None, None, None);
     }

@@ -43,7 +43,7 @@ pub struct Preferences {
     yielded_at: Option<Instant>,
     /// This replica's last report: its receiver, its content and its time.
     reported: Option<(ReplicaId, Standing, Instant)>,
-    /// The leader's last index at two recent moments, older first, and the later moment.
+    /// Two samples of the leader's last log index, older first, and the time of the newer one.
     ends: Option<([Option<u64>; 2], Instant)>,
 }
 
@@ -100,7 +100,7 @@ impl Preferences {
         };
     }
 
-    /// Whether a follower that has the entries up to `matched` is at most a moment behind.
+    /// Whether a follower at index `matched` has the log that the leader had up to a second ago.
     pub fn is_caught_up(&self, matched: Option<u64>) -> bool {
         matched.is_some() && matched >= self.ends.and_then(|([older, _], _)| older)
     }

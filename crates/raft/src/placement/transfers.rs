@@ -1,4 +1,6 @@
-//! Transfers of leadership: on request, before a leader stops, and to a better member.
+//! Starts transfers of leadership: on request, before a leader stops, and to a better member.
+//! `Placement` collects each voter's priority, latency and connectivity for `policy.rs`, and runs
+//! the transfer with `handover.rs`. To *pin* a leader is to record that an operator chose it.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -78,7 +80,8 @@ impl Placement {
         self.transfer_to(to.id, deadline).await;
     }
 
-    /// As [`Placement::transfer_to`], for an operator's choice, which then holds for a while.
+    /// Like [`Placement::transfer_to`], for a leader that an operator chose. For five minutes, that
+    /// leader then does not hand over because of priorities or a slow disk.
     pub async fn transfer_and_pin(&self, to: ReplicaId, deadline: Instant) -> bool {
         let (me, term) = (self.id, self.consensus.term());
         if to == me {
@@ -185,7 +188,7 @@ impl Placement {
         said.can_lead() || said.is_full && self.state.disk().rejects_growth()
     }
 
-    /// Returns whether `to` has taken over.
+    /// Logs the reason, and transfers leadership. Returns whether `to` has taken over.
     pub async fn hand_over_because(&self, to: ReplicaId, reason: Reason) -> bool {
         let (me, now) = (self.id, Instant::now());
         assert_ne!(to, me, "a successor is a follower");
@@ -226,8 +229,8 @@ impl Placement {
         }
     }
 
-    /// Sends `request`, or `call` below level 6. A failure is ignored: reports are repeated, and a
-    /// transfer works without its pin.
+    /// Sends `request`, or the older form `call` at feature level 5. A failure is ignored: reports
+    /// are repeated, and a transfer works even if the successor never learns that it was chosen.
     fn tell(
         &self,
         to: ReplicaId,
@@ -276,7 +279,8 @@ impl Placement {
             let Standing { priority, unreached } = preferences.standing_of(now, id);
             let assumed = if has_reports { remote } else { own_unreached };
             let needs_leader = needs_leader(membership, me, unreached.max(assumed));
-            // Distance does not override priorities, and a member without contact is not eligible.
+            // A follower that is far from a majority reports all voters as unreached. Ignore that,
+            // so that distance does not override priorities. `is_eligible` covers lost contact.
             let unreached =
                 if unreached < peer_count(membership) { unreached } else { own_unreached };
             Voter {
@@ -295,7 +299,7 @@ impl Placement {
         let is_pinned = preferences.is_pinned(now, metrics.current_term);
         drop(preferences);
         let (append_time, observed_at) = self.own_append_time(now);
-        // Below that level, all followers would appear to have the default priority.
+        // Below level 5 followers report no priorities, so the leader ignores its own too.
         let knows_priorities = self.state.feature_level() >= LEVEL_5;
         let leader = Voter {
             id: me,

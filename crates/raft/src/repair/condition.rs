@@ -26,7 +26,7 @@ use identity::start::Response;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Remedy {
-    /// Restart on an in-memory stand-in for the store, as with a corrupt store.
+    /// Stop using the store, and restart on an in-memory placeholder, as with a corrupt store.
     Distrust,
     /// A quorum of the others is intact: set the store aside, and start on a new one.
     SetAside,
@@ -84,7 +84,7 @@ pub enum Event {
         doubt: Doubt,
         floor: Option<Position>,
     },
-    /// The most complete log of all voters now ends here.
+    /// The most complete log of all voters ends here, so the replica need not catch up further.
     FloorLowered(Option<Position>),
     FloorReached,
 }
@@ -94,7 +94,7 @@ pub struct InitialCondition {
     pub condition: Condition,
     /// The last entry of the log.
     pub last: Option<Position>,
-    /// The entry that admitted its store in place of another.
+    /// The log entry that readmitted this member with this store, after it lost an earlier one.
     pub admission: Option<Position>,
 }
 
@@ -103,7 +103,7 @@ pub struct InitialCondition {
 pub enum StoredDoubt {
     Torn,
     Emptied,
-    /// The replica has resumed from copies without self-repair. The store counts as torn.
+    /// The cluster was restored from copies, without self-repair. Treated like a truncated store.
     Resumed,
 }
 

@@ -1,4 +1,5 @@
-//! Decides when a member whose scrub has found corruption may leave for its [repair](super).
+//! Decides when a member may leave for its [repair](super), after a scrub (a background check of
+//! all checksums) has found corruption in its store.
 //!
 //! The member still serves, and the repair reads all the leader's data. Corruption there would take
 //! a second member out. So the member leaves only as a follower, after a clean scrub of the leader,
@@ -56,7 +57,7 @@ impl Replica {
         }
         let (term, timeout) = (self.term(), LEADER_TIMEOUT + self.report_timeout());
         self.ask(cluster, to, RepairCall::Confirm(me), timeout).await.ok()?;
-        // The turn is valid only in this term, because the next leader does not know of it.
+        // The permission is valid only in this term, because the next leader does not know of it.
         Some(self.term() == term)
     }
 

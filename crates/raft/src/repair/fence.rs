@@ -32,7 +32,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the leader may take to serve a repair call, excluding the time to collect reports.
 pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How often a member below its floor checks whether the other logs still reach that floor.
+/// How often a member that is catching up checks whether its target is still in any voter's log.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
 /// Voting for this ID uses up the replica's vote in a term.
 const NOBODY: ReplicaId = ReplicaId::MAX;
@@ -73,7 +73,7 @@ impl Replica {
         !self.peers.has_ended()
     }
 
-    /// Makes one attempt to lift the fence. The error says what the replica is waiting for.
+    /// Makes one attempt to let this replica rejoin. The error says what it is waiting for.
     pub(crate) async fn try_fence(&self) -> Result<(), String> {
         let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
         let what = doubt.describe();
@@ -161,8 +161,8 @@ impl Replica {
         self.open_fence(cluster, doubt, (term, Some((term, index))), count).await
     }
 
-    /// Lifts the fence, after making the doubt and the term durable. With a `count`, the store's
-    /// generation jumps `SKIPPED_GENERATIONS` beyond that count.
+    /// Lets the replica rejoin, after making `doubt` and the term durable. With a `count`, the
+    /// store's generation jumps `SKIPPED_GENERATIONS` beyond that count.
     async fn open_fence(
         &self,
         cluster: ClusterId,
@@ -233,7 +233,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Marks the store as trusted again once the log has reached the floor.
+    /// Trusts the store again once the log reaches `floor`, the position required to campaign.
     pub(crate) async fn reach_floor(self) {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
         while let Condition::CatchingUp { doubt, floor } = self.repair.condition() {
@@ -247,7 +247,7 @@ impl Replica {
                 }
                 return;
             }
-            // The log that set the floor may not have been durable.
+            // The voter whose log set the target may have lost those entries since, so ask again.
             if let (Doubt::Torn, Some(cluster)) = (doubt, self.peers.cluster().get())
                 && Instant::now() >= asks_at
             {

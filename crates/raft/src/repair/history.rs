@@ -12,8 +12,8 @@
 //!    absent or in a later term, the first candidate skips a random number of terms. So does a
 //!    member that resumes from copies. Thus different entries have different positions.
 //! 3. **A fork serves nothing.** A member takes nothing from a leader, not even a read index, whose
-//!    position contradicts its own applied entry. A peer with another history does not count towards
-//!    the quorum that acknowledges its start.
+//!    position contradicts its own applied entry. A peer with another history does not count
+//!    towards the quorum that acknowledges its start.
 //! 4. **Only a majority stops a member.** It stops once a quorum has applied entries that
 //!    contradict its own. Applied entries are committed, so plain Raft never has such a pair. But a
 //!    member that has served since its start is not a copy, and [refutes](may_refute) older ones
@@ -39,14 +39,14 @@ pub fn unused_term(highest: u64, life: u64) -> u64 {
     highest.saturating_add(SKIPPED_TERMS + life % SKIPPED_TERMS)
 }
 
-/// Whether no log can have both entries. Within a log, terms never fall.
+/// Whether no log can contain both entries, given that terms never decrease within a log.
 fn excludes(one: Position, other: Position) -> bool {
     let (earlier, later) = (one.min(other), one.max(other));
     earlier.0 < later.0 && earlier.1 >= later.1
 }
 
-/// Whether a leader's entry cannot be in a log that has this applied entry. It may also be a
-/// deposed leader's, so this is a reason to reject it, but not to stop.
+/// Whether a leader's `entry` contradicts the `applied` entry at or after its index. The sender may
+/// merely be a deposed leader, so this is a reason to reject the entry, but not to stop.
 pub fn overwrites(entry: Position, applied: Position) -> bool {
     excludes(entry, applied) && entry.1 <= applied.1
 }

@@ -74,7 +74,7 @@ pub enum RepairCall {
     Confirm(ReplicaId),
     /// For the leader, and a log entry: readmits a member, unless its nonce has changed meanwhile.
     Admit {
-        /// The member.
+        /// The ID of the member to readmit.
         id: ReplicaId,
         /// The nonce that [`RepairCall::Confirm`] returned.
         replaces: Option<Nonce>,
@@ -93,13 +93,13 @@ pub enum RepairCall {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RepairReply {
-    /// To [`RepairCall::Report`].
+    /// The receiver's description of its store and log, in response to [`RepairCall::Report`].
     Report(Box<Report>),
     /// The member's nonce, and the count of its generation, as the leader knows them.
     Confirmed(Option<Nonce>, u64),
-    /// Whether the entry took effect.
+    /// Whether an `Admit`, `Compare` or `Scrub` call took effect.
     Applied(bool),
-    /// To [`RepairCall::Retired`].
+    /// The IDs of the removed members, in response to [`RepairCall::Retired`].
     Retired(BTreeSet<ReplicaId>),
 }
 
@@ -144,9 +144,9 @@ pub struct Report {
     pub(crate) roster: Roster,
     /// The highest generation count of the caller's store that this member knows.
     pub(crate) known_count: u64,
-    /// The incarnations (`life`) of the members with which this one has resumed from copies.
+    /// The run IDs (`life`) of the members with which this one restarted from copies of their data.
     pub(crate) resumed_with: BTreeSet<u64>,
-    /// The index of its latest comparison, and its digest there.
+    /// The log index of the member's latest state comparison, and the hash of its state there.
     pub(crate) digest: Option<(u64, u64)>,
 }
 
@@ -167,7 +167,7 @@ impl Report {
 /// The report of each member.
 pub type Reports = BTreeMap<ReplicaId, Report>;
 
-/// The term and floor with which a member resumes without an admission.
+/// The term to enter and the log position to reach, for a member that returns without a leader.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Resumption {
     pub term: u64,
@@ -218,8 +218,8 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
 
 /// Whether a stale member, whose generation has this `count`, may lose entries by resuming.
 ///
-/// If a copy has resumed in its place, the cluster may have continued without its last entries. So
-/// it does not assume that these were merely purged.
+/// If a copy has run in its place, the cluster may have continued without its last entries. So if
+/// the most complete log lacks them, they are not assumed to have been merely purged.
 pub fn would_overwrite(me: ReplicaId, count: u64, reports: &Reports) -> bool {
     let own = &reports[&me];
     let fullest = reports.values().max_by_key(|it| it.last).unwrap_or(own);

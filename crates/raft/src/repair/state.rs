@@ -43,7 +43,7 @@ pub struct Repair {
 #[derive(Default)]
 struct Memory {
     condition: Condition,
-    /// The entry that admitted its store in place of another.
+    /// The log entry that readmitted this member with this store, after it lost an earlier one.
     admission: Option<Position>,
     /// Whether the store was admitted since the last call of `take_admission`.
     is_newly_admitted: bool,
@@ -55,10 +55,10 @@ struct Memory {
     resumed_with: BTreeSet<u64>,
     scrubs: Scrubs,
     turn: Turn,
-    /// The incarnation of the leader that it has asked for a scrub.
+    /// The run ID (`Report::life`) of the leader that this replica has asked to scrub its store.
     asked_to_scrub: Option<u64>,
     handed_over_at: Option<Instant>,
-    /// The constraints on the first election, and the time until which its floor applies.
+    /// The limits on elections after this start, and when the minimum for candidates' logs expires.
     first_election: Option<(FirstElection, Instant)>,
     suspicions: Suspicions,
     /// The index of the latest digest of its state, and that digest.
@@ -120,7 +120,7 @@ impl Repair {
     /// Applies an event. This is the only way in which the condition changes.
     pub fn handle(&self, event: Event) {
         // Below the repair level a leader confirms no repair, so `Copies` acts as `Off`. `On` stays
-        // in effect, because the store may be a copy from before the level was raised.
+        // in effect, because the store may be a copy made before the level was raised.
         let policy = match self.policy {
             SelfRepair::Copies if !self.has_level() => SelfRepair::Off,
             policy => policy,
@@ -197,7 +197,7 @@ impl Repair {
         lock(&self.memory).resumed_with.clone()
     }
 
-    /// Forgets the members of any other cluster.
+    /// Records which cluster is being queried, and drops a member list from any other cluster.
     pub fn turn_to(&self, cluster: ClusterId) {
         let memory = &mut *lock(&self.memory);
         if memory.roster_cluster.replace(cluster).is_some_and(|before| before != cluster) {
@@ -215,7 +215,7 @@ impl Repair {
     }
 }
 
-/// Scrubs, and whose [turn](super::turns) it is.
+/// Checks of the store's checksums (scrubs), and [permission](super::turns) to begin a repair.
 impl Repair {
     pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
         lock(&self.memory).scrubs.note(self.started.elapsed(), is_running, has_found_damage);
@@ -243,7 +243,8 @@ impl Repair {
         lock(&self.memory).scrubs.is_suspect()
     }
 
-    /// Gives a follower the turn, or extends it. An admission uses up the scrub that it waited for.
+    /// Grants or extends a follower's permission to be repaired. After a readmission, that member's
+    /// next repair needs a new scrub of this store.
     pub fn give_turn(
         &self,
         member: ReplicaId,
@@ -262,7 +263,7 @@ impl Repair {
         given
     }
 
-    /// The incarnation of the leader that this corrupt member has asked for a scrub.
+    /// The run ID (`Report::life`) of the leader that this corrupt member has asked for a scrub.
     pub fn asked_to_scrub(&self) -> Option<u64> {
         lock(&self.memory).asked_to_scrub
     }
@@ -288,8 +289,7 @@ impl Repair {
         lock(&self.memory).first_election = Some((election, floor_until));
     }
 
-    /// Whether a log that ends at `last` has all that the peers had applied at this replica's
-    /// start.
+    /// Whether a candidate's log, ending at `last`, has all that peers had applied at our start.
     pub fn is_electable(&self, last: Option<Position>) -> bool {
         let first = lock(&self.memory).first_election;
         first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)

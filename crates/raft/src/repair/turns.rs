@@ -1,7 +1,7 @@
 //! Decides which member has the *turn*: the leader's permission to begin a [repair](super). No I/O
 //! and no clock.
 //!
-//! 1. **The claim is true.** The leader asks the member at its registered URL. The process that
+//! 1. **The member needs it.** The leader asks the member at its registered URL. The process that
 //!    responds there must distrust its own store, and have the nonce that is admitted. So a process
 //!    elsewhere cannot displace a member.
 //! 2. **One member at a time.** A member whose scrub has found corruption still serves. It needs
@@ -19,14 +19,14 @@ use super::reports::{Doubt, Report, Reports, Roster};
 use crate::planted::ShortcutBug;
 use identity::ReplicaId;
 
-/// How long a fenced member keeps the turn without asking again or fetching data.
+/// How long a non-serving member keeps its repair permission without asking again or fetching data.
 const FENCED_TURN: Duration = Duration::from_secs(2);
-/// How long a leaving member keeps the turn. It has to restart before it asks again.
+/// How long a corrupt member that still serves keeps that permission: it has to restart first.
 const LEAVING_TURN: Duration = Duration::from_secs(30);
 /// How long the result of a scrub stays valid.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);
 
-/// Why a member does not get the turn.
+/// Why the leader does not permit a member to begin its repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denial {
     #[error("the leader does not reach it at its registered peer URL")]
@@ -102,12 +102,12 @@ impl Scrubs {
     }
 }
 
-/// The member that has the turn, and until when.
+/// The one member that currently has permission to be repaired, and when that expires.
 #[derive(Default)]
 pub struct Turn(Option<(ReplicaId, Duration)>);
 
 impl Turn {
-    /// Gives a member the turn, or extends it.
+    /// Grants or extends a member's permission to be repaired, if this file's three rules allow it.
     pub fn request(
         &mut self,
         member: ReplicaId,

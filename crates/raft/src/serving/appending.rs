@@ -28,7 +28,7 @@ pub enum AppendError {
     StillApplying,
 }
 
-/// Splits off the first entries of a message that is larger than `max_bytes`, if they are committed.
+/// Splits off a prefix of about `max_bytes`, if the message's committed entries exceed that size.
 fn split_off_step(request: &mut AppendRequest, max_bytes: u64) -> Option<AppendRequest> {
     let committed = request.leader_commit?.index;
     let entries = request.entries.iter().take_while(|entry| entry.log_id.index <= committed);

@@ -21,16 +21,17 @@ use kv::Refusal;
 const MAX_COMMANDS: usize = 64;
 const MAX_BYTES: usize = 64 << 10;
 const _: () = assert!(MAX_COMMANDS < writes::MAX_COMMANDS && MAX_BYTES < writes::ENTRY_BYTES);
-/// A command gives up at most this fraction of its timeout to share the deadline of a batch.
+/// To share a batch's deadline, a command's timeout may be shortened by at most one part in this.
 const SLACK_DIVISOR: u32 = 64;
-/// Keep-alives wait by the thousand. Frequent retries would starve the election that they wait for.
+/// The retry pause for lease keep-alives. Thousands may wait for a leader, and frequent retries
+/// would starve its election.
 const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
 const WITHDRAWN: &str = "the client had gone, or this member was paused, before a leader was found";
 
 /// Commands for [`Replica::execute_all`], each with the caller's own data.
 #[non_exhaustive]
 pub struct CommandBatch<T> {
-    /// The commands.
+    /// The commands to run together, in order of arrival.
     pub commands: Vec<Command>,
     /// The caller's data, one for each command.
     pub tags: Vec<T>,
@@ -116,7 +117,7 @@ impl Replica {
         }
         let mut leader = self.leader();
         let mut attempts = match must_wait {
-            // Their clients may have left meanwhile, as before a retry.
+            // Treat the wait like a failed attempt, so that departed clients' commands are dropped.
             true => vec![Err(NotAppended::no_leader(None)); commands.len()],
             false => self.attempt(leader, commands.to_vec(), is_authenticated, deadline).await,
         };
@@ -175,7 +176,7 @@ impl Replica {
         written.into_iter().map(|it| it.map_err(|it| NotAppended::no_leader(it.0))).collect()
     }
 
-    /// Waits until this replica has applied the revisions of v3 commands, which succeed either way.
+    /// Waits until this replica has applied the revisions of v3 results. A timeout is not an error.
     async fn await_revisions(&self, commands: &[Command], results: &[Executed], deadline: Instant) {
         let revisions = results.iter().flatten().filter_map(|executed| match &executed.value {
             Output::V3(Ok(output)) => Some((output.revision, executed.position?.index)),
@@ -202,12 +203,12 @@ impl Replica {
         timeout_at(deadline.min(Instant::now() + patience), arrival).await.is_ok()
     }
 
-    /// The command to append for a forwarded one.
+    /// Checks a forwarded command, and returns the command to append for it.
     pub(super) fn accept_forwarded(&self, command: Command) -> Result<Command, Refusal> {
         match command {
             Command::Authenticated(write) => Ok(Command::from(*write)),
             Command::Receipts(_) => Err(Refusal::Failed("only a leader writes receipts".into())),
-            // Its sender lags, and has admitted the client without a login.
+            // The sender lags and thinks that authentication is off, so it checked no login.
             _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
                 let why = "authentication has been enabled; send the request again, with a login";
                 Err(Refusal::Failed(why.into()))

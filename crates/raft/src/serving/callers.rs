@@ -32,13 +32,13 @@ impl Replica {
             return None;
         }
         let (id, held) = (self.settings.id, self.peers.cluster().get());
-        // A fenced member may know only peers that have been replaced since.
+        // A member that awaits repair may know only peers that have since been replaced.
         if let Some(cluster) = cluster.filter(|_| cluster != held || !self.takes_part()) {
             self.note_caller(from, cluster, call);
         }
         let is_served = is_planted(self.settings.bug, Bug::OtherClusterIsServed);
         if held.is_none() || (cluster != held && !is_served) {
-            // One of the two has no quorum and serves no clients, and only this shows why.
+            // One of the two replicas has no quorum and serves no clients; only this log shows why.
             if held.is_some() && cluster.is_some() && self.warnings.other_cluster.is_due("") {
                 log::warn!("replica {id}: {}", other_cluster(from, cluster, held));
             }
@@ -104,7 +104,7 @@ impl Replica {
             Call::Join(Publication { id, .. }) => ensure(*id == from, || {
                 format!("replica {from} sent a message on behalf of replica {id}")
             }),
-            // The log here may be older than the member that asks.
+            // No membership check: this replica's log may predate the addition of the sender.
             Call::Execute {
                 command: Command::Repair(RepairCall::Report | RepairCall::Retired),
                 ..

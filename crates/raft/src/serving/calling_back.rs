@@ -1,9 +1,9 @@
 //! Keeps leases and TTLs alive while no quorum can call the leader.
 //!
 //! Such a leader still commits, because its own calls arrive, but it misses forwarded renewals. It
-//! takes several election timeouts to notice that and hand over. So it asks before each expiry, and
-//! restarts all countdowns before it hands over. Any two quorums share a member, so a client that
-//! renews through the members of a quorum keeps its lease.
+//! takes several election timeouts to notice that and hand over. So before each expiry it asks the
+//! voters to call it back, and it restarts all countdowns before it hands over. Any two quorums
+//! share a member, so a client that renews through the members of a quorum keeps its lease.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ use crate::transport::reachability::is_quorum;
 use identity::ReplicaId;
 
 impl Replica {
-    /// Returns false on a leader that no quorum calls back. If a voter has tried and failed, all
-    /// members then reset each lease and TTL to its stored time.
+    /// Whether expiries may be proposed: false on a leader that no quorum calls back. If a voter
+    /// has tried to call and failed, all members then reset each lease and TTL to its stored time.
     pub(super) async fn may_expire(&self) -> bool {
         let me = self.settings.id;
         if self.leader() != Some(me)
@@ -62,7 +62,7 @@ impl Replica {
         still_leads && is_enough(&callers)
     }
 
-    /// As [`Replica::may_expire`], if a follower has sent the expiry of a TTL among these commands.
+    /// Whether forwarded commands may be appended. A TTL expiry needs [`Replica::may_expire`].
     pub(super) async fn may_append_forwarded(&self, commands: &[Command]) -> bool {
         let is_expiry = |it: &Command| matches!(it, Command::CountDown(it) if it.remaining_ms == 0);
         !commands.iter().any(is_expiry)
@@ -70,8 +70,7 @@ impl Replica {
             || Box::pin(self.may_expire()).await
     }
 
-    /// Asks all members to reset each lease and TTL to its stored time. Waits only briefly for
-    /// them.
+    /// Asks all members to reset each lease and TTL to its stored time, and waits briefly for that.
     pub(super) async fn restart_all_countdowns(&self) {
         if self.state.feature_level() < LEVEL_6 || ShortcutBug::ExpiresUncalled.is_planted() {
             return;

@@ -14,7 +14,7 @@
 //!    first. A leader that [keeps losing its quorum](super::outages), as behind a congested link,
 //!    hands over too.
 //!
-//! So a leader is silent only while it cannot commit, and never stops a quorum that could serve.
+//! So a leader withholds heartbeats only while it cannot commit, and never stops a working quorum.
 //!
 //! openraft keeps such a leader, and only rejects its appends. Its own setting for the first check
 //! (`quorum_loss_probe_interval`) periodically lets heartbeats through.
@@ -35,10 +35,10 @@ use util::lock;
 
 /// The state that the check keeps between rounds.
 struct Looks {
-    /// The term in which this replica leads, and since when at the earliest.
+    /// The term in which this replica leads, and when this check first saw it lead in that term.
     leads: Option<(u64, Instant)>,
     outages: Outages,
-    /// When it last probed, and its last log index then.
+    /// When this replica last probed the voters, and its last log index at that time.
     probed: Option<(Instant, Option<u64>)>,
     hands_over_at: Instant,
     /// The end of a forced silence, which only a planted bug sets.
@@ -91,7 +91,7 @@ impl Replica {
         }
     }
 
-    /// A healthy cluster whose log has not grown beyond `probed_index` is probed less often.
+    /// The time between probes. It is longer if all is healthy and the log ends at `probed_index`.
     fn probe_interval(&self, metrics: &Metrics, probed_index: Option<u64>) -> Duration {
         let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
         let mut voters = metrics.membership_config.membership().voter_ids();

@@ -61,8 +61,8 @@ impl Replica {
         Command::ImplicitWrite(write)
     }
 
-    /// Applies writes that store a node in one entry, and returns the errors of rejected ones.
-    /// They belong to no run, so a restore uses [`Replica::restore`] instead.
+    /// Applies writes that each store a node, in one entry, and returns the errors of rejected
+    /// ones. The entry names no restore, so a restore uses [`Replica::restore`] instead.
     pub fn load(
         &self,
         writes: Vec<Write>,
@@ -93,7 +93,8 @@ impl Replica {
         })
     }
 
-    /// Like [`Replica::change`]. It fails below [`LEARNER_LEVEL`](crate::LEARNER_LEVEL).
+    /// Like [`Replica::change`], but can also add a voter or a permanent learner, or promote one.
+    /// It fails below [`LEARNER_LEVEL`](crate::LEARNER_LEVEL).
     pub fn request_change(
         &self,
         request: MemberRequest,
@@ -110,7 +111,8 @@ impl Replica {
         })
     }
 
-    /// Raises a cluster-wide number. The caller has checked that every member supports its level.
+    /// Raises the cluster's feature level, v2 index floor or restore mark. The caller has checked
+    /// that every member supports the feature level that this needs.
     pub fn raise(
         &self,
         raise: Raise,
@@ -126,8 +128,8 @@ impl Replica {
         })
     }
 
-    /// Whether it is a member and has been up to date once since it started. Until then its
-    /// state may be empty or belong to another cluster, so it must not serve stale reads.
+    /// Whether this replica is a member and has been up to date once since it started. Until then
+    /// its state may be empty or belong to another cluster, so it must not serve stale reads.
     pub fn has_caught_up(&self) -> bool {
         self.participation.has_caught_up()
             && !self.state.is_being_replaced()
@@ -175,7 +177,7 @@ impl Replica {
     }
 }
 
-/// The result of a write of the v2 API.
+/// Converts the output of a v2 write into its event or its error.
 pub fn to_event(output: Indexed<Output>) -> Result<Indexed<Event>, Failure> {
     let Indexed { value, index, position, .. } = output;
     match value {

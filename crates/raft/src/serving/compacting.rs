@@ -27,7 +27,7 @@ impl Replica {
                 match metrics.replication.as_ref().map(|all| all.get(id).copied().flatten()) {
                     Some(Some(matched)) => Standing::Has(matched.index),
                     Some(None) => Standing::Unknown,
-                    // This replica may be the next leader.
+                    // A follower may lead next, so it keeps entries for unresponsive members.
                     None => is_silent.then_some(Standing::Unknown)?,
                 };
             Some((*id, standing))

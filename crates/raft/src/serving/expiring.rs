@@ -1,7 +1,7 @@
-//! Proposing the expiry of TTLs.
+//! Proposes *countdowns*: commands that expire a v2 TTL, or store its remaining time.
 //!
-//! Every replica counts all TTLs down, so a new leader continues where its predecessor stopped.
-//! A leader that restarted has lost its count; its followers then propose what it does not.
+//! Every replica times all TTLs, so a new leader continues where its predecessor stopped. A leader
+//! that restarted has lost its timers, so followers propose the countdowns that it leaves overdue.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const MAX_PAUSE: Duration = Duration::from_millis(200);
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 /// The maximum number of countdowns in flight. Clients' writes queue behind them.
 const MAX_COUNTDOWNS: usize = 1024;
-/// How long one round may take.
+/// The timeout for committing one batch of countdowns.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Replica {
@@ -49,7 +49,7 @@ impl Replica {
             && oldest() == Some(index)
     }
 
-    /// Proposes one round. Returns whether the next one should follow immediately.
+    /// Proposes a batch of due countdowns. Returns whether another should follow immediately.
     async fn count_down(&self) -> bool {
         let due = self.state.due_countdowns(MAX_COUNTDOWNS);
         if due.iter().any(|it| it.remaining_ms == 0) && !self.may_expire().await {

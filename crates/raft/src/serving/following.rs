@@ -1,4 +1,4 @@
-//! How a follower learns of commits without delay, although the leader is thrifty with messages.
+//! Lets a follower learn of commits promptly, although its leader delays and merges messages.
 
 use std::future::pending;
 
@@ -17,22 +17,22 @@ use util::lock;
 
 impl Replica {
     /// Asks the leader to delay no entries for this replica, because watchers wait for them.
-    /// Resolves when it is worth asking again, well before the request has expired.
+    /// The request expires, so this resolves when it is time to repeat it.
     #[doc(hidden)]
     pub fn expedite(&self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             let leader = self.leader().filter(|id| *id != self.settings.id);
             let (interval, began) = (WATCHES_LATELY / 8, Instant::now());
             if let Some((id, url)) = leader.and_then(|id| Some((id, self.consensus.url_of(id)?))) {
-                // If it is lost, entries are a few milliseconds late until the next one.
+                // If this call is lost, entries arrive a few milliseconds late until the next call.
                 let _ = self.peers.call(id, &url, Lane::Read, Call::Hello, interval).await;
             }
             sleep_until(began + interval).await;
         })
     }
 
-    /// Calls each member on each lane that serving needs, so that no connection becomes idle.
-    /// It never ends.
+    /// Periodically calls each member on the lanes that requests use, so that no connection
+    /// becomes idle. Runs forever.
     #[doc(hidden)]
     pub fn keep_connections(self, interval: Duration) -> LocalBoxFuture<'static, ()> {
         Box::pin(async move {
@@ -59,9 +59,9 @@ impl Replica {
     /// end, openraft gets a synthetic heartbeat with that commit index.
     ///
     /// openraft then commits by position, without comparing the entry, so this log must come from
-    /// the leader of the entry's term (§5.3). A later term is no better than an earlier one: the
-    /// entry may have been committed only in a third, and this replica may have led the second and
-    /// put its own entry there (figure 8).
+    /// the leader of the entry's term (§5.3). A log from a later term is unsafe too: an entry of
+    /// term 1 may be committed only in term 3, after this replica has led term 2 and put its own
+    /// entry at that index (figure 8).
     pub(super) async fn apply_committed(&self, LogPosition { index, term }: LogPosition) {
         let tell = async {
             let vote = self.leader_contact.acknowledged().map(|it| it.leader);
@@ -72,7 +72,7 @@ impl Replica {
             {
                 let (leader_commit, entries) = (Some(LogId::new_term_index(term, index)), vec![]);
                 let rpc = AppendRequest { vote, prev_log_id: None, entries, leader_commit };
-                // If it fails, the next message of a leader has the same effect.
+                // On failure, the leader's next message brings the commit index anyway.
                 let _ = self.consensus.append_entries(rpc).await;
             }
             pending().await
@@ -98,8 +98,8 @@ impl Replica {
         }
     }
 
-    /// Whether this replica has voted, or followed a leader, in a later term. A vote counts nowhere
-    /// before it is durable.
+    /// Whether this replica has voted, or followed a leader, in a later term. Checking the durable
+    /// vote is enough, because no other member learns of a vote before it is durable.
     pub(super) fn has_left_term(&self, term: u64) -> bool {
         lock(&self.log).vote.is_some_and(|vote| vote.leader_id.term > term)
     }

@@ -28,9 +28,9 @@ pub const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 const MIN_PATIENCE: Duration = Duration::from_secs(1);
 const LOST: &str = "the write was lost before the leader had committed it";
 
-/// The outcome of a command.
+/// The output of a command, or an error that says whether it may have taken effect.
 pub type Executed = Result<Indexed<Output>, Refusal>;
-/// The outcome of one attempt.
+/// The result of offering a command to one leader. `Err` means that it may be sent again.
 pub type Attempt = Result<Executed, NotAppended>;
 
 /// A command may be sent again, because it will never be committed or is harmless to repeat.
@@ -40,12 +40,12 @@ pub struct NotAppended {
     pub hint: Option<ReplicaId>,
     /// The error for the client if there is no time for another attempt.
     pub why: String,
-    /// Whether it may have taken effect after all. Only a keep-alive is sent again then.
+    /// Whether the command may have taken effect after all. Only a keep-alive is resent then.
     pub is_in_doubt: bool,
 }
 
 impl NotAppended {
-    /// The replica that was asked does not lead.
+    /// The rejection by a replica that does not lead. `hint` is the leader that it knows.
     pub fn no_leader(hint: Option<ReplicaId>) -> Self {
         NotAppended::because(hint, NO_LEADER.into())
     }
@@ -55,7 +55,7 @@ impl NotAppended {
     }
 }
 
-/// The IDs of one attempt, which are forgotten when this is dropped.
+/// The write IDs of one attempt. Dropping this stops looking for them in applied entries.
 struct WriteIds<'a> {
     state: &'a State,
     first: WriteId,
@@ -86,7 +86,7 @@ impl Replica {
             let why = format!("member {leader} is the leader, but its address is not known yet");
             return vec![Err(NotAppended::because(None, why)); count];
         };
-        // Only linearizable reads show a keep-alive.
+        // Only linearizable reads show a keep-alive, so there is no need to wait until it applies.
         let is_visible = !commands.iter().all(Command::is_keep_alive);
         let needs_ids =
             self.state.feature_level() >= LEVEL_5 && commands.iter().all(Command::needs_id);
@@ -136,7 +136,7 @@ impl Replica {
         attempts
     }
 
-    /// The term for the IDs of writes. A leader that is only a hint is asked for it.
+    /// The term in which `leader` leads, for the write IDs. It is asked if we do not follow it yet.
     async fn term_of(
         &self,
         (leader, url): (ReplicaId, &str),
@@ -180,7 +180,7 @@ impl Replica {
             let outcome = self.state.forwarded_writes().take(first, offset);
             match outcome {
                 WriteOutcome::Applied(output) => attempts[offset] = Ok(admitted(*output)),
-                // With a hint, the next attempt skips its pause.
+                // With this hint, the retry skips its pause if the leader has changed.
                 WriteOutcome::Lost => {
                     attempts[offset] = Err(NotAppended::because(self.leader(), LOST.into()));
                 }
@@ -189,8 +189,8 @@ impl Replica {
         }
     }
 
-    /// Resolves once the leader of a term has outlived a failed call for some time. A write that has
-    /// neither appeared nor been revoked by then stays unknown.
+    /// Resolves after a timeout, if the leader of `term` still sends heartbeats then. This ends the
+    /// wait for a write that has neither been applied nor revoked, whose outcome stays unknown.
     async fn term_goes_on(&self, term: u64) {
         let patience = self.settings.election.1.max(MIN_PATIENCE);
         loop {

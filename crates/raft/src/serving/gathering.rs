@@ -29,7 +29,7 @@ impl Gatherer {
     /// After this many consecutive batches of one request, the next batch is sent immediately.
     const PATIENCE: u8 = 8;
 
-    /// As [`gather`].
+    /// Yields to the event loop with [`gather`], but only if a recent batch had several requests.
     pub async fn gather(&self, is_full: impl Fn() -> bool) {
         if self.expects_company() {
             gather(is_full).await;

@@ -120,7 +120,7 @@ impl Replica {
         })
     }
 
-    /// As `full_quorum`, but counts only the voters for which `runs` is true towards the quorum.
+    /// Like `full_quorum`, but only voters for which `runs` is true count towards the quorum.
     pub(super) fn full_quorum_among(
         &self,
         runs: impl Fn(ReplicaId) -> bool,
@@ -187,7 +187,7 @@ impl Replica {
     async fn append(&self, mut group: Vec<WaitingWrite>) -> usize {
         self.thrifty.note_queued(false);
         let _in_flight = self.placement.handover.admit_entry().await;
-        // Until this replica has applied the feature level, it may not store receipts.
+        // Entries may list write IDs only from level 5 on. Without a term, writes with IDs fail.
         let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
         for expired in
             group.extract_if(.., |waiting| !waiting.is_valid(term, &self.queues.revocations()))
@@ -258,7 +258,7 @@ impl Replica {
     }
 }
 
-/// The first `own_commands` of the entry are the leader's, and have no writer.
+/// Gives each writer its outputs, skipping the first `own_commands`, which the leader added.
 fn respond_with_outputs(writers: Vec<Writer>, own_commands: usize, committed: Committed) {
     let Committed { position, response } = committed;
     let done = |(output, index)| Ok(admitted(Indexed::new(output, index, Some(position))));

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::message::Identity;
 use crate::replica::Replica;
 
-/// A leader counts as heard for at least this long, however short the election timeout is.
+/// `hears_leader` stays true at least this long after a message, even with a short timeout.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
 
 impl Replica {

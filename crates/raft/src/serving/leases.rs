@@ -1,4 +1,5 @@
-//! Runs the pure [`Lessor`] of a replica, which counts v3 leases down.
+//! Expires v3 leases. `LeaseTimers` feeds the clock and applied changes to `mvcc`'s [`Lessor`],
+//! which has no I/O, and periodically proposes the expiries that it finds due (a *round*).
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -25,7 +26,7 @@ pub struct LeaseTimers {
 }
 
 impl LeaseTimers {
-    /// Time passes for the leases once [`LeaseTimers::expire`] runs.
+    /// Wraps a lessor. Its leases start to count down once [`LeaseTimers::expire`] runs.
     pub fn new(lessor: Lessor, clock: Clock) -> Self {
         LeaseTimers { lessor: Arc::new(Mutex::new(lessor)), clock }
     }
@@ -35,7 +36,7 @@ impl LeaseTimers {
         self.with(|lessor, now| leases.into_iter().for_each(|(id, it)| lessor.set(id, it, now)));
     }
 
-    /// See [`Lessor::reset`].
+    /// Replaces all leases, as after a snapshot. Unchanged ones keep counting ([`Lessor::reset`]).
     pub fn reset(&self, leases: &[Lease]) {
         self.reset_from(leases.iter().copied());
     }
@@ -90,7 +91,7 @@ impl LeaseTimers {
         loop {
             let asked = Instant::now();
             let Some(ago) = replica.since_quorum() else {
-                // A longer pause could miss every short term, and so count them all as an outage.
+                // Poll often: a long pause could miss short terms, and count them as an outage.
                 sleep(Lessor::ROUND_INTERVAL).await;
                 continue;
             };

@@ -1,6 +1,7 @@
 //! Decides when a leader that keeps losing and regaining its quorum hands over. No I/O.
 //!
-//! Behind a congested link, its late heartbeats prevent an election, although it hardly commits. But
+//! An *outage* is an election timeout or more in which no quorum acknowledges a heartbeat. Behind a
+//! congested link, a leader's late heartbeats prevent an election, although it hardly commits. But
 //! all links may be as slow, and then no other leader is better. So brief gaps do not count, and a
 //! member that has been replaced tolerates twice as many outages the next time.
 //!
@@ -18,8 +19,9 @@ use crate::planted::ShortcutBug;
 /// A leader first hands over after this many consecutive outages.
 const TOLERATED: u32 = 3;
 const MAX_DOUBLINGS: u32 = 3;
-/// An ongoing outage counts again after this many election timeouts in which a follower could take
-/// over. Another follower may have a hung disk, while heartbeats keep the first one from voting.
+/// An ongoing outage counts as another after this many election timeouts in which a follower could
+/// take over. Otherwise the cluster could stay stuck: one follower's disk may hang, while this
+/// leader's heartbeats keep the healthy follower from voting.
 const REPEAT_ELECTIONS: u32 = 2;
 /// Outages are consecutive if fewer election timeouts than this lie between them.
 const ROW_ELECTIONS: u32 = 20;
@@ -41,16 +43,16 @@ pub struct Outages {
 }
 
 impl Outages {
-    /// Records that this member does not lead. While no other does, it may still be elected again.
+    /// Records that this member is not leading. It counts as replaced only once another leads.
     pub fn note_following(&mut self, has_leader: bool) {
         let was_replaced = has_leader && std::mem::take(&mut self.has_tried);
         self.times_replaced = MAX_DOUBLINGS.min(self.times_replaced + u32::from(was_replaced));
         (self.repeats_at, self.due_since, self.in_a_row) = (None, None, 0);
     }
 
-    /// Whether the leader starts a transfer now. `silence` is the age of the latest heartbeat that a
-    /// quorum has acknowledged, and `distance` is the round trip to a quorum. `has_replacement` says
-    /// whether a follower can take over, and is called only during and soon after outages.
+    /// Whether the leader starts a transfer now. `silence` is the age of the latest heartbeat that
+    /// a quorum has acknowledged, and `distance` is the round trip to a quorum. `has_replacement`
+    /// says whether a follower can take over, and is called only during and soon after outages.
     pub fn makes_way(
         &mut self,
         now: Instant,
@@ -80,7 +82,7 @@ impl Outages {
         }
         let is_due = self.in_a_row >= TOLERATED << self.times_replaced;
         self.due_since = is_due.then(|| self.due_since.unwrap_or(now));
-        // The followers may be about to report that they have lost a voter, or are just as distant.
+        // Wait for the followers' reports: they may have lost a voter too, or be just as distant.
         let notice = match ShortcutBug::FallsSilentForNobody.is_planted() {
             true => Duration::ZERO,
             false => NOTICE_ELECTIONS * timeout,

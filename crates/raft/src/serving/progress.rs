@@ -1,8 +1,8 @@
 //! Whether a replica keeps up with its cluster.
 //!
 //! Heartbeats do not show that: a replica with a full disk hears its leader and applies nothing.
-//! Nor does the timeout of a read show the opposite: a busy replica is late, but catches up. So the
-//! replica takes a read index, and may work towards it for as long as it applies entries.
+//! Nor does a read timeout show that it is stuck: a busy replica is late, but catches up. So the
+//! replica gets a read index, and passes if it reaches that index without a long stall.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const PATIENCE_PER_ROW: Duration = Duration::from_micros(10);
 /// The timeout while the disk is full, when the replica is more likely stuck than busy.
 const FULL_DISK_PATIENCE: Duration = Duration::from_secs(3);
-/// How far behind a replica may be, however steadily it applies.
+/// The longest that reaching the read index may take, even if entries are applied steadily.
 const MAX_LAG: Duration = Duration::from_secs(30);
 
 /// Why a replica cannot show that it is current.

@@ -73,7 +73,7 @@ impl Queues {
         lock(&self.revocations)
     }
 
-    /// When the last committed entry with a timestamp got it.
+    /// The term and instant at which the latest committed timestamp was added to an entry.
     pub fn last_time(&self) -> Option<Timed> {
         *lock(&self.last_time)
     }

@@ -1,4 +1,5 @@
-//! How a leader raises a cluster-wide number: by a committed entry.
+//! Raises a cluster-wide number that never falls, by committing an entry: the feature level, the
+//! floor of v2 indices, or the restore mark (the status of the latest restore).
 
 use tokio::time::Instant;
 
@@ -7,7 +8,7 @@ use crate::replica::Replica;
 use crate::types::Request;
 use identity::Raise;
 
-/// The highest index floor. Half of the integers that JSON clients read exactly stay free.
+/// The highest floor for v2 indices. It leaves half of the 2^53 integers that are exact in JSON.
 pub const MAX_INDEX_FLOOR: u64 = 1 << 52;
 
 impl Replica {

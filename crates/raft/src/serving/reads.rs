@@ -28,15 +28,14 @@ use crate::types::{AppendRequest, Vote};
 use identity::ReplicaId;
 use kv::{LogPosition, Refusal};
 
-/// How long one round may look for a leader. A read that waits longer asks again.
+/// How long one request for a read index may look for a leader. Reads with time left retry.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// The maximum number of overlapping slow rounds. Their starts are evenly spaced.
+/// How many read index requests overlap if the leader is distant. They start evenly spaced.
 const MAX_ROUNDS: u32 = 10;
 
 /// On the member that serves the read.
 impl Replica {
-    /// The entry that must have been applied before a read that begins now is
-    /// served.
+    /// Gets the position that must be applied before a read that begins now is served.
     pub(super) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
         let mut why = "the timeout was too short".to_owned();
         while Instant::now() < deadline {
@@ -88,7 +87,7 @@ impl Replica {
         let began = Instant::now();
         let deadline = began + ROUND_TIMEOUT.max(self.settings.election.1);
         let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
-            // The leader may have counted this replica towards its quorum without asking.
+            // The leader may have assumed that this replica is still in its term, so check that.
             Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
                 Err(Refusal::Failed("the leader changed during the read".into()))
             }

@@ -1,5 +1,7 @@
-//! Checks the commands of leaders and followers against the resource account (`room::Account`), and
-//! shares the reserve of a full disk among the admitted commands.
+//! Decides which commands a leader or follower accepts when disk space or memory is short.
+//!
+//! `room::Account` has the usage and the rules. A "full" disk still has a *reserve*, kept for
+//! deletes and TTL refreshes. A leader takes a `Share` of it before it appends such a command.
 
 use std::collections::BTreeSet;
 
@@ -67,7 +69,7 @@ fn costs_of(entries: &[Entry], unblocks: impl Fn(&mvcc::Proposal) -> bool) -> Ve
     costs
 }
 
-/// The role of a follower without which the others can commit.
+/// The role of a follower whose acknowledgement the leader does not need for a commit.
 const UNNEEDED_FOLLOWER: Role = Role::Follower { is_quorum_full: false, is_committed: true };
 
 fn rejects_entries(account: &Account) -> bool {
@@ -119,9 +121,9 @@ impl Replica {
     /// Permits a leader to append a command, or fails with an error that names the full replicas.
     /// The caller holds the returned `Share` until the command is applied.
     ///
-    /// A shortage passes if stores can free enough garbage, or if the leader can hand over to a
-    /// majority with room. The command then waits, but only for half of its time, so that a
-    /// rejection still reaches its client.
+    /// A shortage is temporary if stores can free enough garbage, or if the leader can hand over to
+    /// a majority with room. The command then waits, but only for half of its remaining time, so
+    /// that a rejection still reaches its client.
     pub(super) async fn share_for(
         &self,
         command: &Command,
@@ -217,8 +219,8 @@ impl Replica {
         has_space.then_some(Share { _permit: permit })
     }
 
-    /// Whether a put is needed to free memory. The keys that were deleted at the compacted revision
-    /// stay until a later revision is compacted, so a full cluster takes a small put to get one.
+    /// Whether this put must be accepted so that memory can be freed. Keys deleted at the compacted
+    /// revision stay until a later revision is compacted, and only a write creates that revision.
     #[doc(hidden)]
     pub fn unblocks_compaction(&self, proposal: &mvcc::Proposal) -> bool {
         let status = self.state.v3_status();
@@ -250,7 +252,7 @@ impl Replica {
         key.and_then(|key| self.state.leased_bytes(kind, &key)).unwrap_or(MAX_VALUE_BYTES as u64)
     }
 
-    /// Whether this replica falls behind if the others go on adding data.
+    /// Whether this replica is too full to accept entries that add data, and so may fall behind.
     #[doc(hidden)]
     pub fn rejects_entries(&self) -> bool {
         rejects_entries(&self.state.disk().account())
@@ -295,7 +297,7 @@ impl Replica {
         if !rejects_entries(account) {
             return true;
         }
-        // A leader sends a message again although some of its steps have been applied.
+        // Skip the entries that were applied from an earlier, partly accepted copy of this message.
         let applied = self.applied_position().map(|(_, index)| index);
         let first = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= applied);
         let costs = costs_of(&rpc.entries[first..], |it| self.unblocks_compaction(it));
@@ -308,7 +310,7 @@ impl Replica {
         let mut backlog = backlog.into_iter().fold(Cost::default(), |sum, cost| sum + cost);
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         if last >= committed && backlog.history_bytes <= account.step_bytes() {
-            // A few missed deletes must not keep it from taking the compaction that frees it.
+            // A few missed deletes must not make this follower reject the compaction after them.
             backlog.history_bytes = 0;
         }
         let can_help = account.admit(UNNEEDED_FOLLOWER, backlog) != Err(Shortage::Memory);

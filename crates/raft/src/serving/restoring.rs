@@ -1,8 +1,9 @@
-//! Applies the batches of a restore, and checks the restore mark below feature level 3.
+//! Applies the batches of a restore, and keeps clients' writes out while it runs (the *hold*).
 //!
-//! From [`LEVEL_3`] on, every replica checks each command against the restore mark when it
-//! applies it. Below that level it must apply whatever is committed, as older replicas do, so the
-//! checks can only run as close to the append as possible.
+//! The replicated *restore mark* says which restore is running, if any. Only that restore's batches
+//! may then take effect. From [`LEVEL_3`] on, every replica checks this when it applies a command.
+//! Below that level it must apply whatever is committed, as older replicas do, so the checks can
+//! only run as close to the append as possible.
 
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
@@ -15,8 +16,8 @@ use kv::Refusal;
 use kv::v2::Indexed;
 
 impl Replica {
-    /// Applies a batch if `run` is still the restore mark. The output is the same as for
-    /// [`Command::Load`] or [`Command::V3`].
+    /// Applies a batch of the restore `run`, unless that has finished or been superseded. The
+    /// output is the same as for [`Command::Load`] or [`Command::V3`].
     pub fn restore(
         &self,
         run: RestoreMark,
@@ -42,8 +43,8 @@ impl Replica {
         })
     }
 
-    /// Below [`LEVEL_3`], the leader checks a command before it appends it and after it has
-    /// applied it. Unlike the member that received the command, the leader cannot lag.
+    /// Fails if a restore blocks this command. Below [`LEVEL_3`], the leader calls this before the
+    /// append and after applying. Unlike the member that received the command, it cannot lag.
     pub(crate) fn check_hold(&self, command: &Command) -> Result<(), String> {
         let mark = self.state.restore_mark();
         match command.is_admitted(mark) || command.is_unmarked_batch() {

@@ -10,7 +10,7 @@ use crate::machine::command::Command;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_6;
 
-/// A revision gets a time that is at most this much too early.
+/// The minimum time between timestamps. A revision takes the latest, which may be this much early.
 const INTERVAL: Duration = Duration::from_millis(250);
 
 impl Replica {

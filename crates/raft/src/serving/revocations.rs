@@ -12,7 +12,7 @@ const MAX_SENDERS: usize = 10_000;
 #[derive(Default)]
 pub struct Revocations {
     term: u64,
-    /// The last revoked number of each sender.
+    /// For each sender, the highest revoked `WriteId::number`. All lower numbers are revoked too.
     last: BTreeMap<u64, u64>,
 }
 

@@ -1,10 +1,10 @@
 //! Determines the outcome of a forwarded write whose connection broke while its leader still leads.
 //!
 //! The write may be in transit, appended or lost, and the log cannot show which before the term
-//! ends. So the follower asks the leader to *revoke* its IDs. The leader appends no write with a
-//! revoked ID any more, waits for the entries in flight, and commits an empty one. A write without
-//! a receipt before that entry is lost, and may be sent again. A leader that restarts never leads
-//! the same term again, so it needs to remember the IDs only in memory.
+//! ends. So the follower asks the leader to *revoke* its IDs. The leader stops appending writes
+//! with those IDs, waits for the entries in flight, and commits an empty entry. A write whose ID is
+//! in no earlier entry is lost, and may be sent again. A leader that restarts never leads the same
+//! term again, so it needs to remember the IDs only in memory.
 
 use tokio::time::{Instant, timeout_at};
 
@@ -39,7 +39,8 @@ impl Replica {
         }
     }
 
-    /// On the follower: resolves once the log shows the outcome of `count` writes, if it ever does.
+    /// On the follower: asks the leader to revoke `count` write IDs, and resolves once the log
+    /// shows their outcomes. It never resolves if the revocation fails.
     pub(super) async fn settle(
         &self,
         leader: ReplicaId,

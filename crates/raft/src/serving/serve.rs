@@ -21,7 +21,8 @@ use util::lock;
 
 /// How long a deposed leader may take to respond to calls that it has already served.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
-/// A full replica records only one in this many generations of a member, or one per ten minutes.
+/// A replica with a full disk records another member's store generation only once it has advanced
+/// by more than this, which takes about ten minutes.
 const MARKS_MISSED: u64 = 600;
 /// How long recording a member's publication may take.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,7 +31,7 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 pub const NO_LEADER: &str = "no leader with a quorum is known";
 
 impl Replica {
-    /// Serves an admitted call, unless it is a command for the state machine.
+    /// Serves a call that has passed validation. Clients' commands go through `serve_all` instead.
     pub(super) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
         // The replica keeps following its leader, and catches up once there is space.
@@ -131,7 +132,7 @@ impl Replica {
         Ok(PeerResponse::Recorded)
     }
 
-    /// The sender of a command waits to apply it, so its entries are not delayed.
+    /// Stops delaying entries for a follower that has forwarded a write, as it waits to apply that.
     pub(super) fn note_forwarder(&self, from: ReplicaId) {
         match self.state.feature_level() >= LEVEL_3 {
             true => self.thrifty.note_writer(Instant::now(), from),
@@ -248,7 +249,7 @@ pub fn unexpected(reply: &impl std::fmt::Debug) -> Refusal {
     Refusal::Unknown(format!("unexpected response from the leader: {reply:?}"))
 }
 
-/// The result of a [`Command::Submit`].
+/// Converts the output of a [`Command::Submit`] into the client's response.
 pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
     let Indexed { value, index, position, .. } = output;
     match value {

@@ -26,7 +26,7 @@ impl Replica {
     /// How long to wait for a transfer of leadership to a member that keeps up.
     #[doc(hidden)]
     pub fn transfer_time(&self) -> Duration {
-        /// Catching up, the entries in flight, the request, the votes and the first heartbeat.
+        /// The round trips for catching up, draining entries, the request, votes and a heartbeat.
         const ROUND_TRIPS: u32 = 6;
         STEP_TIMEOUT + ROUND_TRIPS * self.placement.quorum_round_trip()
     }

@@ -14,8 +14,8 @@ use crate::consensus::ElectionState;
 use crate::replica::Replica;
 use identity::ReplicaId;
 
-/// A member that has priority 0, is full or cannot be called leaves this many campaigns to the
-/// others. Then it campaigns: if their logs lack entries, only it can win (§5.4.1).
+/// A member that has priority 0, is full or cannot be called skips this many campaigns, so that
+/// another can win. Then it campaigns: if the others' logs lack entries, only it can win (§5.4.1).
 const SKIPPED_CAMPAIGNS: u32 = 2;
 
 impl ElectionState {

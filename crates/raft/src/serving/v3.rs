@@ -43,8 +43,8 @@ impl Replica {
         Box::pin(async move { to_v3_output(self.execute(Command::V3(proposal), deadline).await?) })
     }
 
-    /// How long ago this replica last had a quorum: one acknowledged it as the leader, or it heard
-    /// a leader, which stops its heartbeats without one. `None` while it knows of no leader.
+    /// The time since a quorum acknowledged this leader, or since this follower heard a leader. (A
+    /// leader without a quorum stops its heartbeats.) `None` while no leader is known.
     pub fn since_quorum(&self) -> Option<Duration> {
         let me = self.settings.id;
         if self.leader()? != me {
@@ -81,7 +81,7 @@ impl Replica {
     }
 }
 
-/// The result of a v3 command.
+/// Extracts the result of a v3 command from the output of the state machine.
 pub fn to_v3_output(executed: Indexed<Output>) -> Executed {
     match executed.value {
         Output::V3(result) => Ok(result),

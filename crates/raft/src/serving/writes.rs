@@ -24,9 +24,9 @@ pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
 
 /// Commands that wait for an entry together.
 pub struct WaitingWrite {
-    /// The commands.
+    /// The commands of one batch, which all go into the same entry.
     pub commands: Vec<Command>,
-    /// The ID of each command, or nothing if they were not forwarded.
+    /// The ID of each forwarded command. It is empty if the commands arrived at the leader itself.
     pub ids: Vec<Option<WriteId>>,
     /// When their clients stop waiting.
     pub deadline: Instant,
@@ -41,7 +41,7 @@ impl WaitingWrite {
     }
 }
 
-/// The result of an applied command, which a restore may have rejected.
+/// Passes an output through, or returns an error if a running restore blocked the command.
 pub fn admitted(output: Indexed<Output>) -> Result<Indexed<Output>, Refusal> {
     match output.value {
         Output::NotAdmitted(mark) => Err(Refusal::Failed(mark.rejection().into())),
@@ -68,14 +68,14 @@ const MAX_REWRITES: usize = 8;
 #[derive(Clone, Copy)]
 pub struct InFlight {
     entries: usize,
-    /// How many of those may be partly filled.
+    /// How many of the entries in flight may have been appended before they were full.
     short_entries: usize,
 }
 
 impl InFlight {
-    /// For everything but renewals.
+    /// The limits for the queue of all commands except renewals.
     pub const COMMANDS: InFlight = InFlight { entries: 12, short_entries: 1 };
-    /// Renewals are small, and [`MAX_REWRITES`] refreshes may fill an entry.
+    /// The limits for renewals: higher, because [`MAX_REWRITES`] small refreshes may fill an entry.
     pub const RENEWALS: InFlight = InFlight { entries: 512, short_entries: 2 };
 }
 

@@ -29,9 +29,9 @@ use util::lock;
 const FULL_SNAPSHOT_BYTES: u64 = 1 << 20;
 const FULL_KEEP_BYTES: u64 = disk::RESERVE_BYTES / 2;
 
-/// The size of the entries that are kept while the store is idle.
+/// The size of the entries that are kept before the newest snapshot while the store is idle.
 const REST_BYTES: u64 = 8 << 20;
-/// Entries are kept for a member only while this much is free, plus a quarter of the state's size.
+/// Extra entries stay for a lagging member only if this much disk is free, plus 1/4 of the state.
 const AMPLE_BYTES: u64 = 256 << 20;
 
 /// How much of the log another member is known to have.
@@ -51,7 +51,7 @@ pub struct Retention {
     snapshot_bytes: u64,
     /// The maximum number of entries that are kept before a snapshot.
     keep_entries: u64,
-    /// The maximum size of those entries, in bytes.
+    /// The maximum total size of the entries that are kept before a snapshot, in bytes.
     keep_bytes: u64,
     /// The last index of the snapshot that is being sent to each member.
     sent: Mutex<BTreeMap<ReplicaId, u64>>,
@@ -117,8 +117,7 @@ impl Retention {
         log_bytes > 2 * REST_BYTES && (is_requested || self.state.disk().log().is_resting())
     }
 
-    /// Whether a snapshot up to `applied` would cover enough bytes that the newest one
-    /// does not.
+    /// Whether the entries between the newest snapshot and `applied` are large enough for another.
     pub fn is_snapshot_due(&self, applied: Option<u64>) -> bool {
         let limit = self.limit(self.snapshot_bytes, FULL_SNAPSHOT_BYTES);
         let limit = if self.is_trimmed() { limit.min(REST_BYTES / 2) } else { limit };

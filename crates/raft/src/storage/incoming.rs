@@ -1,6 +1,6 @@
 //! The snapshot that a replica is receiving. Its rows go straight into a new state.
 //!
-//! Several chunks are in flight, and may overtake one another. Each waits for its turn.
+//! Several chunks are in flight, and may overtake one another. Each waits for those before it.
 
 use std::io;
 use std::sync::Arc;

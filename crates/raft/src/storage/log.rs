@@ -17,7 +17,7 @@ use identity::{ClusterId, Nonce, ReplicaId};
 /// The cluster that a replica belongs to.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Belonging {
-    /// The cluster.
+    /// The ID that distinguishes the cluster from all others.
     pub cluster: ClusterId,
     /// The nonces of the initial members, if this replica is one of them.
     pub founders: BTreeMap<ReplicaId, Nonce>,
@@ -42,7 +42,7 @@ pub struct LogIndex {
     pub last: Option<LogId>,
     /// The newest entries.
     pub tail: LogTail,
-    /// How large the entries are.
+    /// The size of each entry, so that the log can be bounded in bytes.
     pub sizes: LogSizes,
     /// When the sync in progress began.
     pub writing_since: Option<Instant>,
@@ -53,7 +53,7 @@ pub struct LogIndex {
     pub(crate) synced_at: Option<Instant>,
 }
 
-/// At this latency and above, the sync dominates the latency of a write.
+/// A disk counts as slow from this sync latency on, where the sync dominates a write's latency.
 const SLOW_SYNC: Duration = Duration::from_millis(1);
 
 impl LogIndex {

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 pub struct LogSizes {
     /// The index of the first entry.
     first: u64,
-    /// The cumulative size of all entries before it, in bytes.
+    /// The cumulative size of all entries before `first`, in bytes.
     before: u64,
     /// The cumulative size up to and including each entry, in bytes.
     ends: VecDeque<u64>,

@@ -16,8 +16,8 @@ pub struct LogTail {
 impl LogTail {
     /// The maximum size of the tail, not counting entries that are not yet durable.
     pub const MAX_BYTES: usize = 16 << 20;
-    /// With more entries than this, it holds less. Small commands take more memory than their
-    /// encoding, and a few megabytes of them already cover the usual lag of a follower.
+    /// Above this many entries, the limit is `MAX_BYTES_OF_MANY`. Small commands take more memory
+    /// than their encoding, and a few megabytes of them already cover a follower's usual lag.
     const FEW_ENTRIES: usize = 64;
     const MAX_BYTES_OF_MANY: usize = 4 << 20;
 

@@ -31,7 +31,7 @@ use util::lock;
 /// The header that precedes the rows of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotHeader {
-    /// The cluster.
+    /// The ID of the cluster whose state the snapshot holds.
     pub cluster: ClusterId,
     /// The last entry that it covers, and the membership then.
     #[serde(with = "format")]

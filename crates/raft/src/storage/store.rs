@@ -247,12 +247,11 @@ impl Store {
         self.stage_group(group)
     }
 
-    /// Adds an entry to the writes, with the format stamp that it needs.
+    /// Adds an entry to the writes, and raises the store's recorded feature level if it needs that.
     fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
         let level = level_of(entry);
         writes.put_shared(Space::Log, key_of(entry.log_id.index), level, &Formatted(entry));
-        // Raising the applied level has already stamped the store, and checking the stamp costs a
-        // read.
+        // The store already records the applied level, so skip `stamp`, which costs a read.
         if level <= self.state.feature_level() { Ok(()) } else { self.disk.stamp(level, writes) }
     }
 
@@ -338,7 +337,7 @@ impl Group {
     }
 }
 
-/// Runs the recorded sweep, if there is one, and removes its record.
+/// Removes the rows of the cleared ranges in `fact::SWEEP`, if there are any, and then that fact.
 fn finish_sweep(disk: &Disk, state: u32, cache: &mut Cache<Record>) -> Result<(), StoreError> {
     let Some(sweep) = read_fact::<Sweep>(&disk.view(), fact::SWEEP)? else { return Ok(()) };
     sweep.run(disk, state, cache)?;

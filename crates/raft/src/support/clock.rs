@@ -20,7 +20,7 @@ enum Origin {
 }
 
 impl Clock {
-    /// No TTL ends early while no node's oscillator runs faster than this.
+    /// The fastest tolerated oscillator, relative to true time. Up to this rate, no TTL ends early.
     pub const MAX_RATE: f64 = 1.001;
 
     /// A clock for simulations. It advances `rate` seconds per second of tokio's clock, which may
@@ -29,7 +29,7 @@ impl Clock {
         Clock(Origin::Simulated { at: Instant::now(), rate })
     }
 
-    /// The time that has certainly passed since its creation.
+    /// A lower bound of the true time that has passed since the clock was created.
     pub fn now(&self) -> Duration {
         match self.0 {
             Origin::Raw(at) => raw_time().saturating_sub(at).div_f64(Self::MAX_RATE),

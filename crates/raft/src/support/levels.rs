@@ -1,13 +1,14 @@
-//! The feature levels, and what each one enables.
+//! The feature levels, and what each one enables. A cluster's level says which data formats and
+//! messages its members may use. An operator raises it once every member has been upgraded.
 
 use identity::FeatureLevel;
 
 /// From this level on:
 ///
-/// - Replicas check each command against the restore mark when they apply it.
-/// - A write may leave its parents implicit.
-/// - Every follower learns of a commit from the reply to its request, and checks a read index
-///   against its own term.
+/// - Replicas check each command when they apply it, and reject clients' writes during a restore.
+/// - A v2 write need not store the parent directories of its key.
+/// - The leader's reply to a forwarded request tells the follower that an entry is committed, and
+///   the follower checks a read index against its own term.
 pub const LEVEL_3: FeatureLevel = FeatureLevel::new(3);
 
 /// From this level on, the v3 keyspace may have users, roles and alarms.
@@ -28,10 +29,10 @@ pub const REPAIR_LEVEL: FeatureLevel = LEVEL_4;
 
 /// From this level on:
 ///
-/// - A forwarded write has an ID, and its entry has a receipt.
-/// - Members report their priorities to the leader, and a leader learns that an operator chose it.
+/// - A forwarded write has an ID, which its log entry lists, so the sender can find the outcome.
+/// - Members report their leadership priorities, and a leader learns that an operator chose it.
 pub const LEVEL_5: FeatureLevel = FeatureLevel::new(5);
 
-/// From this level on, replicas send envelopes, and the state may have
-/// extended rows.
+/// From this level on, replicas may send the extensible messages of `envelope.rs`, and the state
+/// may have rows with two-byte prefixes (see `machine/rows.rs`).
 pub const LEVEL_6: FeatureLevel = FeatureLevel::new(6);

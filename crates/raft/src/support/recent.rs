@@ -5,7 +5,7 @@ use std::time::Duration;
 const SAMPLES: usize = 5;
 const MIN_SAMPLES: usize = 3;
 
-/// The latest few durations.
+/// A ring buffer of the last five durations of an operation.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recent {
     samples: [Duration; SAMPLES],

@@ -1,4 +1,4 @@
-//! Which other replicas have a connection to this one open.
+//! Tracks which replicas have connections open to this one. A closed one hints at a dead peer.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -10,9 +10,9 @@ use crate::support::watch;
 use identity::ReplicaId;
 use util::lock;
 
-/// Callers that disconnect within this time count as doing so together.
+/// If all callers disconnect and the last two do so within this time, none counts as disconnected.
 const TOGETHER: Duration = Duration::from_millis(100);
-/// Callers without connections are forgotten beyond this many.
+/// Once this many callers are tracked, those without an open connection are forgotten.
 const MAX_CALLERS: usize = 256;
 
 /// The incoming connections of a replica.
@@ -58,7 +58,7 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// The replica that has opened it.
+    /// The replica that opened the connection.
     pub fn caller(&self) -> ReplicaId {
         self.from
     }
@@ -76,7 +76,7 @@ impl Drop for Connection {
         if previous.is_some_and(|(caller, at)| caller != self.from && at.elapsed() < TOGETHER)
             && open.values().all(|count| *count == 0)
         {
-            // The cause is on this side, so it says nothing about any caller.
+            // All callers left together, so the fault is probably local and none of them is dead.
             open.clear();
         }
         self.connections.disconnects.notify();

@@ -1,4 +1,4 @@
-//! How long the members of a leader have lacked its entries. No I/O.
+//! Measures replication lag as a time: the age of the oldest entry that a member lacks. No I/O.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use tokio::time::Instant;
 
 /// Writes count as stalled when the oldest uncommitted entry has waited this long.
 pub const STALL_TIME: Duration = Duration::from_secs(10);
-/// Beyond this, every second sample is dropped, so a long lag is measured more coarsely.
+/// Beyond this many samples, every second one is dropped, so a long lag is measured more coarsely.
 const MAX_SAMPLES: usize = 4096;
 
-/// When a leader's log was first seen to have reached each of some indices, oldest first.
+/// Samples of the leader's last log index, each with the time when it was first seen, oldest first.
 #[derive(Default)]
 pub struct AppendTimes(VecDeque<(u64, Instant)>);
 
@@ -18,14 +18,14 @@ pub struct AppendTimes(VecDeque<(u64, Instant)>);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct ReplicationLag {
-    /// For how long it has lacked the oldest entry that it lacks.
+    /// The age of the oldest entry that the member lacks.
     pub time: Duration,
-    /// Whether it is a voter that lacks the entry at which writes are stalled.
+    /// Whether the member is a voter and lacks the entry at which writes are stalled.
     pub blocks_writes: bool,
 }
 
 impl AppendTimes {
-    /// Records where the log ends now, and forgets the entries that every member has.
+    /// Samples the `last` log index, and drops samples up to `everywhere`, which all members have.
     pub fn note(&mut self, now: Instant, last: Option<u64>, everywhere: Option<u64>) {
         if let Some(last) = last.filter(|_| self.0.back().map(|it| it.0) < last) {
             self.0.push_back((last, now));

@@ -1,4 +1,6 @@
-//! How messages reach the other replicas.
+//! Sends Raft messages to the other replicas. Read `peers.rs` first: the `Peers` trait abstracts
+//! the network. `Network` adapts it to openraft, `Pipeline` streams entries to a follower, and
+//! `Reachability` tracks which members can call each other.
 
 pub mod connections;
 pub mod lag;

@@ -1,7 +1,7 @@
-//! When a leader stops calling the previous URL of a member that has moved. No I/O.
+//! Decides when a leader stops calling the old peer URL of a member whose URL has changed. No I/O.
 //!
-//! The process at that URL must first get the change, and may have to respond to the operator.
-//! After that it gets nothing more, or it would outdate the copy that is to run at the new URL.
+//! The process at the old URL must first receive the change, and may have to respond to the
+//! operator. Further entries would make stale the copy of its data that is to run at the new URL.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::types::{LogId, StoredMembership};
 /// How long a previous URL stays in use, unless a call to it fails.
 const NOTICE: Duration = Duration::from_secs(2);
 
-/// The latest membership that has outdated a URL in use, and when that was first seen.
+/// The log ID of the latest membership that replaced a URL in use, and when that was first noticed.
 #[derive(Default)]
 pub struct Moves(Option<(Option<LogId>, Instant)>);
 
@@ -21,7 +21,7 @@ impl Moves {
     pub fn is_due(&mut self, now: Instant, members: &StoredMembership, is_voter: bool) -> bool {
         self.0.take_if(|(known, _)| known != members.log_id());
         let (_, since) = *self.0.get_or_insert((*members.log_id(), now));
-        // One of two voters could commit nothing, not even the correction of a mistyped URL.
+        // With two voters, losing one blocks all commits, even the correction of a mistyped URL.
         let is_needed = is_voter && members.voter_ids().count() <= 2;
         !is_needed && now - since >= NOTICE
     }

@@ -1,4 +1,5 @@
-//! openraft's messages on their way to the other replicas.
+//! Implements openraft's network traits on top of `Peers`. `Network` creates a `Way`, which is an
+//! RPC client, for each target replica and lane (class of traffic: entries, control, snapshots).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -37,52 +38,53 @@ use crate::types::{
 use identity::{ClusterId, ReplicaId};
 use util::{Throttle, lock};
 
-/// Makes the ways to the other replicas.
+/// Creates openraft's RPC clients, and holds the state that they share.
 #[derive(Clone)]
 pub struct Network {
-    /// Who carries the messages.
+    /// The transport that delivers the messages.
     pub peers: OwnPeers,
-    /// Knows the current addresses.
+    /// The applied state, whose membership has the current peer URLs.
     pub state: State,
-    /// Knows what a snapshot begins with.
+    /// This replica's snapshots, for followers that are too far behind for entries.
     pub snapshots: Snapshots,
-    /// Knows who gets a snapshot instead of entries.
+    /// Decides which followers get a snapshot instead of entries.
     pub retention: Arc<Retention>,
-    /// Tells when what renews leases is withheld.
+    /// Says when to withhold entries and heartbeats, so that followers can elect another leader.
     pub quorum: Arc<QuorumCheck>,
-    /// Tells when granted pre-votes are held back.
+    /// Delays the pre-votes granted to this replica while a rival with a lower ID campaigns.
     pub precedence: Arc<Precedence>,
     /// The interval between heartbeats.
     pub heartbeat: Duration,
-    /// Knows which entries may wait for later ones.
+    /// Decides which messages to a follower may be delayed and merged with later ones.
     pub thrifty: Arc<Thrifty>,
     /// The index of the entry that was appended last.
     pub appended: watch::Sender<Option<u64>>,
-    /// Whether the log has said that no snapshot can be sent.
+    /// Rate-limits the warning that a snapshot cannot be sent.
     pub told_of_snapshot: Arc<Throttle>,
-    /// The last entry of the snapshot that each follower was last sent.
+    /// For each follower, the last log index covered by the latest snapshot sent to it.
     sent_snapshots: Arc<Mutex<BTreeMap<ReplicaId, u64>>>,
     moves: Arc<Mutex<Moves>>,
 }
 
-/// The way to one replica, on one lane.
+/// An RPC client for one replica and one lane.
 pub struct Way {
     network: Network,
     to: ReplicaId,
-    /// openraft keeps a way when its member moves, so this changes after a failure, or by [`Moves`].
+    /// openraft keeps a client when its member's URL changes, so the client updates this itself:
+    /// after a failed call, or when [`Moves`] says so.
     url: Mutex<Arc<str>>,
     lane: Lane,
     sizing: Mutex<Sizing>,
 }
 
-/// How long openraft waits before it tries a replica again that is away.
+/// How long openraft waits before it retries an unreachable replica.
 const BACKOFF: Duration = Duration::from_millis(50);
-/// How long at most before it sends a snapshot again, of which much may go before the
-/// other finds that its disk is full.
+/// The longest backoff before a snapshot is sent again. A retry is costly: much of the snapshot may
+/// be transferred before the receiver finds that its disk is full.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(2);
 
 impl Network {
-    /// The network of a replica, with what its leader needs to know about the followers.
+    /// Creates the network of the replica that `settings` describes.
     pub fn new(
         settings: &Settings,
         peers: OwnPeers,
@@ -176,20 +178,20 @@ impl Way {
         }
     }
 
-    /// Sends entries, except those that the follower got with a snapshot. A snapshot has the current
-    /// state, but openraft continues after an earlier entry, which may be 64 MiB ago.
+    /// Sends entries, except those that the follower got with a snapshot. A snapshot carries the
+    /// current state, but openraft resumes from an older entry, which may be 64 MiB further back.
     async fn append_to_log(&self, rpc: AppendRequest) -> Result<AppendResponse, SendError> {
         let Network { retention, sent_snapshots, .. } = &self.network;
         let matched = rpc.prev_log_id.as_ref().map(|id| id.index);
         if !rpc.entries.is_empty() && retention.is_snapshot_better(matched) {
-            // openraft goes on with a snapshot, once these entries are to be purged.
+            // openraft switches to a snapshot once these entries are due to be purged.
             let why = "the follower is so far behind that it gets a snapshot instead";
             return Err(unreachable(why));
         }
         let covered = self.covered();
         let skipped = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= covered);
         if let Some(prev) = rpc.entries[..skipped].last() {
-            // The follower checks that it has the entry before the rest, as for any message.
+            // As for any message, the follower checks that it has `prev`, so skipping is safe.
             let (prev_log_id, entries) = (Some(prev.log_id), rpc.entries[skipped..].to_vec());
             match Box::pin(self.send_entries(AppendRequest { prev_log_id, entries, ..rpc })).await?
             {
@@ -200,7 +202,7 @@ impl Way {
         self.send_entries(rpc).await
     }
 
-    /// Sends one message.
+    /// Sends one AppendEntries request, and records its size and latency for sizing later ones.
     async fn send_entries(&self, rpc: AppendRequest) -> Result<AppendResponse, SendError> {
         let (thrifty, began) = (&self.network.thrifty, Instant::now());
         let append = Append::new(began, self.to, &rpc);
@@ -240,7 +242,7 @@ impl Way {
             Reply::Appended(
                 response @ (AppendResponse::Success | AppendResponse::HigherVote(_)),
             ) => Ok(response),
-            // It will not take it at once either.
+            // An immediate retry would be rejected too, and "unreachable" makes openraft back off.
             Reply::Refused(why) => Err(unreachable(&why)),
             other => Err(self.unexpected(other)),
         }
@@ -273,7 +275,7 @@ impl Follower for Way {
     }
 }
 
-/// What is wrong when another replica says that it is of another cluster.
+/// The error message for when replica `to` reports that it belongs to another cluster, `held`.
 pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<ClusterId>) -> String {
     let name = |cluster: Option<ClusterId>| {
         cluster.map_or_else(|| "none yet".to_owned(), |cluster| cluster.to_string())
@@ -286,13 +288,13 @@ pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<Cluster
     )
 }
 
-/// The voter derives who has begun a transfer from the candidate's term.
+/// Omits which leader began a transfer, because the voter derives that from the candidate's term.
 fn to_wire(request: openraft::raft::VoteRequest<Types>) -> VoteRequest {
     let openraft::raft::VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
     VoteRequest { vote, last_log_id, leadership_transfer: leadership_transfer_from.is_some() }
 }
 
-/// What a replica answers to a stream of messages with entries.
+/// A follower's responses to a stream of AppendEntries requests.
 type Answers<'s> = BoxStream<'s, Result<AppendResult<Types>, SendError>>;
 
 impl RaftNetworkV2<Types> for Way {

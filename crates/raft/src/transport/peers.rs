@@ -1,5 +1,5 @@
-//! The way to the other replicas, as a replica sees it. Actors and HTTP stand
-//! behind it in a node, a seeded network in the simulator.
+//! The `Peers` trait, through which a replica calls the others, and its wrapper `OwnPeers`. A node
+//! implements the trait with actors and HTTP, and the simulator with a seeded network.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,10 +16,10 @@ use identity::{ClusterId, OwnCluster, ReplicaId};
 /// Why a call has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RpcError {
-    /// It certainly never reached the other replica.
+    /// The message certainly never reached the other replica.
     #[error("{0}")]
     NotSent(String),
-    /// It may have reached it, and may have been served.
+    /// The message may have reached the other replica, and may have taken effect.
     #[error("{0}")]
     MaybeDelivered(String),
 }
@@ -31,12 +31,12 @@ impl RpcError {
     }
 }
 
-/// The way to the other replicas.
+/// The transport for RPCs to the other replicas.
 pub trait Peers: Send + Sync + 'static {
-    /// Sends a message to the replica `to`, whose peer listener is at `url`, and
-    /// waits for its reply no longer than `timeout`; on [`Lane::Control`] the
-    /// way may give up sooner, so that nothing there waits behind a dead
-    /// connection. On [`Lane::Log`] and [`Lane::Snapshot`], it may wait longer while data moves.
+    /// Sends a message to replica `to`, whose peer listener is at `url`, and waits up to `timeout`
+    /// for the reply. On [`Lane::Control`] the transport may give up sooner, so that no message
+    /// waits behind a dead connection. On [`Lane::Log`] and [`Lane::Snapshot`], it may wait longer
+    /// while data is still being transferred.
     fn call(
         &self,
         to: ReplicaId,
@@ -46,7 +46,7 @@ pub trait Peers: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>>;
 
-    /// As [`Peers::call`] for each of the messages, which may share the work.
+    /// Sends each message as [`Peers::call`] does. An implementation may batch them.
     #[doc(hidden)]
     fn call_all(
         &self,
@@ -60,18 +60,19 @@ pub trait Peers: Send + Sync + 'static {
     }
 }
 
-/// Why a replica ended by itself.
+/// Why a replica stopped without being asked to.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum End {
-    /// It is no member of the cluster any more.
+    /// The replica was removed from the cluster.
     Removed,
-    /// It can be of no cluster; the text says why, and what to do.
+    /// The replica cannot take part in a cluster. The text says why, and what to do.
     Refused(String),
-    /// A rule of Raft was broken, or its storage has failed.
+    /// A Raft invariant was violated, or the replica's storage has failed.
     Broken(String),
 }
 
-/// The way to the other replicas in the name of this one.
+/// Wraps `Peers` for one replica. It adds the cluster ID to each message, blocks most calls until a
+/// quorum has acknowledged the replica's start, and records why the replica must stop.
 #[derive(Clone)]
 pub struct OwnPeers {
     peers: Arc<dyn Peers>,
@@ -81,19 +82,19 @@ pub struct OwnPeers {
 }
 
 impl OwnPeers {
-    /// The way of a replica of this cluster.
+    /// Wraps a transport for a replica of `cluster`. The replica starts unconfirmed.
     pub fn new(peers: Arc<dyn Peers>, cluster: OwnCluster) -> Self {
         let ended = watch::Sender::new(None);
         OwnPeers { peers, cluster, is_confirmed: Arc::default(), ended }
     }
 
-    /// Whether enough of the others know this replica to have all its data. Until
-    /// then it asks nothing that counts.
+    /// Whether a quorum has confirmed that this replica's store is not a stale copy (rule 6). Until
+    /// then, all calls fail except the preliminary ones, such as announcing its start.
     pub fn is_confirmed(&self) -> bool {
         self.is_confirmed.load(Ordering::Relaxed)
     }
 
-    /// Enough of the others know it, or one knows better.
+    /// Records that a quorum has confirmed this replica's store, or withdraws that confirmation.
     pub fn set_confirmed(&self, is_confirmed: bool) {
         self.is_confirmed.store(is_confirmed, Ordering::Relaxed);
     }
@@ -103,22 +104,22 @@ impl OwnPeers {
         &self.cluster
     }
 
-    /// This replica can go on no more.
+    /// Signals that this replica must stop, for the given reason.
     pub fn end(&self, end: End) {
         self.ended.send_replace(Some(end));
     }
 
-    /// Whether this replica can go on no more.
+    /// Whether this replica has been signalled to stop.
     pub fn has_ended(&self) -> bool {
         self.ended.borrow().is_some()
     }
 
-    /// Why this replica has ended, once it has.
+    /// Subscribes to the reason why this replica must stop, which is `None` while it may run.
     pub fn ended(&self) -> watch::Receiver<Option<End>> {
         self.ended.subscribe()
     }
 
-    /// As [`Peers::call`]. A replica that hears that it was removed ends.
+    /// Sends a call with [`Peers::call`]. A reply that this replica was removed stops the replica.
     pub fn call(
         &self,
         to: ReplicaId,
@@ -130,7 +131,7 @@ impl OwnPeers {
         self.call_in(self.cluster.get(), (to, url), lane, call, timeout)
     }
 
-    /// As [`Self::call`], in the name of another cluster than its own.
+    /// Like [`Self::call`], but the message carries the given cluster ID instead of this replica's.
     pub fn call_in(
         &self,
         cluster: Option<ClusterId>,
@@ -167,7 +168,7 @@ impl OwnPeers {
         }
     }
 
-    /// Forwards commands to the leader together.
+    /// Forwards several commands to the leader in one batch.
     pub(crate) async fn forward_all(
         &self,
         (to, url): (ReplicaId, &str),

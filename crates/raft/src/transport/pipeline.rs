@@ -1,13 +1,13 @@
-//! Sending entries to a follower without waiting for its answers to earlier ones (§10.2.2 of the
+//! Sends entries to a follower without waiting for its responses to earlier ones (§10.2.2 of the
 //! dissertation).
 //!
-//! A nearby follower gets one message at a time, and the next one grows meanwhile. For a distant
-//! one that wait would add up to a round trip to each write.
+//! A nearby follower gets one message at a time, and entries accumulate for the next meanwhile. For
+//! a distant follower, that wait would add as much as one round trip to each write.
 //!
-//! A pipelined message may overtake its predecessor, and then gets a conflict. openraft would take
-//! that for a follower that has lost acknowledged entries. So the stream ends without reporting it,
-//! and openraft starts another after the acknowledged entries. The stream also ends after a message
-//! that was cut short for a slow link.
+//! A pipelined message may overtake its predecessor, and then gets a conflict. openraft would
+//! conclude that the follower has lost acknowledged entries. So the stream ends without reporting
+//! the conflict, and openraft starts another after the acknowledged entries. The stream also ends
+//! after a message that was truncated for a slow link.
 
 use std::sync::Arc;
 
@@ -29,18 +29,18 @@ type Request = AppendRequest;
 type Response = Result<AppendResponse, SendError>;
 type Answer = Result<StreamAppendResult, SendError>;
 
-/// The way to one follower.
+/// The pipeline's connection to one follower.
 pub trait Follower: Sync {
-    /// Whether waiting for its answers would delay entries noticeably.
+    /// Whether the round trip is so long that waiting for each response would delay entries.
     fn is_distant(&self) -> bool;
 
-    /// The most bytes of entries in a message, if its link is slow.
+    /// The most bytes of entries in a message, or `None` unless the follower's link is slow.
     fn max_bytes(&self) -> Option<usize>;
 
-    /// The last entry that it has from a snapshot. Entries up to that one are not really sent.
+    /// The last index that the follower got with a snapshot. `send` skips the entries up to it.
     fn covered(&self) -> Option<u64>;
 
-    /// Sends one message.
+    /// Sends one AppendEntries request, and returns the follower's response.
     fn send(&self, request: Request) -> BoxFuture<'_, Response>;
 }
 
@@ -55,7 +55,7 @@ pub struct Pipeline<'f, F, S> {
     in_flight: FuturesOrdered<BoxFuture<'f, (Sent, Response)>>,
     in_flight_bytes: usize,
     last_sent: Option<u64>,
-    /// Whether entries were left out, which later requests would skip.
+    /// Whether a message was truncated. The stream must then end, or the log would have a gap.
     is_cut_short: bool,
 }
 
@@ -63,7 +63,7 @@ struct Sent {
     prev: Option<LogId>,
     last: Option<LogId>,
     bytes: usize,
-    /// Whether it left before its predecessor was acknowledged.
+    /// Whether the message was sent before its predecessor was acknowledged.
     is_early: bool,
 }
 
@@ -89,7 +89,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
         }
     }
 
-    /// The answers in the order of their messages, up to the first that is not a full success.
+    /// Yields the responses in the order of their requests, and ends after the first failure.
     pub fn answers(self) -> impl Stream<Item = Answer> {
         stream::unfold(Some(self), |pipeline| async move {
             let mut pipeline = pipeline?;
@@ -181,7 +181,7 @@ mod tests {
     use crate::types::{Payload, Vote};
     use AppendResponse::{Conflict, Success};
 
-    /// Whether it is distant, and a way to answer each message that it has received.
+    /// A fake follower: whether it is distant, and a reply channel for each message received.
     struct Scripted(bool, Mutex<Vec<oneshot::Sender<AppendResponse>>>);
 
     impl Follower for Scripted {

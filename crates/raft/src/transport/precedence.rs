@@ -1,10 +1,10 @@
-//! Which member goes on to an election when several ask for pre-votes at the same time.
+//! Decides which member starts an election when several ask for pre-votes at the same time.
 //!
-//! A pre-vote binds nobody, so two members can both get a quorum of them, and then each votes for itself.
-//! If only a quorum is running, that term gets no leader. So a member that has granted a pre-vote to a
-//! lower ID holds back the grants that it receives itself. The rival's request for a vote arrives
-//! meanwhile, and ends this member's attempt. If it does not, the attempt goes on. The vote can therefore
-//! still be split if the rival's round trip and sync take longer than its head start.
+//! A pre-vote binds nobody, so two members can both win a quorum of them, and then each votes for
+//! itself. If only a quorum is running, that term gets no leader. So a member that has granted a
+//! pre-vote to a lower ID delays the grants that it receives itself. The rival's vote request
+//! arrives meanwhile, and ends this member's attempt. Otherwise the attempt continues, so the vote
+//! can still be split if the rival's round trip and sync take longer than the delay.
 //!
 //! To openraft this is a slow network, so no safety rule depends on it.
 
@@ -23,7 +23,7 @@ pub struct Precedence {
     id: ReplicaId,
     /// How long a rival has to collect its pre-votes, sync its vote and ask for ours.
     head_start: Duration,
-    /// The term and the time of the last grant to each rival.
+    /// The term and the time of the last pre-vote granted to each rival with a lower ID.
     grants: Mutex<BTreeMap<ReplicaId, (u64, Instant)>>,
 }
 
@@ -32,15 +32,16 @@ impl Precedence {
         Precedence { id, head_start: shortest_election / 2, grants: Mutex::default() }
     }
 
-    /// Notes that this member has granted a pre-vote for a term.
+    /// Records that this member has granted `rival` a pre-vote for `term`.
     pub fn note_grant(&self, rival: ReplicaId, term: u64) {
         if rival < self.id && !ShortcutBug::CampaignsBesideRival.is_planted() {
             lock(&self.grants).insert(rival, (term, Instant::now()));
         }
     }
 
-    /// Waits one head start for each recent rival for this term. Members that wait for the same rival
-    /// also count each other, so they rarely go on together. A rival that keeps asking counts only once.
+    /// Sleeps for `head_start` once per rival that was recently granted a pre-vote for this term or
+    /// a later one. Members that wait for the same rival also count each other, so they rarely
+    /// resume together. A rival that keeps asking counts only once.
     pub async fn give_way(&self, term: u64) {
         let began = Instant::now();
         let competes =

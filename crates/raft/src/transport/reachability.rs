@@ -1,10 +1,10 @@
-//! Which members can call which, as far as a replica knows.
+//! Tracks which members can call each other, and whether this leader still has a quorum.
 //!
-//! A leader whose calls arrive need not be one that can be called: its followers
-//! hear its heartbeats, but cannot bring it what their clients ask. So each voter
-//! probes all the others again and again ([`Call::Probe`](crate::Call::Probe)).
-//! That a probe is answered shows whom it can call; the answer says whether it can
-//! be called itself. Unlike heartbeats, probes renew no lease.
+//! Links can fail in one direction: followers may receive a leader's heartbeats, yet be unable to
+//! forward their clients' requests to it. So each voter regularly probes all the others
+//! ([`Call::Probe`](crate::Call::Probe)). A response shows that the prober can call that member,
+//! and says whether the member can call the prober. Unlike heartbeats, probes do not renew the
+//! leader's lease. A member is *eligible* to lead if it has two-way contact with a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -22,50 +22,48 @@ use util::lock;
 /// A member or a link is distant if its shortest round trip takes this long.
 pub const DISTANT: Duration = Duration::from_millis(10);
 
-/// What a replica knows of who can call whom.
+/// The results of this replica's probes of the other members.
 pub struct Reachability {
     own: ReplicaId,
-    /// After so long without an answer a member counts as one that cannot be
-    /// called; so long what it answered last counts.
+    /// A member is unreachable after this long without a response. Responses expire after it too.
     timeout: Duration,
     others: Mutex<BTreeMap<ReplicaId, Other>>,
 }
 
-/// What is known of another member.
+/// The probe results for one other member.
 #[derive(Default)]
 struct Other {
-    /// When the first of the probes was sent that it owes an answer to.
+    /// When the first probe since the member's last response was sent.
     silent_since: Option<Instant>,
-    /// When the newest of the probes was sent that it has answered, and what it
-    /// said.
+    /// The send time of the newest probe that the member responded to, and that response.
     answered: Option<(Instant, Probed)>,
-    /// How long the last answer took.
+    /// The round-trip time of the last probe that got a response.
     round_trip: Duration,
-    /// How long the two before it took.
+    /// The two round-trip times before `round_trip`, newer first.
     earlier_round_trips: [Duration; 2],
 }
 
-/// How a member answers probes.
+/// How promptly a member responds to this replica's probes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Contact {
-    /// For how long it owes an answer, without having given any since.
+    /// The time since the first probe after the member's last response, or zero if none was sent.
     pub silence: Duration,
-    /// How long its last answer took.
+    /// The round-trip time of the last probe that got a response.
     pub round_trip: Duration,
 }
 
 impl Reachability {
-    /// Of the members around `own`.
+    /// Creates an empty record for the replica with the ID `own`.
     pub fn new(own: ReplicaId, timeout: Duration) -> Self {
         Reachability { own, timeout, others: Mutex::default() }
     }
 
-    /// A probe goes to a member.
+    /// Records that a probe is being sent to a member.
     pub fn note_sent(&self, now: Instant, to: ReplicaId) {
         lock(&self.others).entry(to).or_default().silent_since.get_or_insert(now);
     }
 
-    /// A member has answered the probe that was `sent` then.
+    /// Records a member's response to the probe that was sent at the time `sent`.
     pub fn note_answer(&self, sent: Instant, from: ReplicaId, said: Probed) {
         let mut others = lock(&self.others);
         let other = others.entry(from).or_default();
@@ -76,7 +74,7 @@ impl Reachability {
         }
     }
 
-    /// How long each of the others has owed an answer, and how long the last answer took.
+    /// For each probed member, how long it has been unresponsive, and its last round-trip time.
     pub fn contacts(&self, now: Instant) -> BTreeMap<ReplicaId, Contact> {
         let contact = |other: &Other| Contact {
             silence: other.silent_since.map_or(Duration::ZERO, |since| now.duration_since(since)),
@@ -85,19 +83,19 @@ impl Reachability {
         lock(&self.others).iter().map(|(id, other)| (*id, contact(other))).collect()
     }
 
-    /// How long the last answered probe to a member took.
+    /// The round-trip time of the last probe that a member responded to, or zero if there is none.
     pub fn round_trip(&self, id: ReplicaId) -> Duration {
         lock(&self.others).get(&id).map_or(Duration::ZERO, |other| other.round_trip)
     }
 
-    /// The shortest of the last three round trips to a member, so that load hardly shows in it.
+    /// The shortest of the last three round trips to a member, which load hardly affects.
     pub fn distance(&self, id: ReplicaId) -> Duration {
         let shortest =
             |it: &Other| it.earlier_round_trips.into_iter().fold(it.round_trip, Duration::min);
         lock(&self.others).get(&id).map_or(Duration::ZERO, shortest)
     }
 
-    /// The distance within which a majority of these voters answers, if one does.
+    /// The round-trip time to the nearest majority of `voters`; `None` if no majority is reachable.
     pub fn quorum_distance(
         &self,
         now: Instant,
@@ -117,7 +115,7 @@ impl Reachability {
         })
     }
 
-    /// Whether a member owes no answer for much longer than it usually takes.
+    /// Whether a probed member has left no probe unanswered for much longer than its round trip.
     pub fn is_responsive(&self, now: Instant, id: ReplicaId) -> bool {
         const MARGIN: Duration = Duration::from_millis(200);
         lock(&self.others).get(&id).is_some_and(|other| {
@@ -125,15 +123,13 @@ impl Reachability {
         })
     }
 
-    /// Whether this replica can call another one, as long as nothing is known to
-    /// the contrary.
+    /// Whether this replica can call a member. True unless its probes have failed for `timeout`.
     pub fn reaches(&self, now: Instant, id: ReplicaId) -> bool {
         let silent_since = lock(&self.others).get(&id).and_then(|other| other.silent_since);
         silent_since.is_none_or(|since| now.duration_since(since) < self.timeout)
     }
 
-    /// Whether a quorum, this replica among it, has answered probes that were sent
-    /// no earlier than `since`.
+    /// Whether this replica and the responders to probes sent at or after `since` form a quorum.
     pub fn reaches_quorum(&self, since: Instant, membership: &Membership) -> bool {
         let others = lock(&self.others);
         let has_answered = |other: &Other| other.answered.is_some_and(|(sent, _)| sent >= since);
@@ -141,30 +137,30 @@ impl Reachability {
         is_quorum(&reached.chain([self.own]).collect(), membership)
     }
 
-    /// Whether this replica and a quorum can call one another, as that said lately.
+    /// Whether this replica has two-way contact with a quorum, according to recent responses.
     pub fn is_eligible(&self, now: Instant, membership: &Membership) -> bool {
         let callers = self.said_lately(now, |said| said.reaches_prober);
         is_quorum(&callers.into_iter().chain([self.own]).collect(), membership)
     }
 
-    /// How many other voters have not said lately that they can call this replica.
+    /// How many other voters have not recently reported that they can call this replica.
     pub fn unreached(&self, now: Instant, membership: &Membership) -> u32 {
         let callers = self.said_lately(now, |said| said.reaches_prober);
         membership.voter_ids().filter(|id| *id != self.own && !callers.contains(id)).count() as u32
     }
 
-    /// Who said lately that it cannot call this replica.
+    /// The members that recently reported that they cannot call this replica.
     pub fn cut_off(&self, now: Instant) -> BTreeSet<ReplicaId> {
         self.said_lately(now, |said| !said.reaches_prober)
     }
 
-    /// Who said lately that no space is left on its disk.
+    /// The members that recently reported that their disk or memory is full.
     pub fn full(&self, now: Instant) -> BTreeSet<ReplicaId> {
         self.said_lately(now, |said| said.is_full)
     }
 
-    /// Whether a quorum has room once those of the `full` members that said lately that they are
-    /// full only of garbage have freed it.
+    /// Whether a quorum of reachable voters has room, or soon will. A member in `full` counts if it
+    /// recently reported being full yet eligible, which means that it can free enough space.
     pub fn has_quorum_after_freeing(
         &self,
         now: Instant,
@@ -176,14 +172,14 @@ impl Reachability {
         is_quorum(&membership.voter_ids().filter(has_room).collect(), membership)
     }
 
-    /// Who said lately that it is not eligible. Nobody is while a quorum is unreachable, so then
-    /// it says nothing about the member.
+    /// The members that recently reported that they cannot lead. It is empty while this replica
+    /// lacks a quorum, because without a quorum every member reports that.
     pub fn unfit(&self, now: Instant, members: &Membership) -> BTreeSet<ReplicaId> {
         let has_quorum = self.is_eligible(now, members);
         self.said_lately(now, |said| has_quorum && !said.can_lead())
     }
 
-    /// The others that said lately that they and a quorum can call one another.
+    /// The other members that recently reported that they can lead: they are eligible and not full.
     pub fn eligible(&self, now: Instant) -> BTreeSet<ReplicaId> {
         self.said_lately(now, Probed::can_lead)
     }
@@ -199,24 +195,24 @@ impl Reachability {
     }
 }
 
-/// Whether these are a majority of each set of voters (§6: joint consensus).
+/// Whether `these` include a majority of each set of voters (§6: joint consensus).
 pub fn is_quorum(these: &BTreeSet<ReplicaId>, membership: &Membership) -> bool {
     let is_majority =
         |voters: &BTreeSet<ReplicaId>| these.intersection(voters).count() > voters.len() / 2;
     membership.get_joint_config().iter().all(is_majority)
 }
 
-/// So many election times without an answer show that a member cannot be called, and that
-/// a disk hangs.
+/// After this many election timeouts, an unresponsive member counts as unreachable, and a disk
+/// with a pending write counts as hung.
 pub const UNREACHED_ELECTIONS: u32 = 4;
 
-/// What a replica knows of its quorum.
+/// The findings of the periodic check in `serving/check_quorum.rs`, shared with other tasks.
 pub struct QuorumCheck {
-    /// Who can call whom.
+    /// The results of probing the other voters.
     pub reachability: Reachability,
-    /// How often another leader was seen.
+    /// How many times this replica has seen the leader change.
     pub leader_changes: AtomicU64,
-    /// When this leader has appended the entries that some member lacks.
+    /// When this leader appended the entries that some member still lacks.
     pub(crate) append_times: Mutex<AppendTimes>,
     is_lost: AtomicBool,
     is_silent: AtomicBool,
@@ -224,7 +220,7 @@ pub struct QuorumCheck {
 }
 
 impl QuorumCheck {
-    /// Of the replica `own`, whose election times are `election` at most.
+    /// Creates the state for replica `own`, whose longest election timeout is `election`.
     pub fn new(own: ReplicaId, election: Duration) -> Self {
         QuorumCheck {
             reachability: Reachability::new(own, UNREACHED_ELECTIONS * election),
@@ -236,28 +232,28 @@ impl QuorumCheck {
         }
     }
 
-    /// Whether this replica was elected, and has heard no quorum for an election
-    /// time.
+    /// Whether this leader has not heard from a quorum for an election timeout, or its disk hangs.
     pub fn is_lost(&self) -> bool {
         self.is_lost.load(Ordering::Relaxed)
     }
 
-    /// Whether what renews followers' leases is withheld.
+    /// Whether this leader withholds heartbeats and entries, so that followers can elect another.
     pub fn is_silent(&self) -> bool {
         self.is_silent.load(Ordering::Relaxed)
     }
 
-    /// False while this replica leaves the first campaigns to others that are better off.
+    /// False while this replica lets healthier voters campaign first: it is full, or no quorum can
+    /// call it.
     pub fn may_campaign(&self) -> bool {
         self.may_campaign.load(Ordering::Relaxed)
     }
 
-    /// Sets [`Self::may_campaign`].
+    /// Sets whether this replica may campaign without deferring to others ([`Self::may_campaign`]).
     pub fn allow_campaigns(&self, is_allowed: bool) {
         self.may_campaign.store(is_allowed, Ordering::Relaxed);
     }
 
-    /// Notes whether the quorum is lost and heartbeats are withheld; tells whether it was withheld before.
+    /// Records whether the quorum is lost and heartbeats are withheld. Returns the old `is_silent`.
     pub fn set(&self, is_lost: bool, is_silent: bool) -> bool {
         self.is_lost.store(is_lost, Ordering::Relaxed);
         self.is_silent.swap(is_silent, Ordering::Relaxed)
@@ -279,8 +275,7 @@ mod tests {
         Membership::new(configs, nodes).expect("all voters are members")
     }
 
-    /// What replica 1 knows when these have just said that they can call it, and
-    /// those that they cannot.
+    /// Replica 1's probe results after `callers` report that they can call it, and `others` not.
     fn known(callers: &[ReplicaId], others: &[ReplicaId]) -> (Reachability, Instant) {
         let (now, reachability) = (Instant::now(), Reachability::new(1, TIMEOUT));
         for (ids, reaches_prober) in [(callers, true), (others, false)] {

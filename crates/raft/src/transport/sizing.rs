@@ -1,7 +1,8 @@
-//! How large a message with entries may be, and how long it may take, by what its link has carried.
+//! Adapts the size and timeout of AppendEntries messages to the speed of a follower's link.
 //!
-//! A timeout counts from a message's last progress where the system shows that. Behind a proxy it
-//! does not, and a fixed deadline would then abandon the same message forever.
+//! The transport restarts a timeout whenever the operating system shows that bytes were delivered.
+//! A proxy hides that progress, so a fixed timeout would fail the same large message on each retry.
+//! So a timeout marks the link as slow: messages get smaller, and get more time per byte.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,28 +12,29 @@ use tokio::time::Instant;
 use crate::planted::ShortcutBug;
 use crate::storage::log::CHUNK_BYTES;
 
-/// How long a message may take: it waits for the follower's disk. When it was lost, nothing else
-/// reaches that follower for so long.
+/// The base timeout of a message, which must cover a write to the follower's disk. If a message is
+/// lost, the follower gets no further entries for this long.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// What a byte adds to that on a fast link, and on one that may be slow: half of 1 Mbit/s.
+/// The extra timeout per byte on a fast link (8 Mbit/s), and on a slow one (0.5 Mbit/s).
 const FAST_TIME_PER_BYTE: Duration = Duration::from_micros(1);
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(16);
-/// Each further timeout adds as much again, up to this many times the slow link's time.
+/// `SLOW_TIME_PER_BYTE` is multiplied by the number of consecutive timeouts, up to this factor.
 const MAX_FACTOR: u32 = 4;
-/// How long a link may be slow after the last sign of that. A dead connection is noticed later
-/// meanwhile.
+/// How long a link counts as slow after its last timeout or slow response. Meanwhile timeouts are
+/// longer, so a dead connection is noticed later.
 const SLOW_FOR: Duration = Duration::from_secs(30);
-/// Messages do not shrink below this size, and smaller ones say nothing about the link.
+/// The lowest limit on a message's size. Messages below half of it are too small to measure a link.
 const MIN_BYTES: usize = 32 << 10;
-/// Messages shrink if they take longer, so that a broken connection loses little and commits flow.
+/// The size limit is halved if a message takes longer than this, so that a broken connection loses
+/// little data and entries keep being committed.
 const TARGET_TIME: Duration = Duration::from_secs(2);
 
-/// The limits for one follower.
+/// The current message size limit and timeout state for one follower's link.
 #[derive(Clone, Copy)]
 pub struct Sizing {
     max_bytes: usize,
     slow_until: Option<Instant>,
-    /// How many large messages have timed out since one was answered.
+    /// How many large messages have timed out since the last one that got a response.
     timeouts: u32,
 }
 
@@ -43,8 +45,8 @@ impl Default for Sizing {
 }
 
 impl Sizing {
-    /// The most bytes of entries in a message, if the link calls for less than the log's own limit.
-    /// A single entry may be larger.
+    /// The most bytes of entries in a message, or `None` if the link needs no limit below the usual
+    /// `CHUNK_BYTES`. A single entry may be larger.
     pub fn max_bytes(self) -> Option<usize> {
         (self.max_bytes < CHUNK_BYTES).then_some(self.max_bytes)
     }
@@ -58,7 +60,7 @@ impl Sizing {
         TIMEOUT + time_per_byte * bytes as u32
     }
 
-    /// Learns from a message of this size that was in flight during this time.
+    /// Adjusts the limits after a message of `bytes` bytes was in flight from `start` to `end`.
     pub fn note_end(
         &mut self,
         Range { start, end }: Range<Instant>,
@@ -75,7 +77,7 @@ impl Sizing {
                 (self.slow_until, self.max_bytes) = (Some(end + SLOW_FOR), MIN_BYTES);
                 self.timeouts = self.timeouts.saturating_add(1);
             } else if self.timeouts == 1 {
-                // A quick failure shows a broken link, which explains one timeout before it.
+                // A quick failure suggests that a broken link, not a slow one, caused the timeout.
                 self.slow_until = None;
             }
             return;
@@ -98,7 +100,7 @@ impl Sizing {
 mod tests {
     use super::*;
 
-    /// Sends 20 full messages over a link that takes so long per byte. Returns how many time out.
+    /// Sends 20 full messages over a link with this time per byte. Returns how many time out.
     fn send(sizing: &mut Sizing, now: &mut Instant, time_per_byte: Duration) -> usize {
         let timeouts = (0..20).filter(|_| {
             let (start, bytes) = (*now, sizing.max_bytes().unwrap_or(CHUNK_BYTES));
@@ -143,7 +145,7 @@ mod tests {
             now += took;
         }
         assert!(sizing.timeout(now, 1 << 20) > Duration::from_secs(32));
-        // Small messages at a distance are no sign that it is still slow.
+        // Small messages with a long round trip are not evidence that the link is still slow.
         for _ in 0..700 {
             let took = Duration::from_millis(50);
             sizing.note_end(now..now + took, MIN_BYTES, true);

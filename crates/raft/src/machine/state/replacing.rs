@@ -1,6 +1,6 @@
-//! The state while a snapshot replaces it, if there is no memory for both.
+//! Lets a snapshot replace the applied state when memory cannot hold both at the same time.
 //!
-//! Its summary, users and alarms stay as they were. Its rows are gone, so reads fail or wait.
+//! The old rows are dropped first, so reads fail or wait. The summary, users and alarms remain.
 
 use std::sync::RwLockReadGuard;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use util::lock;
 
 /// The polling interval at which the storage thread and blocked readers wait for each other.
 pub const POLL: Duration = Duration::from_millis(10);
-/// If there are more TTL timers, they are dropped with the state and resume from their checkpoints.
+/// Above this many TTL timers, they are dropped with the old state and restart from stored times.
 const MAX_KEPT_TIMERS: usize = 10_000;
 
 impl State {
@@ -28,8 +28,8 @@ impl State {
         self.read().catch_up_limits
     }
 
-    /// Begins to receive a snapshot. It stays packed unless its rows fit in memory with the old
-    /// ones.
+    /// Begins to receive a snapshot. Unless its rows fit in memory alongside the old state, it is
+    /// stored as received ("packed"), and its rows are loaded only when it is installed.
     pub(crate) fn snapshot_sink(&self, total_bytes: u64) -> Result<SnapshotSink, SnapshotError> {
         let state_bytes = self.holdings().data_bytes();
         let budget_bytes = self.catch_up_limits().budget_bytes;
@@ -51,7 +51,7 @@ impl State {
         visible.summary.v3 = visible.summary.v3.without_index();
     }
 
-    /// Whether its rows are unreadable until a snapshot has been installed.
+    /// Whether the old rows have been dropped for a snapshot that is not yet installed.
     #[doc(hidden)]
     pub fn is_being_replaced(&self) -> bool {
         self.read().is_being_replaced

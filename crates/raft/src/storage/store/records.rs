@@ -17,18 +17,18 @@ pub mod fact {
     pub const STATE_NUMBER: &str = "generation";
     /// Present while a snapshot is being unpacked. The state number is invalid meanwhile.
     pub const UNPACKING: &str = "unpacking";
-    /// Absent at feature level 1.
+    /// The cluster's applied feature level. It is absent at level 1.
     pub const LEVEL: &str = "feature level";
     pub const NONCE: &str = "nonce";
     pub const CLUSTER: &str = "cluster";
-    /// The generation of the store as a whole.
+    /// The counter by which other members detect a stale copy of this store.
     pub const STORE_GENERATION: &str = "store generation";
     pub const KNOWN: &str = "known generations";
     /// Present while cleared ranges are being removed.
     pub const SWEEP: &str = "sweep";
     /// Present in a store that release 0.3.0 converted from etcd.
     pub const ORIGIN: &str = "origin";
-    /// Present until a member that may have lost data has caught up.
+    /// Why the store may have lost data. Present until the member has caught up.
     pub const DOUBT: &str = "doubt";
     /// The position of the entry that admitted this store in place of another.
     pub const ADMISSION: &str = "admission";

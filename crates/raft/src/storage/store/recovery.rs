@@ -24,8 +24,8 @@ impl Store {
         self.recover(id, cluster, self.highest_index()?.saturating_add(DEFAULT_INDEX_BUMP))
     }
 
-    /// As [`Store::found_anew`]. Later changes get indices above `index_floor`, which must not exceed
-    /// [`MAX_INDEX_FLOOR`](crate::MAX_INDEX_FLOOR).
+    /// Like [`Store::found_anew`], but later v2 changes get indices above `index_floor`, which must
+    /// not exceed [`MAX_INDEX_FLOOR`](crate::MAX_INDEX_FLOOR).
     pub fn recover(
         &mut self,
         id: ReplicaId,

@@ -17,13 +17,13 @@ use mvcc::{Error, Rows};
 
 /// The contents of a stopped replica.
 pub struct Remains {
-    /// Its v3 keyspace.
+    /// A reader of the v3 keyspace after the last entry of the log.
     pub v3: mvcc::Reader,
-    /// The members.
+    /// The membership after the last entry of the log.
     pub members: Members,
-    /// Its last entry.
+    /// The last entry of the log, whether or not it was committed.
     pub last: Option<LogId>,
-    /// Whether it may hold raw or v2 keys.
+    /// Whether the replica may also hold keys of the raw or v2 API, which `v3` does not show.
     pub has_other_keys: bool,
 }
 

@@ -12,7 +12,8 @@ use disk::{Disk, Durability, Space, StoreError, Writes};
 use identity::ClusterId;
 use identity::generation::Generation;
 
-/// The initial condition of a replica whose log ends at `first_last`. A new doubt is made durable.
+/// Determines whether a starting replica trusts its store, whose log ends at `first_last`. A new
+/// reason for distrust, such as a truncated tail, is made durable.
 pub fn first_condition(
     disk: &Disk,
     options: Options,
@@ -35,7 +36,7 @@ pub fn first_condition(
         disk.log().guard_tail();
     }
     let condition = match read_fact::<(ClusterId, ClusterId)>(&disk.view(), fact::SUPERSEDED)? {
-        // A recovery makes a new cluster.
+        // Disaster recovery gives the store a new cluster ID, so the record then no longer matches.
         Some((second, first)) if Some(second) == cluster => {
             Condition::Stopped { cause: Cause::SecondCluster { cluster: first }, remedy: None }
         }
@@ -55,7 +56,7 @@ pub fn write_superseded(
     disk.commit(writes, Durability::Now)
 }
 
-/// Durably records or clears a doubt, together with a new generation and an admission if given.
+/// Durably sets or clears why the store is distrusted, with its generation and admission if given.
 pub fn write_doubt(
     disk: &Disk,
     doubt: Option<StoredDoubt>,
@@ -73,7 +74,7 @@ pub fn write_doubt(
     if let Some(admission) = admission {
         put_fact(&mut writes, fact::ADMISSION, &admission);
     }
-    // Earlier releases would ignore the doubt.
+    // Raise the store's level, so that earlier releases, which would trust it, cannot open it.
     disk.stamp(REPAIR_LEVEL, &mut writes)?;
     disk.commit(writes, Durability::Now)
 }

@@ -1,4 +1,4 @@
-//! A new store whose state and cluster are decided before the replica starts.
+//! Fills a new store before its replica starts, as when data is converted from etcd.
 //!
 //! The state counts as a snapshot up to a log entry that never existed, so a member without it
 //! cannot get it from the log, and cannot be elected.
@@ -46,7 +46,7 @@ impl Seeding {
         Ok(())
     }
 
-    /// The rows so far.
+    /// Returns a reader of the rows that have been added so far.
     pub fn rows(&mut self) -> Result<impl mvcc::Rows, StoreError> {
         self.flush(Durability::Later)?;
         Ok(Current(&self.disk, STATE))

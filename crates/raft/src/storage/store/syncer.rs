@@ -1,7 +1,7 @@
 //! Makes staged writes durable, and then responds to their jobs in order (group commit).
 //!
-//! On a slow disk it runs on a thread of its own. Committed entries are then applied during the sync
-//! of later ones, instead of after it.
+//! On a slow disk it runs on a thread of its own. Committed entries are then applied during the
+//! sync of later ones, instead of after it.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -34,7 +34,7 @@ pub struct Syncer {
     log: SharedLog,
     /// The work that waits for the next sync, and since when.
     waiting: Mutex<Option<(Instant, Staged)>>,
-    /// Held from the start of a sync to its last response.
+    /// Serializes syncs, from the start of each to its last response, so responses stay in order.
     turn: Mutex<()>,
 }
 

@@ -1,8 +1,9 @@
-//! Installs a packed snapshot, so that only one state is in memory at any time.
+//! Installs a *packed* snapshot, which was stored as received, without loading its rows. This way
+//! only one state is in memory at any time.
 //!
-//! One durable commit decides the installation and records an [`Unpacking`]. The old state is dropped
-//! before the first block is unpacked, so a start that replays the store does not hold both either.
-//! After a crash, the start unpacks the remaining blocks.
+//! One durable commit decides the installation and records an [`Unpacking`]. The old state is
+//! dropped before the first block is unpacked, so a restart does not load both states either. After
+//! a crash, the next start unpacks the remaining blocks.
 
 use std::time::{Duration, Instant};
 
