@@ -57,8 +57,8 @@ impl<R: Registers> Acceptor<R> {
     }
 
     /// Makes this acceptor the only member of a new cluster, which keeps its accepted values.
-    /// Returns that cluster's configuration, which is also written to the configuration register,
-    /// as after any [step](super::ReconfigurationError).
+    /// Returns that cluster's configuration. It also writes it to the reserved configuration key,
+    /// as every [configuration step](super::ReconfigurationError) does.
     pub fn found_anew(
         &mut self,
         cluster: ClusterId,
@@ -85,8 +85,9 @@ impl<R: Registers> Acceptor<R> {
         }
     }
 
-    /// As [`Acceptor::found_anew`]. Later changes get indices above `index_floor`, which must not
-    /// exceed [`Configuration::MAX_INDEX_FLOOR`].
+    /// Like [`Acceptor::found_anew`], makes this acceptor the only member of a new cluster. Later
+    /// changes get indices above `index_floor`, which is at most
+    /// [`Configuration::MAX_INDEX_FLOOR`].
     pub fn recover(
         &mut self,
         cluster: ClusterId,
@@ -124,7 +125,7 @@ impl<R: Registers> Acceptor<R> {
         self.planted.is(bug)
     }
 
-    /// Serves one call.
+    /// Checks a call against the membership and the free space, and executes it if it passes.
     pub fn serve(&mut self, call: &Call) -> Result<Served, R::Error> {
         let reply = match self.check(call) {
             Some(refusal) => refusal,
@@ -162,8 +163,9 @@ impl<R: Registers> Acceptor<R> {
         Ok(Served { reply, is_alarm: false })
     }
 
-    /// A full acceptor still takes the steps of a delete or a refresh. A prepare does not say what
-    /// follows it, and a command whose condition fails writes the record back unchanged.
+    /// Whether there is space to serve the request. A full acceptor still allows deletes and TTL
+    /// refreshes, so it must allow prepares on existing registers, which do not say what follows.
+    /// It also allows an accept of the unchanged record, which a failed condition produces.
     fn has_space_for(&mut self, request: &Request) -> Result<bool, R::Error> {
         if !request.needs_space() || !self.registers.is_full() {
             return Ok(true);
@@ -171,7 +173,7 @@ impl<R: Registers> Acceptor<R> {
         let Request::Register(key, request) = request else { return Ok(false) };
         let takes_refreshes = self.registers.has_space_for_refreshes();
         let adds_no_data = |register: &Register| match request {
-            // A prepare rewrites the register too, and a rejected refresh is retried.
+            // A prepare writes too, and clients retry rejected TTL refreshes, so limit both alike.
             RegisterRequest::Prepare { .. } if register.value.lineage.lease().is_some() => {
                 takes_refreshes
             }
@@ -236,7 +238,7 @@ impl<R: Registers> Acceptor<R> {
     }
 }
 
-/// A step that breaks rule 1.
+/// A planted bug: grants a prepare whose ballot was already promised, against rule 1.
 fn grant_equal(register: &Register, request: &RegisterRequest) -> Step {
     let mut step = step(register, request);
     if *request == (RegisterRequest::Prepare { ballot: register.seen() }) {
@@ -266,7 +268,7 @@ pub struct Step {
     /// The register to make durable before the reply is sent. A register in its initial state is
     /// removed instead.
     pub write: Option<Register>,
-    /// The reply.
+    /// The reply to the proposer.
     pub reply: Reply,
     /// Whether two values arrived under one ballot, so that a proposer broke the protocol.
     pub is_alarm: bool,
@@ -346,8 +348,8 @@ fn read(register: &Register) -> Step {
 /// Removes the register if it still holds the tombstone that was accepted
 /// under `accepted`, and has promised no ballot with a counter above `floor`.
 ///
-/// By then, every proposer that is still served uses higher counters. So a higher promise means
-/// that a proposer is using the key again, and it must be remembered.
+/// After a garbage collection has raised the floor, the proposers that are still served use higher
+/// counters. So a promise above `floor` means that the key is in use again, and must be kept.
 fn remove(register: &Register, accepted: Ballot, floor: u64) -> Step {
     let is_that = register.is_dead() && register.accepted == accepted;
     if is_that && register.promise.counter <= floor {

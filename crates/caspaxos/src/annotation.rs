@@ -11,16 +11,16 @@ use kv::{Command, Outcome, Record, RequestTable, Submission, apply};
 
 /// The time to live of a key.
 ///
-/// Its countdown is identified by the change that started it. The index is not enough: a value
-/// that was never chosen can share it with one that is chosen much later. Index and ballot together
-/// are unique (rule 5). Writes with [`Lifetime::Keep`] pass both on.
+/// Its countdown (the running timer) is identified by the index and the ballot of the change that
+/// started it. The index alone is not unique: a value that was never chosen can share it with a
+/// later one. The pair is unique (rule 5), and writes with [`Lifetime::Keep`] preserve it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Lease {
     #[serde(rename = "ttl_ms")]
     term: Term,
     /// The ballot under which the change that started the countdown was first proposed.
     pub(crate) ballot: Ballot,
-    /// The index of that change.
+    /// The modified index of the change that started the countdown.
     pub(crate) index: u64,
     /// The index of the last change that was not a refresh.
     written_index: u64,
@@ -64,7 +64,7 @@ impl Lease {
         self.index
     }
 
-    /// Equal for all versions that share a countdown.
+    /// The identity of the countdown. Writes that leave the TTL running do not change it.
     pub(crate) fn countdown(&self) -> (u64, Ballot) {
         (self.index, self.ballot)
     }
@@ -75,13 +75,13 @@ impl Lease {
     }
 }
 
-/// The part of a change that its record does not show.
+/// Metadata that is stored with a key's record: the kind of its last change, and its TTL.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Annotation {
-    /// The last change that was not a refresh.
+    /// The kind of the last change, such as a set or an expiry. TTL refreshes do not count.
     pub action: Action,
-    /// `None` if the key is permanent or deleted.
+    /// The key's TTL; `None` if the key is permanent or deleted.
     pub lease: Option<Lease>,
 }
 
@@ -95,8 +95,8 @@ pub enum Lifetime {
     Ttl(Duration),
     /// A write sets this TTL and keeps the value. The key must exist.
     Refresh(Duration),
-    /// A write leaves the countdown running on every node; a key without one stays permanent.
-    /// It needs feature level 3, because older proposers would count from the start again.
+    /// A write leaves an existing TTL running, and a key without a TTL stays permanent.
+    /// It needs feature level 3, because older proposers would restart the TTL.
     Keep,
     /// Like `Ttl` or `Refresh`, but the key also expires once a majority's clocks have passed a
     /// deadline. It needs feature level 6, because older nodes cannot read such a lease.
@@ -111,13 +111,13 @@ pub enum Lifetime {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Leases {
-    /// Before the command.
+    /// The key's lease before the command, if it had a TTL.
     pub before: Option<Lease>,
-    /// After the command.
+    /// The key's lease after the command, if it has a TTL.
     pub after: Option<Lease>,
     /// The time left on the lease `before`, by the proposer's clock when it responded.
     pub remaining_before: Option<Ttl>,
-    /// The time left on the lease `after`, at the same moment.
+    /// The time left on the lease `after`, by the proposer's clock when it responded.
     pub remaining_after: Option<Ttl>,
 }
 
@@ -125,9 +125,9 @@ pub struct Leases {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
 pub struct Version {
-    /// The record.
+    /// The key's value, with its created and modified indices.
     pub record: Record,
-    /// `None` after a plain set or delete.
+    /// The action and the TTL; `None` if there is no TTL and the record implies the action.
     pub annotation: Option<Annotation>,
 }
 
@@ -202,13 +202,14 @@ impl Version {
         change_index(&self.record)
     }
 
-    /// The index of the last change that watchers see.
+    /// The index of the last change other than a TTL refresh, which watchers do not see.
     pub(crate) fn written_index(&self) -> u64 {
         self.lease().map_or(self.index(), |lease| lease.written_index)
     }
 }
 
-/// The modified index, or 0 for an absent register: the tombstone floor is not a change.
+/// The index of the record's last change. It is 0 for an absent register, whose modified index is
+/// only the `TombstoneFloor`.
 pub(crate) fn change_index(record: &Record) -> u64 {
     if record.is_live() || record.created_index > 0 { record.modified_index } else { 0 }
 }
@@ -233,14 +234,14 @@ fn action_of(command: &Command) -> Action {
 }
 
 impl Lifetime {
-    /// Whether the write keeps the value.
+    /// Whether the write only renews the TTL, and keeps the value.
     #[doc(hidden)]
     pub fn is_refresh(self) -> bool {
         matches!(self, Lifetime::Refresh(_) | Lifetime::Deadline { is_refresh: true, .. })
     }
 
-    /// The request as a [`RequestTable`] fingerprints it, if that differs from `submission`.
-    /// Reusing its id with another TTL must be rejected.
+    /// A stand-in for `submission` that also encodes the TTL, so that the [`RequestTable`] rejects
+    /// a request ID that is reused with another TTL. `None` means that `submission` itself is used.
     pub(crate) fn fingerprinted(self, submission: &Submission) -> Option<Submission> {
         let id = submission.id_to_remember()?;
         let options = match self {
@@ -250,7 +251,7 @@ impl Lifetime {
             Lifetime::Deadline { unix_ms, is_refresh, .. } => {
                 (Duration::from_millis(unix_ms), is_refresh)
             }
-            // No lease can hold this TTL.
+            // `Duration::MAX` stands for `Keep`, because no real lease has that TTL.
             Lifetime::Keep => (Duration::MAX, false),
         };
         let request = postcard::to_stdvec(&(&submission.command, options));
@@ -258,7 +259,7 @@ impl Lifetime {
         Some(Submission::new(command, Some(id.clone())))
     }
 
-    /// [`RequestTable::recall`] for a request with this lifetime.
+    /// The stored outcome of a retried request ([`RequestTable::recall`]), allowing for TTLs.
     pub(crate) fn recall(
         self,
         requests: &RequestTable,
@@ -274,7 +275,7 @@ impl Lifetime {
         }
         let index = outcome.after.modified_index;
         let command = match (self.is_refresh(), &submission.command) {
-            // The table does not keep long values.
+            // The request table omits long values, so take the refreshed value from the key.
             (true, _) if current.written_index() < index => {
                 Command::Update(current.record.value.clone().unwrap_or_default())
             }

@@ -1,14 +1,15 @@
 //! Keeps a wiped acceptor from bootstrapping a second cluster. It uses no I/O and no clock.
 //!
-//! A proposer asks only the acceptors in its deployment file, and the cluster may have gained others
-//! since. The proposers of that cluster still call this acceptor, under a later epoch. Such calls
-//! are [evidence](identity::signs) of that cluster, so the acceptor rejects requests to bootstrap.
+//! A proposer asks only the acceptors in its deployment file, and the cluster may have gained
+//! others since. The proposers of that cluster still call this acceptor, under a later epoch. Such
+//! calls are [evidence](identity::signs) of that cluster, so the acceptor rejects requests to
+//! bootstrap.
 //!
-//! A call does not say which proposer sends it. If several acceptors bootstrap, the caller may be
-//! the last of their own nodes to be wiped, so the evidence expires when the calls stop.
+//! If the new cluster has several acceptors, the caller may just be the last of their own nodes to
+//! be wiped, and a call does not name its sender. So the evidence then expires when the calls stop.
 //!
-//! A lone acceptor that has bootstrapped and is then polled by its earlier cluster stops serving.
-//! A restore, a recovery and any change of the acceptors raise the epoch, and rule that out.
+//! A sole acceptor that has already bootstrapped stops serving if another cluster keeps polling it.
+//! This applies only in the first epoch, so not after a restore, a recovery or a membership change.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use super::{Call, Epoch, Fence, Membership, MembershipRequest, Request};
 use identity::ClusterId;
 use identity::signs::{Observation, Obstacle, Signs};
 
-/// Several acceptors may bootstrap once no other cluster has called for this long.
+/// A cluster of several acceptors may bootstrap once no other cluster has called for this long.
 const QUIET_TIME: Duration = Duration::from_secs(3);
 /// Another cluster counts as live once it has polled the status in this many different seconds,
 /// with no gap longer than `QUIET_TIME`.

@@ -18,7 +18,7 @@ type Function = dyn Fn(&Version) -> Option<(Command, Lifetime)> + Send + Sync;
 #[doc(hidden)]
 pub struct ChangeFunction(Arc<Function>);
 
-// A pure function has no state that a panic could corrupt, and `Proposer` has these traits.
+// `Proposer` must stay unwind-safe, and a pure function has no state that a panic could corrupt.
 impl UnwindSafe for ChangeFunction {}
 impl RefUnwindSafe for ChangeFunction {}
 

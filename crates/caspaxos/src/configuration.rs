@@ -102,11 +102,12 @@ pub struct Configuration {
     pub prepare: Quorum,
     /// The acceptors and quorum size for accepts.
     pub accept: Quorum,
-    /// The accept quorums of earlier configurations. Until every key has been rescanned, a value
-    /// may exist only on one of these.
+    /// The accept quorums of earlier configurations, which may be the only holders of a value. A
+    /// *rescan*, which rewrites every key under the current configuration, empties this list.
     pub held: Vec<Quorum>,
-    /// The acceptors' addresses. Names that begin with `#` are not acceptors: they hold the
-    /// [feature level](Self::feature_level) and the [index floor](Self::index_floor).
+    /// The acceptors' addresses. Entries whose names begin with `#` hold cluster-wide state
+    /// instead, such as the [feature level](Self::feature_level) and the
+    /// [index floor](Self::index_floor).
     pub addresses: BTreeMap<AcceptorId, AcceptorAddress>,
 }
 

@@ -49,9 +49,9 @@ pub enum ReconfigurationError {
          directory (or flush its Redis), and start it again"
     )]
     OtherCluster {
-        /// The acceptor.
+        /// The acceptor that was to be added.
         id: AcceptorId,
-        /// Its cluster.
+        /// The cluster that the acceptor belongs to.
         held: ClusterId,
         /// The proposer's cluster.
         ours: ClusterId,
@@ -69,7 +69,7 @@ pub enum ReconfigurationError {
         .epoch.0, Names(.silent)
     )]
     Unfinished {
-        /// Its version.
+        /// The configuration version that the earlier step decided.
         epoch: Epoch,
         /// The acceptors that are unavailable.
         silent: Vec<AcceptorId>,
@@ -122,7 +122,7 @@ pub enum Unidentified {
     OtherCluster {
         /// An acceptor in that quorum.
         acceptor: AcceptorId,
-        /// Its cluster.
+        /// The cluster that the quorum belongs to.
         held: ClusterId,
         /// The proposer's recorded cluster.
         previous: ClusterId,
@@ -134,7 +134,7 @@ pub enum Unidentified {
          deployment files of all proposers"
     )]
     OtherConfiguration {
-        /// The acceptor.
+        /// The acceptor whose configuration differs.
         acceptor: AcceptorId,
         /// The configuration that it was bootstrapped with, as text.
         founded: String,
@@ -151,7 +151,7 @@ pub enum Unidentified {
     Lost {
         /// An acceptor that belongs to the cluster.
         holder: AcceptorId,
-        /// The cluster.
+        /// The ID of the existing cluster.
         cluster: ClusterId,
         /// The acceptors that belong to no cluster.
         empty: Vec<AcceptorId>,
@@ -164,9 +164,9 @@ pub enum Unidentified {
         Names(.empty)
     )]
     AllLost {
-        /// The cluster.
+        /// The cluster that the proposer has recorded.
         cluster: ClusterId,
-        /// The acceptors.
+        /// The configuration's acceptors, none of which has data.
         empty: Vec<AcceptorId>,
     },
     /// An acceptor belongs to no cluster and holds registers.

@@ -18,7 +18,7 @@ pub type CommandId = u64;
 /// Identifies a round on a key. Replies and timers carry it back.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Token {
-    /// The key.
+    /// The key of the round. Cluster-wide tasks mostly use the reserved configuration key.
     pub key: Key,
     /// The round's number, which is unique within one incarnation of a proposer.
     pub round: u64,
@@ -31,9 +31,9 @@ pub enum Event {
     Started,
     /// A client has submitted a command on a key.
     Submitted {
-        /// Returned with the response.
+        /// The caller's ID for the command, which `Effect::Answer` returns.
         id: CommandId,
-        /// The key.
+        /// The key that the command reads or changes.
         key: Key,
         /// The command and its request ID.
         submission: Submission,
@@ -42,19 +42,19 @@ pub enum Event {
     },
     /// An acceptor has answered.
     Replied {
-        /// As in the effect that sent the request.
+        /// The token of the `Effect::Send` that sent the request.
         token: Token,
         /// The acceptor that replied.
         from: AcceptorId,
         /// The reply, or `None` if no reply will come. The request may still have been served.
         reply: Option<Reply>,
     },
-    /// The caller has learned of an acceptor's fence.
+    /// The caller has learned of a fence. The proposer adopts its configuration and age, if newer.
     FenceLearned(Fence),
     /// An acceptor rejected a call that was made on this proposer's behalf but was not one of its
     /// effects, such as a request for a page of a listing.
     TurnedAway {
-        /// The acceptor.
+        /// The acceptor that rejected the call.
         by: AcceptorId,
         /// The acceptor's reply.
         reply: Reply,
@@ -65,24 +65,24 @@ pub enum Event {
     /// Another proposer has asked a nearby acceptor to promise a ballot. This event is optional:
     /// it only saves a round trip.
     Preempted {
-        /// The register.
+        /// The key that the other proposer is writing.
         key: Key,
         /// The other proposer's ballot.
         by: Ballot,
     },
     /// An operator requests a step to another configuration.
     Reconfigure {
-        /// Returned with the result.
+        /// The caller's ID for the request, which `Effect::Reconfigured` returns.
         id: CommandId,
-        /// The step.
+        /// The new acceptor lists and quorum sizes.
         step: ConfigurationStep,
         /// Deadline of the operator's request.
         deadline: Instant,
     },
-    /// Deleted registers are to be removed from the acceptors. Each such batch restarts every round
-    /// in the cluster, so gryadka's nodes sweep instead (`proposer/sweeping.rs`).
+    /// Requests the removal of a batch of deleted registers. Each batch restarts every round in the
+    /// cluster, so gryadka's nodes use the bulk method in `proposer/sweeping.rs` instead.
     Collect {
-        /// Returned with the result.
+        /// The caller's ID for the request, which `Effect::Collected` returns.
         id: CommandId,
         /// The keys that are believed to be deleted, each with the modified index of its deletion.
         /// A key that has been deleted again since is kept, because a request that changed it in
@@ -93,13 +93,13 @@ pub enum Event {
     },
     /// A timer has run out.
     TimerFired {
-        /// As in the effect that set it.
+        /// The token of the `Effect::SetTimer` that set the timer.
         token: Token,
     },
 }
 
 impl Event {
-    /// The event that a proposer needs after this reply to a call made on its behalf, if any.
+    /// Turns the reply to a call made on a proposer's behalf into `TurnedAway`, if it needs action.
     #[doc(hidden)]
     pub fn lesson_of(by: &AcceptorId, reply: &Reply) -> Option<Event> {
         let is_refusal = match reply {
@@ -117,11 +117,11 @@ impl Event {
 pub enum Effect {
     /// Send a request to an acceptor.
     Send {
-        /// The acceptor.
+        /// The acceptor to send it to.
         to: AcceptorId,
         /// To be passed back with the reply.
         token: Token,
-        /// The request.
+        /// The request, with the proposer's cluster ID, epoch and age.
         call: Call,
         /// Whether the call may be delayed to share a batch, because its reply is needed only if
         /// another acceptor fails.
@@ -131,7 +131,7 @@ pub enum Effect {
     SetTimer {
         /// To be passed back when the timer fires.
         token: Token,
-        /// The delay.
+        /// How long from now the timer fires.
         after: Duration,
     },
     /// Persist the ID of the cluster that the proposer belongs to.
@@ -156,14 +156,14 @@ pub enum Effect {
     Collected {
         /// The ID from the request.
         id: CommandId,
-        /// The result.
+        /// How many keys were removed, and how many are left.
         collected: Collected,
     },
     /// Answer a client.
     Answer {
         /// The ID from the submission.
         id: CommandId,
-        /// The result.
+        /// The command's outcome, or the reason why it has none.
         result: Result<Outcome, Failure>,
     },
 }
@@ -171,7 +171,7 @@ pub enum Effect {
 /// An acceptor whose store is a stale copy.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct OldCopy {
-    /// The acceptor.
+    /// The acceptor that runs on the stale copy.
     pub acceptor: AcceptorId,
     /// The version that its store reports.
     pub told: StoreVersion,

@@ -20,17 +20,17 @@ pub enum Coverage {
     All,
 }
 
-/// A value that one acceptor accepted.
+/// A notice that one acceptor accepted a value for a key. The value may never be chosen.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Hint {
-    /// The key.
+    /// The key that was written.
     pub key: Key,
     /// The ballot under which it was accepted.
     pub accepted: Ballot,
-    /// The index of its last change; 0 if it records none.
+    /// The modified index of the value's last change; 0 for an absent register.
     pub index: u64,
-    /// Its time to live.
+    /// The value's TTL, if it has one.
     pub lease: Option<Lease>,
 }
 
@@ -63,7 +63,7 @@ impl FeedPosition {
     }
 }
 
-/// The read-only requests of feature level 2.
+/// The read-only requests with which a proposer follows changes, for expiry and watches.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Observe {
     /// Reads a feed from a position. Without one, it asks for the end of the feed.
@@ -72,12 +72,12 @@ pub enum Observe {
     Scan(Coverage, ListRequest),
 }
 
-/// The replies of feature level 2.
+/// The replies that carry hints or annotations. They need feature level 2.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Observed {
     /// Hints in the order of acceptance, and the position after them.
     Hints(Vec<Hint>, FeedPosition),
-    /// The feed does not contain the requested position. It ends at this one.
+    /// The feed does not contain the requested position. The field is the feed's current end.
     Gap(FeedPosition),
     /// A page, and the annotation of each entry.
     Scanned(ListPage, Vec<Option<Annotation>>),
@@ -106,7 +106,7 @@ impl Observed {
 /// A feed in memory. `crates/store/src/lua/feed.lua` is the same for Redis.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(crate) struct Feed {
-    /// `None` until it is first read.
+    /// Identifies the feed to its readers. It is assigned at the first read.
     id: Option<u64>,
     hints: VecDeque<Hint>,
     end: u64,
@@ -128,7 +128,7 @@ impl Feed {
         self.hints.push_back(hint());
     }
 
-    /// `fresh_id` must differ between runs of the store.
+    /// Returns a page of hints, or a gap. `fresh_id` names a new feed, and differs between runs.
     pub fn read(&mut self, from: Option<FeedPosition>, fresh_id: u64) -> Observed {
         let id = *self.id.get_or_insert(fresh_id);
         self.stops_at = Some(self.end + FeedPosition::CAPACITY);

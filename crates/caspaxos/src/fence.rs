@@ -82,8 +82,8 @@ pub struct Fence {
     pub collected: CollectedKeys,
 }
 
-/// The age before a collection, followed by the hashes of the collected keys. A proposer can no
-/// longer learn the outcome of an unsettled attempt on one of these keys.
+/// The age before a garbage collection, followed by the hashes of the collected keys. Their history
+/// is gone, so a proposer cannot find out whether its unconfirmed write to such a key took effect.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
 pub struct CollectedKeys(pub Vec<u64>);
 
@@ -96,7 +96,7 @@ impl CollectedKeys {
         CollectedKeys(std::iter::once(before.0).chain(keys.map(hash)).collect())
     }
 
-    /// Whether a proposer of this age has missed no other collection.
+    /// Whether a proposer at `age` has missed no earlier collection that named keys.
     pub fn are_next_after(&self, age: Age) -> bool {
         let before = self.watermark_since().map(|since| since.0).or(self.0.first().copied());
         before.is_some_and(|before| before <= age.0)
@@ -105,13 +105,14 @@ impl CollectedKeys {
     /// Encodes a watermark (an age that names no keys, see `proposer/sweeping.rs`) that follows the
     /// age `before`. All ages after `since` were watermarks too.
     ///
-    /// Releases up to 0.3.0 cannot count watermarks. They read this as a collection of two unused
-    /// keys, so a proposer of theirs that has missed one gives up its unsettled attempts.
+    /// Releases up to 0.3.0 do not know watermarks, and read this as a collection of two unused
+    /// keys. If such a proposer misses a watermark, it fails its unconfirmed writes as unknown.
     pub(crate) fn of_watermark(before: Age, since: Age) -> CollectedKeys {
         CollectedKeys(vec![before.0, WATERMARK, since.0])
     }
 
-    /// If the age is a watermark, which names no keys: the last age that may have named some.
+    /// Returns `None` unless this is a watermark (a collection that names no keys). Otherwise it
+    /// returns the last age whose collection may have named keys.
     #[doc(hidden)]
     pub fn watermark_since(&self) -> Option<Age> {
         match self.0[..] {
@@ -127,7 +128,7 @@ impl CollectedKeys {
     }
 }
 
-/// Marks a watermark, in the position of a key's hash.
+/// Takes the place of the first key hash in `CollectedKeys`, to say that no keys are named.
 const WATERMARK: u64 = u64::MAX;
 
 fn hash(key: &Key) -> u64 {

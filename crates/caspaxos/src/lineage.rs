@@ -53,7 +53,7 @@ pub struct Lineage {
     forgotten: u64,
     /// The last change of each proposer, oldest first. Most keys have only one.
     last_changes: SmallVec<[Change; 1]>,
-    /// Describes the newest change.
+    /// The action and the TTL of the newest change.
     annotation: Option<Box<Annotation>>,
 }
 
@@ -73,7 +73,7 @@ impl Lineage {
         let mut lineage = Lineage { forgotten, last_changes, annotation: None };
         let version = self.version() + 1;
         lineage.last_changes.retain(|change| !change.ballot.same_author(&ballot));
-        // A proposer keeps a lineage for each of many keys.
+        // Allocate no spare capacity, because a proposer caches the lineages of many keys.
         lineage.last_changes.reserve_exact(1);
         lineage.last_changes.push(Change { version, ballot });
         if lineage.last_changes.len() > Self::MAX_CHANGES {

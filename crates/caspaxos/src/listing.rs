@@ -38,8 +38,8 @@ impl From<ListingError> for Refusal {
 
 /// A listing in progress. Feed it pages until it is complete.
 ///
-/// Acceptors report their keys in order. A key is settled once a prepare quorum has passed it, so
-/// its tombstone is kept only until then.
+/// Acceptors report their keys in order. A key is *settled* once a prepare quorum has reported up
+/// to it or beyond. Its newest record is then known, and is dropped if it is a tombstone.
 #[derive(Debug)]
 pub struct Listing {
     caller: Caller,
@@ -48,7 +48,7 @@ pub struct Listing {
     scope: Scope,
     /// How far each acceptor has reported.
     told: BTreeMap<AcceptorId, Told>,
-    /// The newest entry of each key that no prepare quorum has passed yet.
+    /// The newest entry so far of each key up to which no prepare quorum has reported yet.
     open: BTreeMap<Key, ListEntry>,
     /// The live records of the settled keys, which precede those in `open`.
     records: Vec<(Key, Record)>,
@@ -72,7 +72,7 @@ impl Listing {
     /// The size of a page. It is small, so that other calls do not wait long behind it.
     const PAGE_BYTES: u32 = 64 << 10;
 
-    /// With `Scope::Any`, an unsettled live key is accepted once the entries exceed this size.
+    /// A `Scope::Any` listing that holds this many bytes returns a live key without a quorum.
     const AHEAD_BYTES: usize = 1 << 20;
 
     /// Starts a listing of the keys that begin with `prefix`.
@@ -103,7 +103,7 @@ impl Listing {
         Listing { limit_bytes, ..self }
     }
 
-    /// The age under which the listing runs.
+    /// The latest garbage collection that the proposer knew of when the listing began.
     pub fn age(&self) -> Age {
         self.caller.age
     }
@@ -151,7 +151,7 @@ impl Listing {
         self.on_scanned(from, page, Vec::new())
     }
 
-    /// As [`Listing::on_page`], with the annotation of each entry.
+    /// Handles a page like [`Listing::on_page`], and also takes the annotation of each entry.
     pub fn on_scanned(
         &mut self,
         from: AcceptorId,
@@ -182,7 +182,7 @@ impl Listing {
         self.told.insert(from, page.more_after.map_or(Told::All, Told::UpTo));
         self.settle();
         if self.scope == Scope::Any && self.bytes > Self::AHEAD_BYTES {
-            // It may be deleted already: the caller must expect that.
+            // No quorum has confirmed this key, so the caller must expect that it was deleted.
             let found = self.open.iter().find(|(_, entry)| entry.record.is_live());
             self.records.extend(found.map(|(key, entry)| (key.clone(), entry.record.clone())));
         }

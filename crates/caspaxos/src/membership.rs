@@ -24,9 +24,9 @@ pub struct Membership {
     /// A lower bound on the highest ballot counter seen, which is used to enforce [`MAX_LEAP`].
     /// It is updated only when a ballot exceeds it by more than half of that limit.
     pub counter: u64,
-    /// The epoch in which it was admitted.
+    /// The epoch in which the acceptor was admitted to its cluster.
     pub admitted: Epoch,
-    /// The generations of its store.
+    /// The store's generation counter, by which the other acceptors detect a stale copy of it.
     pub generations: Generations,
     /// The newest store versions of the other acceptors that were reported to this one.
     pub known: BTreeMap<AcceptorId, StoreVersion>,
@@ -46,8 +46,8 @@ impl Membership {
         Membership { nonce, ..Membership::default() }
     }
 
-    /// Records that the store was opened. It begins its next generation, and must be confirmed.
-    /// `tag` is random.
+    /// Records that the store was opened: it begins a generation with the random `tag`, and does
+    /// not serve until a proposer has confirmed that it is not a stale copy.
     pub fn open(&mut self, tag: u64) {
         self.generations.open(tag);
     }
@@ -74,7 +74,7 @@ impl Membership {
         configuration
     }
 
-    /// The acceptor's report about its store.
+    /// The store's admission epoch and generation, for the other acceptors to record.
     pub fn claim(&self) -> StoreClaim {
         StoreClaim { epoch: self.admitted, claim: self.generations.claim() }
     }
@@ -145,7 +145,7 @@ impl Membership {
                 self.refuse_fence(call.epoch, fence, self.counter.max(counted))
             }
             Request::Membership(Note { of, claim }) => self.refuse_note(call.epoch, of, claim),
-            // The acceptor may be too far behind to learn the epoch before it is confirmed.
+            // Skip the epoch check: the acceptor may be unable to catch up until it is confirmed.
             Request::Membership(Confirm { store_version, .. }) => {
                 let own = self.claim();
                 let is_it = self.generations.serves() || *store_version == own.store_version();
@@ -162,10 +162,10 @@ impl Membership {
         }
     }
 
-    /// Serves a request that has passed [`Membership::check`], from a proposer of `cluster`.
-    /// The store says whether it `holds_registers`, which matters for
-    /// [`MembershipRequest::Admit`] alone, and removes them for
-    /// [`MembershipRequest::Wipe`].
+    /// Serves a request from a proposer of `cluster` that has passed [`Membership::check`].
+    /// `holds_registers` says whether the store has data, which prevents an
+    /// [`MembershipRequest::Admit`]. After a [`MembershipRequest::Wipe`], the caller must remove
+    /// the registers itself.
     pub fn serve(
         &mut self,
         cluster: Option<ClusterId>,
@@ -209,7 +209,7 @@ impl Membership {
             }
             MembershipRequest::Wipe => {
                 self.cluster = None;
-                // The other acceptors may never have reached that age.
+                // Reset the age, since the cluster that admits it next may be at a lower one.
                 (self.fence.age, self.fence.collected) = Default::default();
                 Reply::Wiped
             }
@@ -279,7 +279,7 @@ impl Membership {
         if fence.epoch > self.fence.epoch && !self.has_stayed(fence.epoch) {
             self.generations.doubt();
         }
-        // The cluster resumes from this store, though it may be an old copy.
+        // The cluster is restarting from old copies (`resumption.rs`), which readmits this store.
         let resumption = fence.configuration.as_ref().and_then(Configuration::resumption);
         if let Some(resumption) = resumption.filter(|it| it.epoch > self.admitted) {
             self.admitted = resumption.epoch;
@@ -302,8 +302,9 @@ impl Membership {
         is_member && epoch == self.fence.epoch.next()
     }
 
-    /// Records that each newcomer in a configuration was admitted after the last configuration
-    /// without it, so that an older store with the same name no longer belongs to the cluster.
+    /// For each acceptor that the fence's configuration adds, records that its store was admitted
+    /// no earlier than the current epoch. An older store with the same name is then detected as
+    /// stale.
     fn note_newcomers(&mut self, fence: &Fence) {
         let (Some(known), Some(told)) = (&self.fence.configuration, &fence.configuration) else {
             return;

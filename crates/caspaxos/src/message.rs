@@ -20,7 +20,7 @@ pub struct Call {
     pub epoch: Epoch,
     /// The latest garbage collection that the proposer knows of.
     pub age: Age,
-    /// The request.
+    /// The operation that the acceptor is asked to perform.
     pub request: Request,
 }
 
@@ -54,7 +54,7 @@ pub enum Request {
     Membership(MembershipRequest),
     /// Asks for the acceptor's status. Every caller gets a reply.
     Status,
-    /// Reads what expiry and watches need. Needs feature level 2.
+    /// Reads a change feed or scans registers, for expiry and watches. Needs feature level 2.
     Observe(Observe),
 }
 
@@ -91,7 +91,7 @@ pub enum RegisterRequest {
 /// A request that concerns the acceptor as a whole.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MembershipRequest {
-    /// Raises the fence.
+    /// Raises the lowest epoch and age that the acceptor serves, which shuts out older proposers.
     RaiseFence {
         /// The new fence.
         fence: Fence,
@@ -111,7 +111,7 @@ pub enum MembershipRequest {
     Note {
         /// The other acceptor.
         of: AcceptorId,
-        /// The other acceptor's report about its store.
+        /// The admission epoch and generation that the other acceptor reports for its store.
         claim: StoreClaim,
     },
     /// Confirms that the acceptor's store is not a stale copy, so that it starts serving.
@@ -121,14 +121,15 @@ pub enum MembershipRequest {
         /// A random tag for the store's next generation, in which the acceptor serves.
         tag: u64,
     },
-    /// Begins the next generation of the store, with a random tag.
+    /// Advances the store's generation, so that copies made before now can be detected as stale.
     Mark {
-        /// The tag.
+        /// A random number that identifies the new generation.
         tag: u64,
     },
     /// Removes all registers; from then on the acceptor belongs to no cluster.
     Wipe,
-    /// [`MembershipRequest::Admit`] for one store. Any other responds with [`Reply::NotAMember`].
+    /// Like [`MembershipRequest::Admit`], but only the store with this nonce obeys. Any other store
+    /// responds with [`Reply::NotAMember`].
     AdmitStore {
         /// The nonce of the store, from its [`AcceptorStatus`].
         nonce: Nonce,
@@ -294,7 +295,7 @@ pub enum Reply {
     TooHigh,
     /// The acceptor's store may be a stale copy, and awaits confirmation. It has this version.
     Unconfirmed(StoreClaim),
-    /// The newest store version of the other acceptor that this one knows.
+    /// The reply to `Note`: the newest store version that is recorded for the acceptor in question.
     Noted(StoreVersion),
     /// The acceptor serves, with this store version.
     Confirmed(StoreVersion),
@@ -313,7 +314,7 @@ pub enum Reply {
     Status(AcceptorStatus),
     /// The acceptor has no space for a change; it has made none.
     Full,
-    /// A reply of feature level 2.
+    /// A reply with feed hints or TTL annotations. Needs feature level 2.
     Observed(Observed),
 }
 
@@ -367,7 +368,7 @@ pub struct AcceptorStatus {
     pub cluster: Option<ClusterId>,
     /// A random number that was generated when the store was created.
     pub nonce: Nonce,
-    /// When it was admitted, and the generation of its store.
+    /// The epoch in which the acceptor was admitted, and the generation of its store.
     pub claim: StoreClaim,
     /// Whether the store is known not to be a stale copy, so that the acceptor serves.
     pub is_confirmed: bool,
@@ -375,6 +376,6 @@ pub struct AcceptorStatus {
     pub known: BTreeMap<AcceptorId, StoreVersion>,
     /// How many registers it holds. Some stores can only estimate this.
     pub registers: u64,
-    /// How many of them hold no live record.
+    /// How many of the registers hold no live record, and so await garbage collection.
     pub dead: u64,
 }

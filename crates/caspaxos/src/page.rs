@@ -37,7 +37,7 @@ pub enum ListKind {
 /// One page of registers.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct ListPage {
-    /// In key order.
+    /// The listed registers, in key order.
     pub entries: Vec<ListEntry>,
     /// The key after which the next page starts; `None` when this is the last.
     pub more_after: Option<Key>,
@@ -47,11 +47,11 @@ pub struct ListPage {
 /// values that another acceptor may still hold.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct ListEntry {
-    /// The key.
+    /// The register's key, in full.
     pub key: Key,
     /// The ballot under which the record was accepted; zero for a bare promise.
     pub accepted: Ballot,
-    /// The record.
+    /// The accepted value with its indices. A tombstone has no value.
     pub record: Record,
 }
 
@@ -138,12 +138,12 @@ impl PageBuilder {
         }
     }
 
-    /// The page with its annotations.
+    /// Finishes the page, and returns it with the annotation of each entry.
     pub fn build_annotated(self) -> (ListPage, Vec<Option<Annotation>>) {
         (self.page, self.annotations)
     }
 
-    /// The page.
+    /// Finishes the page, and discards the annotations.
     pub fn build(self) -> ListPage {
         self.page
     }

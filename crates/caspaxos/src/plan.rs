@@ -14,7 +14,7 @@
 //! even -> odd    prepare list - X, smaller quorum; accept list - X, same quorum; rescan
 //! ```
 //!
-//! Whenever the configuration needs a rescan, the rescan comes first.
+//! A *rescan* rewrites every key under the active configuration. If one is needed, it comes first.
 
 use crate::{AcceptorId, Epoch, Quorum};
 
@@ -24,7 +24,7 @@ pub const MAX_ACCEPTORS: usize = 7;
 /// The parts of the active configuration that a plan depends on.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Lists {
-    /// Its version.
+    /// The version of the active configuration.
     pub epoch: Epoch,
     /// The acceptors and quorum size for prepares.
     pub prepare: Quorum,
@@ -62,7 +62,7 @@ pub enum Operation {
 pub enum Next {
     /// The operation is complete.
     Done,
-    /// Every key is to be rescanned.
+    /// Every key must be rewritten under the active configuration before the next step.
     Rescan,
     /// A step to these lists.
     Step(NextLists),
@@ -106,7 +106,7 @@ pub enum PlanError {
     NoMajority {
         /// `prepare` or `accept`.
         phase: &'static str,
-        /// The quorum.
+        /// The configured quorum size.
         size: usize,
         /// The length of the list.
         count: usize,

@@ -17,7 +17,7 @@ pub enum Bug {
     ForgetsRequests,
     /// Cached promises survive a change of the configuration.
     CachedPromiseSurvivesConfiguration,
-    /// Registers are removed though no age was raised.
+    /// Garbage collection removes registers without first fencing off older requests.
     CollectsWithoutAges,
     /// Registers are removed whatever they have promised.
     ForgetsPromises,
@@ -43,10 +43,10 @@ pub enum Bug {
     ExpiryResetsIndex,
     /// Watched keys are not read again after a gap in a feed.
     IgnoresFeedGaps,
-    /// A client's write is checked against the restore hold only when its node receives it.
+    /// A client's write is checked for an unfinished restore only on arrival, not in its round.
     #[cfg(feature = "planted-bugs")]
     ChecksHoldOnReceipt,
-    /// A batch is checked against the identity of its restore only when its node receives it.
+    /// A restore's batch is checked for belonging to the current restore only on arrival.
     #[cfg(feature = "planted-bugs")]
     ChecksBatchOnReceipt,
     /// Expiry applies only to the version that was timed, not to those that kept its countdown.
@@ -55,25 +55,25 @@ pub enum Bug {
     /// Expiry takes any lease with the same TTL for the one that was timed, even a renewal.
     #[cfg(feature = "planted-bugs")]
     RenewalKeepsCountdown,
-    /// A sweep removes what each acceptor holds, although they disagree.
+    /// Garbage collection removes a key from each acceptor, although they hold different values.
     #[cfg(feature = "planted-bugs")]
     SweepsWithoutAgreement,
-    /// A sweep removes a tombstone whose index is above the floor.
+    /// Garbage collection removes a tombstone whose index is above the `TombstoneFloor`.
     #[cfg(feature = "planted-bugs")]
     SweepsAnyIndex,
-    /// An attempt that has outlived two watermarks is still settled as excluded.
+    /// A write is applied again although garbage collection may have erased its earlier attempt.
     #[cfg(feature = "planted-bugs")]
     TrustsSweptLineage,
-    /// A command takes a key for overdue without a margin for clock drift.
+    /// A client's command expires its key without allowing a margin for clock drift.
     #[cfg(feature = "planted-bugs")]
     OverdueIgnoresDrift,
-    /// A peer's countdown is applied to whichever lease the key has by now.
+    /// The remaining TTL that a peer reports is applied to the key's current lease, even another.
     #[cfg(feature = "planted-bugs")]
     LearnsCountdownByKey,
     /// The wall clock that is furthest ahead decides whether a deadline has passed.
     #[cfg(feature = "planted-bugs")]
     TrustsOneClock,
-    /// A withdrawn command is reported as failed, although an accept for it was sent.
+    /// A command whose client has gone is reported as not applied, although its accept was sent.
     #[cfg(feature = "planted-bugs")]
     WithdrawalHidesAttempts,
     /// A repair begins while another is unfinished.
@@ -82,10 +82,10 @@ pub enum Bug {
     /// A corrupt store is wiped although the other acceptors are not a quorum.
     #[cfg(feature = "planted-bugs")]
     DiscardsLastCopy,
-    /// A value counts whose tombstone was collected between the copies.
+    /// After a restart from old copies, a key returns whose tombstone the later copies had removed.
     #[cfg(feature = "planted-bugs")]
     RevivesCollectedKeys,
-    /// An acceptor is confirmed by a witness that it knows to be a stale copy.
+    /// An acceptor's store is confirmed on the word of a peer that it knows to be a stale copy.
     #[cfg(feature = "planted-bugs")]
     TrustsOldWitness,
     /// The cluster resumes from copies although an acceptor has kept running with newer data.
@@ -133,7 +133,7 @@ impl Planted {
         }
     }
 
-    /// Whether a round skips the check of the restore mark, for a batch or for another write.
+    /// Whether a round skips the check for a restore. `is_batch` means a restore's own write.
     pub fn skips_restore_check(self, is_batch: bool) -> bool {
         #[cfg(feature = "planted-bugs")]
         return self.is(if is_batch {

@@ -119,7 +119,7 @@ impl fmt::Debug for Proposer {
 
 impl Proposer {
     /// Creates a proposer. `cluster` is the cluster that it belonged to before, if any. `seed`
-    /// determines the jitter and the incarnation, so it must differ at each start.
+    /// determines the jitter and the ballots' `Incarnation`, so it must differ at each start.
     pub fn new(
         id: ProposerId,
         cluster: Option<ClusterId>,
@@ -311,8 +311,8 @@ impl Proposer {
         }
     }
 
-    /// Queues a command on a key, and begins a round if none is in flight. If a client's key is
-    /// overdue, its expiry is queued first.
+    /// Queues a command on a key, and begins a round if none is in flight. If the command is a
+    /// client's and the key's TTL has run out, the key's deletion is queued before it.
     fn submit(&mut self, key: Key, pending: Pending) {
         let work = self.works.entry(key.clone()).or_default();
         if let (Some(observer), Some(deadline)) = (&mut self.observer, pending.client_deadline())
@@ -351,7 +351,7 @@ impl Proposer {
         if is_idle {
             self.works.remove(key);
         }
-        // The observer has not seen the result yet, so it still times the leases that ended.
+        // Compute the remaining TTLs now, before the observer drops the timers of replaced leases.
         while let Some((id, mut leases)) = self.context.answered_leases.pop() {
             let remaining = |lease| self.remaining(self.context.now, key, lease);
             leases.remaining_before = leases.before.map(remaining);

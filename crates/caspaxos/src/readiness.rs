@@ -36,7 +36,7 @@ pub enum NotReady {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Objector {
     pub url: String,
-    /// The acceptor that it runs.
+    /// The acceptor that the peer runs, if any.
     pub acceptor: Option<AcceptorId>,
 }
 
@@ -120,12 +120,12 @@ pub fn counts_in(own: &Membership) -> Option<ClusterId> {
 #[derive(Clone, Debug)]
 pub struct OwnAcceptor {
     pub id: AcceptorId,
-    /// See [`counts_in`].
+    /// The cluster in whose quorums the acceptor counts, as [`counts_in`] returns it.
     pub counts_in: Option<ClusterId>,
     pub reach: Reach,
 }
 
-/// Checks a node whose proposer has this cluster and configuration.
+/// Checks that a node is ready, given its proposer's cluster and configuration, and its acceptor.
 pub fn check(
     cluster: Option<ClusterId>,
     configuration: &Configuration,

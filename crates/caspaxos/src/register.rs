@@ -11,9 +11,9 @@ use kv::{Record, RequestTable, Weighed};
 pub struct RegisterValue {
     /// The part that clients see.
     pub record: Record,
-    /// The changes that led to it.
+    /// The latest changes that the value descends from, which show whether an accept took effect.
     pub lineage: Lineage,
-    /// The requests that led to it.
+    /// The IDs and outcomes of recent requests, so that a retried request is not applied twice.
     pub requests: RequestTable,
 }
 

@@ -57,8 +57,8 @@ pub trait Registers {
         !self.is_full()
     }
 
-    /// Whether keys can be refreshed. That must leave enough of the reserve for the deletes that
-    /// can free the disk.
+    /// Whether TTLs can be refreshed. Refreshes must leave enough of the reserved space for the
+    /// deletes that can free the disk.
     fn has_space_for_refreshes(&self) -> bool {
         !self.is_full()
     }

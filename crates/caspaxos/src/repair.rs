@@ -7,7 +7,8 @@
 //! 1. **Remove** it from both lists, and keep the sizes of the quorums. A quorum of the others
 //!    decides that, and their fences then reject everything from its previous membership.
 //! 2. If it holds anything, **rescan** and only then **wipe** it. So the others hold each value on
-//!    an accept quorum before a copy is given up. A stale store is also [saved](crate::safety_copy).
+//!    an accept quorum before a copy is given up. A stale store is also
+//!    [saved](crate::safety_copy).
 //! 3. **Admit** its new store to the accept list, by its nonce. Its promises do not count yet.
 //! 4. **Rescan** with [`rewrite`], which gives it each value, and return it to the prepare list.
 //!
@@ -56,7 +57,7 @@ pub enum Next {
     /// Perform this step. If it has `is_rescanned` set, rescan all keys first.
     Step(ConfigurationStep),
     Wipe(Patient),
-    /// Send this fence to these acceptors, so that the cluster restarts from copies of its stores.
+    /// Send this fence to these acceptors, to restart the cluster from old copies of its stores.
     Resume(Fence, Vec<AcceptorId>),
     /// An operator must decide, for this reason. The proposer runs no round meanwhile, because old
     /// copies that have passed as current would overwrite newer data.
@@ -79,8 +80,8 @@ impl Repairer {
         let before = std::mem::replace(&mut self.previous, statuses);
         let mut copies = self.previous.clone();
         copies.retain(|id, it| it.cluster == Some(ours) && now.acceptors().any(|it| it == id));
-        // An acceptor counts as stale only if the previous survey refutes it too. Within one
-        // survey, a witness may have been asked after the acceptor's generation advanced.
+        // An acceptor counts as stale only if the previous poll showed a later version of it too.
+        // Within one poll, a peer may have been asked after the acceptor's generation advanced.
         let earlier = refuted_by(before.values().filter(|it| it.cluster == Some(ours)), &copies);
         let mut stale = refuted_by(copies.values(), &copies);
         stale.retain(|id| earlier.contains(id));
@@ -89,14 +90,14 @@ impl Repairer {
             .unwrap_or_else(|| self.repair_one(ours, now, &before))
     }
 
-    /// Halts if an acceptor has kept running while half of all have started on old copies.
+    /// Halts if one acceptor has kept running while half or more have started on old copies.
     fn halt(
         &mut self,
         now: &Configuration,
         copies: &Statuses,
         stale: &[AcceptorId],
     ) -> Option<Next> {
-        // The operator stops the copies one at a time, and any acceptor may miss a survey.
+        // Stay halted while the operator stops the copies one by one, or an acceptor misses a poll.
         let remembered = self.witness.take().filter(|(id, status)| {
             let old = refuted_by([status], copies);
             copies.get(id).is_none_or(|it| it.is_confirmed)
@@ -120,7 +121,7 @@ impl Repairer {
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
-        // An acceptor that is starting or being admitted does not report the same status twice.
+        // Require the same status twice, to skip an acceptor that is starting or being admitted.
         let is_damaged = |id: &&AcceptorId| {
             let Some((was, is)) = before.get(*id).zip(statuses.get(*id)) else { return false };
             let mut known = before.values().filter(|it| is_intact(it)).map(|it| it.known.get(*id));
@@ -339,10 +340,11 @@ pub fn rewrite() -> Command {
     Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
 }
 
-/// Replies on behalf of a store that cannot be opened. `None` means it is to be set aside.
+/// Replies on behalf of a store that cannot be opened. Returns `None` for a valid request to wipe
+/// it, which means that the caller must move the store aside.
 ///
-/// It claims a register, so nobody bootstraps a cluster with it or admits it before a wipe.
-/// `held` is the cluster of that store, if that is known.
+/// The status reports one register, so that the store is not bootstrapped or admitted before a
+/// wipe. `held` is the cluster of that store, if that is known.
 pub fn stand_in(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<Reply> {
     match (&call.request, held) {
         (Request::Status, _) => {

@@ -1,19 +1,22 @@
 //! *Resumption*: how a cluster returns to service after all acceptors were restored from copies of
 //! their stores that were taken at different times.
 //!
-//! The newer copies refute the older ones, and too few are left to repair those. A write that was
-//! acknowledged before the earliest copy is on a quorum of the copies. A later one may be on only one.
+//! The newer copies show that the older ones are stale, and too few remain to repair those. A write
+//! acknowledged before the earliest copy is on a quorum of copies. A later write may be on only
+//! one.
 //!
-//! 1. Once **all** acceptors respond, a proposer derives a configuration from what they say, and raises
-//!    every fence to it. No quorum could decide it, so its epoch skips far ahead. Its prepare quorum is
-//!    all acceptors, so the newest value of any copy counts. Ballots and indices skip ahead too.
+//! 1. Once **all** acceptors respond, a proposer derives a configuration from what they say, and
+//!    raises every fence to it. No quorum could decide it, so its epoch skips far ahead. Its
+//!    prepare quorum is all acceptors, so the newest value of any copy counts. Ballots and indices
+//!    skip ahead too.
 //! 2. An acceptor saves a [safety copy](crate::safety_copy), and adopts that epoch as its admission
-//!    epoch. Nobody refutes it any more, and it is confirmed as after a restart.
+//!    epoch. Its store then no longer looks stale, and it is confirmed as after a restart.
 //! 3. After a rescan, an ordinary step returns to the former prepare quorum.
 //!
-//! Nodes whose volumes were reverted by mistake look the same, except that another acceptor is still
-//! running. No acceptor is confirmed while it refutes half of all. So if a confirmed one does, it was
-//! running before those copies started. That is not a restore of all volumes, and an operator decides.
+//! Volumes that were reverted by mistake look the same, except that another acceptor is still
+//! running. No acceptor is confirmed while its records show half of all to be stale. So if a
+//! confirmed one has such records, it was running before those copies started. An operator must
+//! then decide.
 //!
 //! An early copy may hold a value whose tombstone was collected before the other copies were taken.
 //! So a value is ignored if the later copies that lack its key show that it cannot be current.
@@ -32,12 +35,13 @@ use identity::Raise;
 /// The entry of [`Configuration::addresses`] that holds the [`Resumption`].
 /// `crates/store/src/lua/raise.lua` reads it too.
 const ENTRY: &str = "#resume";
-/// The epoch skips between this many and twice as many. Its exact value is a digest, so that proposers
-/// which have seen different copies do not give one epoch to two configurations.
+/// A resumption advances the epoch by 1 to 2 times this. The exact jump comes from a hash, so that
+/// proposers that have seen different copies do not give one epoch to two configurations.
 pub(crate) const SKIPPED_EPOCHS: u64 = 1 << 12;
-/// Assumed to exceed the growth of any key's indices, and so its fencing tokens, since the copies.
+/// How far the indices jump. It is assumed to exceed any key's growth since the copies were made,
+/// so that fencing tokens keep rising.
 const SKIPPED_INDICES: u64 = 1 << 32;
-/// Exceeds the gap between any ballot in a copy and the counter that was last published.
+/// How far ballots jump. It exceeds any ballot's lead over the counter that its copy has recorded.
 const SKIPPED_BALLOTS: u64 = 1 << 30;
 
 /// The state of a resumption, which is stored in the configuration.
@@ -47,7 +51,7 @@ pub struct Resumption {
     pub epoch: Epoch,
     /// The size of the prepare quorum before the resumption.
     prepare: usize,
-    /// The age that each copy had.
+    /// The latest garbage collection that each acceptor's copy had seen.
     ages: BTreeMap<AcceptorId, Age>,
 }
 

@@ -52,8 +52,8 @@ pub fn cause(
         // A resumption is in progress. Rival proposers may begin it with different epochs, but
         // those differ by less than `SKIPPED_EPOCHS`, so only a full jump is a new resumption.
         Some(_) => skipped >= SKIPPED_EPOCHS,
-        // Half of a jump is enough, because this store's epoch may be ahead of the copies from
-        // which the others resumed.
+        // A resumption jumps by at least `SKIPPED_EPOCHS`. Half of that counts here, because this
+        // store's epoch may be ahead of the copies from which the others resumed.
         None => next.resumption().is_some() || skipped >= SKIPPED_EPOCHS / 2,
     };
     let is_patient = |it: &Configuration| it.patient().is_some_and(|patient| patient.id == *id);
@@ -70,7 +70,7 @@ fn is_rejected(status: &AcceptorStatus, call: &Call) -> bool {
     let membership = Membership {
         fence: status.fence.clone(),
         cluster: status.cluster,
-        // A status does not show the counter, and the highest one rejects the fewest calls.
+        // A status lacks the ballot counter, so assume the value that rejects the fewest calls.
         counter: u64::MAX,
         ..Membership::default()
     };

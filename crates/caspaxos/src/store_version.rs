@@ -11,7 +11,7 @@ use identity::generation::{Claim, Generation};
     Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Debug, Serialize, Deserialize,
 )]
 pub struct StoreVersion {
-    /// The epoch in which it was admitted.
+    /// The epoch in which the store was admitted to the cluster.
     pub epoch: Epoch,
     /// The generation of the store.
     pub generation: Generation,
@@ -22,11 +22,11 @@ pub struct StoreVersion {
 pub struct StoreClaim {
     /// The epoch in which the acceptor was admitted.
     pub epoch: Epoch,
-    /// The store's report about its generation.
+    /// The store's generation, and the tags of its earlier attempts to begin that generation.
     pub claim: Claim,
 }
 
-/// The claim of a store that is serving, which has no other tried tags.
+/// Builds the report of a serving store, which has no earlier attempts at its generation to list.
 impl From<StoreVersion> for StoreClaim {
     fn from(StoreVersion { epoch, generation }: StoreVersion) -> Self {
         StoreClaim { epoch, claim: Claim { generation, tried: Vec::new() } }
@@ -39,7 +39,7 @@ impl StoreVersion {
 }
 
 impl StoreClaim {
-    /// An upper bound on the encoded size of the tried tags.
+    /// An upper bound on the encoded size of the report's list of tags, in bytes.
     pub fn size_bytes(&self) -> usize {
         self.claim.tried.len() * 10
     }

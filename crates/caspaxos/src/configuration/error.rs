@@ -11,7 +11,7 @@ pub enum UnsafeConfiguration {
     /// A list is too long.
     #[error("the {phase} list has {count} acceptors; use at most {MAX_ACCEPTORS}")]
     TooMany {
-        /// Which phase.
+        /// The phase whose list is too long: `prepare` or `accept`.
         phase: &'static str,
         /// How many acceptors it lists.
         count: usize,
@@ -19,9 +19,9 @@ pub enum UnsafeConfiguration {
     /// A quorum is zero or larger than its list.
     #[error("the {phase} quorum is {size} of {count} acceptors; it must be between 1 and {count}")]
     Size {
-        /// Which phase.
+        /// The phase whose quorum is invalid: `prepare` or `accept`.
         phase: &'static str,
-        /// Its quorum.
+        /// The requested quorum size.
         size: usize,
         /// How many acceptors it lists.
         count: usize,
@@ -29,7 +29,7 @@ pub enum UnsafeConfiguration {
     /// The step is based on a configuration other than the active one.
     #[error("the configuration is at version {}, not {}; read it and try again", .found.0, .expected.0)]
     Mismatch {
-        /// The version that was read.
+        /// The configuration version on which the step is based.
         expected: Epoch,
         /// The active version.
         found: Epoch,
@@ -40,9 +40,9 @@ pub enum UnsafeConfiguration {
          earlier configuration; rescan every key first, or change one acceptor at a time"
     )]
     Hidden {
-        /// The prepare quorum.
+        /// The size of the new prepare quorum.
         prepare: usize,
-        /// The earlier accept quorum.
+        /// The size of the earlier accept quorum.
         held: usize,
     },
     /// A proposer that has not learned of the step could miss values that are accepted after it.
@@ -52,9 +52,9 @@ pub enum UnsafeConfiguration {
          step"
     )]
     Missed {
-        /// The current prepare quorum.
+        /// The size of the current prepare quorum.
         prepare: usize,
-        /// The next accept quorum.
+        /// The size of the new accept quorum.
         accept: usize,
     },
     /// A prepare quorum and an accept quorum could miss each other.
@@ -63,9 +63,9 @@ pub enum UnsafeConfiguration {
          {count} acceptors; their sum must be greater than {count}"
     )]
     NeedNotMeet {
-        /// The prepare quorum.
+        /// The size of the prepare quorum.
         prepare: usize,
-        /// The accept quorum.
+        /// The size of the accept quorum.
         accept: usize,
         /// How many distinct acceptors there are.
         count: usize,

@@ -28,8 +28,8 @@ fn raise(entries: &mut Entries, name: &str, number: u64) {
 }
 
 impl Configuration {
-    /// The highest index floor. It is half of [`MAX_LEAP`](crate::MAX_LEAP), since acceptors
-    /// must find the indices of collected registers plausible.
+    /// The highest allowed index floor. It is half of [`MAX_LEAP`](crate::MAX_LEAP), because
+    /// acceptors reject a garbage collection whose indices jump further than `MAX_LEAP`.
     pub const MAX_INDEX_FLOOR: u64 = 1 << 39;
 
     /// The feature level of the cluster.
@@ -43,19 +43,19 @@ impl Configuration {
         get(&self.addresses, INDEX_FLOOR)
     }
 
-    /// Whether a restore is unfinished.
+    /// The cluster's restore state, which says whether a restore from a backup is unfinished.
     pub fn restore_mark(&self) -> RestoreMark {
         get(&self.addresses, RESTORE).into()
     }
 
-    /// Whether its quorums are safe and this release supports its numbers.
+    /// Whether the quorums are safe, and this release supports the feature level and index floor.
     pub fn is_usable(&self) -> bool {
         self.validate().is_ok()
             && self.feature_level().is_supported()
             && self.index_floor() <= Self::MAX_INDEX_FLOOR
     }
 
-    /// The step that raises a number and keeps the acceptors; `None` if it is high enough.
+    /// The step that applies `wanted` and keeps the acceptors; `None` if it would change nothing.
     pub fn step_to_raise(&self, wanted: Raise) -> Option<ConfigurationStep> {
         let mut raised = self.clone();
         raised.raise(wanted);
@@ -73,7 +73,7 @@ impl Configuration {
         raise(&mut self.addresses, RESTORE, wanted.restore_mark().into());
     }
 
-    /// Raises each number to its value in `from`, if that is higher.
+    /// Raises the feature level, index floor and restore mark to their values in `from`, if higher.
     pub(crate) fn inherit_numbers(&mut self, from: &Entries) {
         for name in [FEATURE_LEVEL, INDEX_FLOOR, RESTORE] {
             raise(&mut self.addresses, name, get(from, name));

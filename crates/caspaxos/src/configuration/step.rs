@@ -7,7 +7,7 @@ use super::{AcceptorAddress, AcceptorId, Configuration, Epoch, Quorum, UnsafeCon
 /// A step from one configuration to the next.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConfigurationStep {
-    /// The version of the configuration that was read.
+    /// The version of the configuration on which the step is based. It must still be active.
     pub from: Epoch,
     /// The new acceptors and quorum size for prepares and reads.
     pub prepare: Quorum,
@@ -15,8 +15,8 @@ pub struct ConfigurationStep {
     pub accept: Quorum,
     /// The addresses of newly added acceptors.
     pub addresses: BTreeMap<AcceptorId, AcceptorAddress>,
-    /// Whether every key was rescanned under the configuration that was read,
-    /// so that its accept quorums hold all values.
+    /// Whether every key was rewritten (*rescanned*) under the configuration `from`, so that its
+    /// accept quorums hold all values.
     pub is_rescanned: bool,
 }
 

@@ -30,7 +30,8 @@ struct Store {
 }
 
 impl Admission {
-    /// Records a newcomer's store. True if none was known, which outdates earlier reads.
+    /// Records a new acceptor's store. Returns true if no store was known for it, in which case the
+    /// configuration register must be read again.
     pub fn identify(&mut self, id: AcceptorId, status: &AcceptorStatus, ours: ClusterId) -> bool {
         let is_new = !self.stores.contains_key(&id);
         let store = Store { nonce: status.nonce, was_admitted: status.cluster == Some(ours) };
@@ -55,14 +56,16 @@ impl Admission {
         }
     }
 
-    /// The configuration under which an earlier store of this newcomer may have served, given
-    /// that a prepare quorum of `old` has responded under the old epoch.
+    /// Returns a proposed configuration under which an earlier store of acceptor `id` may have
+    /// served, which forbids admitting the new store. A prepare quorum of `old` must have been
+    /// read.
     pub fn obstacle(&self, id: &AcceptorId, old: &Configuration) -> Option<&Configuration> {
         if self.stores.get(id)?.was_admitted {
             return None;
         }
         self.proposed.iter().find(|next| {
-            // An accept follows a prepare quorum of the next epoch, which the read would have seen.
+            // An accept needs a prepare quorum of `next` first. If that must overlap the quorum
+            // that was read, the read would have been fenced, so no accept has happened.
             let may_have_accepted =
                 next.accept.acceptors.contains(id) && !old.prepare.meets(&next.prepare);
             next.prepare.acceptors.contains(id) || may_have_accepted

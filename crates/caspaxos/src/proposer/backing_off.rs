@@ -68,11 +68,11 @@ impl Round<'_> {
         }
         let mut drawn = self.draw_backoff();
         match self.work.awaits_confirmation && !self.work.is_contended {
-            // This is not a failure, so a read is retried as a read.
+            // An acceptor awaits confirmation. Count no failure, so a read is retried as a read.
             true => drawn = self.context.settings.longest_backoff / 4,
             false => self.work.failures += 1,
         }
-        // A rival invalidated the cached promise, but may have finished long ago.
+        // The rival that invalidated the cached promise may be long gone, so skip the back-off.
         if self.work.is_on_cached_promise && self.work.is_contended {
             return match self.wait_for_turn() {
                 Some(time) => self.pause(time),
@@ -96,9 +96,9 @@ impl Context {
     /// How long a round with this many bytes of values waits for a quorum, after `timeouts` earlier
     /// rounds on its key have timed out.
     pub(super) fn round_timeout(&self, value_bytes: usize, timeouts: u32) -> Duration {
-        /// From this round trip on, the usual timeout leaves too little room.
+        /// From this round-trip time on, the timeout grows to allow for latency and TCP slow start.
         const FAR: Duration = Duration::from_millis(100);
-        /// TCP sends about this much in its first round trip, and twice as much in each further one.
+        /// TCP sends about this much in its first round trip, and doubles that in each later one.
         const FIRST_WINDOW_BYTES: usize = 8 << 10;
         let distance = self.round_trip.max(self.fastest_round_trip.unwrap_or_default());
         let distance = if distance < FAR { Duration::ZERO } else { distance };

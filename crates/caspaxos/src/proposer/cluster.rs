@@ -77,7 +77,7 @@ impl Proposer {
             }
             Reply::Unconfirmed(claim) => self.make_sure_of(from, claim.clone(), false),
             Reply::Marked(store_version) => {
-                // Only a mark shows that the acceptor has space again: a full one accepts deletes.
+                // A full acceptor still accepts deletes, so only this reply proves it has space.
                 full.retain(|id| id != from);
                 self.make_sure_of(from, (*store_version).into(), true);
             }
@@ -95,9 +95,9 @@ impl Proposer {
         false
     }
 
-    /// Adopts the newer parts of a fence, and returns false if there are none. Cached promises may
-    /// no longer hold, so they are dropped. Rounds in flight restart, and their attempts are
-    /// settled as after any lost round.
+    /// Adopts a fence's configuration and age if they are newer, and returns false if neither is.
+    /// Cached promises may no longer hold, so they are dropped. Rounds in flight restart, and use
+    /// the lineage to find out whether their earlier accepts took effect.
     pub(super) fn follow(&mut self, fence: &Fence) -> bool {
         self.learn_founding_level(fence);
         let context = &mut self.context;
@@ -107,12 +107,13 @@ impl Proposer {
         if configuration.is_none() && !is_older {
             return false;
         }
-        // Request a new mark, because the fence may have rejected one. Also, copies from before a
-        // deletion must be detectable before its tombstone is swept, even if its proposer crashed.
+        // Advance the stores' generations soon: the fence may have rejected the last `Mark`. Also,
+        // a copy from before a delete must be detectable as stale before the tombstone is removed,
+        // even if the proposer of that delete has crashed.
         context.has_written |=
             configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {
-            // Collected registers have lost their lineages, so attempts on them cannot be settled.
+            // Removed registers have no lineage, so writes tried on them fail as unknown.
             let is_next =
                 fence.age.0 == context.age.0 + 1 || fence.collected.are_next_after(context.age);
             let works = self.works.iter_mut();
@@ -146,7 +147,7 @@ impl Proposer {
             context.index_floor = configuration.index_floor();
             context.resumption = configuration.resumption();
             context.effects.push(Effect::Configured(configuration.clone()));
-            // The earlier witnesses may since have learned that another store has taken the name.
+            // Confirmations start over, since an acceptor's name may now belong to another store.
             self.confirmations.clear();
             self.sweeping.follow_configuration(context);
         }
@@ -358,7 +359,7 @@ impl Proposer {
         self.context.configuration.acceptors().any(|id| id == acceptor)
     }
 
-    /// Starts a confirmation for an acceptor that is unconfirmed, or that has just been marked.
+    /// Starts announcing an acceptor's store version to the others, and confirming it if necessary.
     fn make_sure_of(&mut self, acceptor: &AcceptorId, claim: StoreClaim, is_confirmed: bool) {
         let is_under_way = self.confirmations.get(acceptor).is_some_and(|known| {
             // A confirmed acceptor becomes unconfirmed again if it has missed a step.

@@ -233,7 +233,7 @@ impl Collection {
         Fence { epoch, configuration: None, age: age.next_in(epoch), floor, collected }
     }
 
-    /// Asks for the removal, under the new age.
+    /// Asks all acceptors to remove the batch's registers, once they all have raised their age.
     pub fn remove(&mut self, context: &mut Context) {
         let Stage::Removing { floor } = self.stage else { return };
         if !context.is_planted(Bug::CollectsWithoutAges) {

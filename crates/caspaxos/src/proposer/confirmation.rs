@@ -15,8 +15,8 @@
 //! known stale copies do not count towards the majority. A store that has served needs that
 //! majority even if all respond, because stale copies would otherwise overwrite its newer data.
 //!
-//! Proposers also mark the acceptors that they write to, which advances the generation while they
-//! serve. So a copy of a running store is detected too, if it is older than the last mark.
+//! Proposers also send a `Mark` request to the acceptors that they write to, which advances the
+//! generation. So a copy of a running store is detected too, if it predates the last such request.
 
 use std::collections::BTreeMap;
 
@@ -44,12 +44,12 @@ pub struct Confirmation {
     lost: Vec<AcceptorId>,
     /// The other acceptors that were sent the configuration and then asked again.
     taught: Vec<AcceptorId>,
-    /// An acceptor that has recorded a newer store version, and that version.
+    /// An acceptor whose record suggests that the store is stale, and the version that it recorded.
     refuted: Option<(AcceptorId, StoreVersion)>,
-    /// The token of the status request that rechecks the acceptor after it was refuted.
+    /// The token of the status request that checks whether a seemingly stale store really is stale.
     recheck: Option<Token>,
-    /// The versions that the acceptor has recorded for the others, and their own claims. Both are
-    /// requested only if some acceptors are unresponsive, or if the store has served.
+    /// The store versions that the acceptor has recorded for the others. They are compared with the
+    /// versions that the others report (`claims`), so that stale copies do not count as witnesses.
     known: Option<BTreeMap<AcceptorId, StoreVersion>>,
     claims: BTreeMap<AcceptorId, StoreClaim>,
     /// Whether the acceptor serves.
@@ -65,8 +65,8 @@ impl Confirmation {
     /// next call to that acceptor starts it again.
     const MOST_RETRIES: u32 = 12;
 
-    /// Starts confirming an acceptor that has reported its store version. An acceptor that was
-    /// marked already serves, so its version is only announced to the others.
+    /// Starts asking the other acceptors to record `claim`, the store version that `acceptor` has
+    /// reported. Unless `is_confirmed` says that it serves already, it is then allowed to serve.
     pub fn start(
         acceptor: AcceptorId,
         claim: StoreClaim,
@@ -79,7 +79,7 @@ impl Confirmation {
             acceptor,
             claim,
             tag: context.random.random(),
-            // Full acceptors record confirmations, but not every mark.
+            // Skip full acceptors when announcing the version of a store that already serves.
             noted: if is_confirmed { context.full.clone() } else { Vec::new() },
             lost: Vec::new(),
             taught: Vec::new(),
@@ -107,7 +107,7 @@ impl Confirmation {
         self.note(&silent, context);
         let needs_witnesses = self.has_served() || (self.retries > 0 && !silent.is_empty());
         if needs_witnesses && !self.is_confirmed && self.refuted.is_none() {
-            // The first attempt does not wait for the notes, which saves a round trip.
+            // The first attempt does not wait for the `Note` replies, which saves a round trip.
             let asked = if self.retries == 0 { &silent } else { &self.noted };
             for id in asked.iter().chain([&self.acceptor]) {
                 self.send(id, Request::Status, context);
@@ -195,7 +195,7 @@ impl Confirmation {
         is_over
     }
 
-    /// A store stays in its first generation until it is confirmed for the first time.
+    /// Whether the store has ever served. Until then, it stays in its first generation.
     fn has_served(&self) -> bool {
         self.claim.store_version().generation.count > 1
     }
@@ -223,7 +223,7 @@ impl Confirmation {
         let witnesses =
             others.iter().filter(|id| self.noted.contains(id)).filter(is_witness).count();
         let is_majority = (witnesses + 1) * 2 > all + 1;
-        // Even a healthy acceptor may lose one connection.
+        // Skip unreachable acceptors only after a retry: even a healthy one may lose a connection.
         let is_known = self.retries > 0 && count(&[&self.noted[..], &self.lost].concat()) == all;
         let waits_for_silent = self.retries < Self::RETRIES_BEFORE_LEAVING_OUT && !is_known;
         let is_enough = match noted == all {
@@ -250,8 +250,8 @@ impl Confirmation {
 }
 
 impl Context {
-    /// Marks all acceptors if anything was written since the last mark, or if an acceptor is full.
-    /// The replies then show when it has space again.
+    /// Asks all acceptors to advance their store's generation, if anything was written since the
+    /// last time. It also asks while an acceptor is full, since the reply shows when it has space.
     pub(super) fn mark(&mut self) {
         // A sole acceptor has no peer that could record its generation.
         let is_alone = self.configuration.acceptors().count() == 1;

@@ -17,7 +17,8 @@ use super::settings::Counts;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
-/// A watermark's tombstones may be swept only after this many later watermarks are complete.
+/// How many further watermarks (`sweeping.rs`) must complete before the tombstones below a
+/// watermark may be removed.
 pub const GRACE_WATERMARKS: u64 = 3;
 /// No proposer counts this far: a million ballots a second take 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
@@ -48,30 +49,30 @@ pub struct Context {
     pub reports: Vec<Report>,
     /// Whether there is an observer.
     pub is_observed: bool,
-    /// Whether it also needs the chosen values that have no annotation.
+    /// Whether the observer needs every chosen value, for watches, and not only annotated ones.
     pub reports_all: bool,
     /// The last ballot that was made.
     pub last: Ballot,
     /// The proposer's cluster, once it is known.
     pub cluster: Option<ClusterId>,
-    /// See [`Next::Halt`](crate::repair::Next::Halt).
+    /// Whether self-repair has stopped all rounds ([`Next::Halt`](crate::repair::Next::Halt)).
     pub is_halted: bool,
     pub configuration: Configuration,
     /// Cached from the configuration, where it is slow to look up.
     pub restore_mark: RestoreMark,
-    /// Cached from the configuration.
+    /// Every change gets a higher modified index than this. Cached from the configuration.
     pub index_floor: u64,
-    /// Cached from the configuration.
+    /// The restart from old copies that is in progress, if any. Cached from the configuration.
     pub resumption: Option<Resumption>,
     /// The latest garbage collection that the proposer knows of.
     pub age: Age,
-    /// All ages after this one, up to `age`, were watermarks.
+    /// The garbage collections after this age, up to `age`, named no keys (they were watermarks).
     pub watermarks_since: Age,
     /// The ballot counter and index of absent registers.
     pub floor: TombstoneFloor,
-    /// Whether a value was sent since the acceptors were marked.
+    /// Whether the next `Event::MarkDue` must advance the stores' generations, as after an accept.
     pub has_written: bool,
-    /// See [`skipping`](super::skipping).
+    /// Whether the ballot counter jumps ahead at startup ([`skipping`](super::skipping)).
     pub skips_ballots: bool,
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contest>,
@@ -165,7 +166,7 @@ impl Context {
         self.restore_mark.admits(None) && self.full_quorum().is_none()
     }
 
-    /// No tombstone has been removed that was written under this age or a later one.
+    /// The earliest age from which all tombstones are certain to still exist.
     pub fn keeps_tombstones_since(&self) -> Age {
         self.watermarks_since.max(Age(self.age.0.saturating_sub(GRACE_WATERMARKS)))
     }

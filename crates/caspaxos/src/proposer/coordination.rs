@@ -20,8 +20,8 @@ impl Proposer {
         self.observer = Some(Box::new(Observer::new(settings)));
     }
 
-    /// As [`Proposer::handle`]. A submitted command gets this lifetime, and the caller must
-    /// call [`Proposer::take_leases`] when it is answered.
+    /// Handles an event like [`Proposer::handle`], and gives a submitted command this TTL
+    /// behaviour. The caller must call [`Proposer::take_leases`] when the command is answered.
     pub fn handle_with(
         &mut self,
         now: Instant,
@@ -32,8 +32,9 @@ impl Proposer {
         self.handle_in_run(now, event, lifetime, None, effects);
     }
 
-    /// As [`Proposer::handle_with`]. With a `run`, a submitted command belongs to that restore,
-    /// and fails unless that is the restore mark of the cluster.
+    /// Handles an event like [`Proposer::handle_with`]. If `run` is set, a submitted command is
+    /// part of the restore that `run` identifies, and fails unless that is the cluster's current
+    /// restore.
     pub fn handle_in_run(
         &mut self,
         now: Instant,
@@ -51,7 +52,8 @@ impl Proposer {
         });
     }
 
-    /// Submits the command that a function chooses, as with [`Proposer::handle_with`].
+    /// Submits a command that `function` computes from the key's value. The caller must collect its
+    /// leases afterwards, as for [`Proposer::handle_with`].
     #[doc(hidden)]
     pub fn submit_function(
         &mut self,
@@ -118,13 +120,13 @@ impl Proposer {
         }
     }
 
-    /// A page of the running countdowns, and the key after which the next one starts.
+    /// Returns a page of the keys' remaining TTLs, and the key after which the next page starts.
     #[doc(hidden)]
     pub fn countdowns(&self, now: Instant, after: Option<&Key>) -> (Vec<Countdown>, Option<Key>) {
         self.observer.as_ref().map(|it| it.expiry.countdowns(after, now)).unwrap_or_default()
     }
 
-    /// Adopts the countdowns of another proposer, however long ago it reported them.
+    /// Adopts the remaining TTLs that another proposer reported. A late report is safe to adopt.
     #[doc(hidden)]
     pub fn learn_countdowns(
         &mut self,
@@ -218,8 +220,9 @@ impl Proposer {
         Some((v2::Event::new(action, node(&change.after), previous), cursor))
     }
 
-    /// Turns the listing of directory `name`, begun at `age`, into nodes. Watches can resume
-    /// from its index or its cursor. `connection` is as in [`Watch`].
+    /// Turns the listing of directory `name`, begun at `age`, into v2 nodes, and remembers it so
+    /// that a [`Watch`] can resume from it. `connection` identifies the client's connection, or is
+    /// 0.
     pub fn listed(
         &mut self,
         now: Instant,

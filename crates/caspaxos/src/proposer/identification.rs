@@ -40,7 +40,7 @@ use kv::Key;
 pub struct Identification {
     token: Token,
     pub answers: Answers,
-    /// The id that the stores of the previous survey would give their cluster, if all were empty.
+    /// The cluster ID derived from the previous round of statuses, if all stores were empty in it.
     candidate: Option<ClusterId>,
     /// The cluster that is being bootstrapped, and the stores that still need to be admitted.
     founded: Option<(ClusterId, Vec<(AcceptorId, Nonce)>)>,
@@ -147,7 +147,9 @@ impl Identification {
         }
     }
 
-    /// Whether the stores were seen empty twice, by this proposer or by one that has admitted some.
+    /// Whether it is safe to bootstrap `cluster`, which requires that the same stores were seen
+    /// empty twice. If an acceptor already belongs to it, the proposer that admitted it has checked
+    /// that.
     fn may_found(&self, cluster: ClusterId) -> bool {
         self.candidate == Some(cluster) || self.answers.of(cluster).next().is_some()
     }
@@ -155,7 +157,7 @@ impl Identification {
     /// Admits the initial members to the cluster that is being bootstrapped.
     fn admit(&self, context: &mut Context) {
         let Some((cluster, missing)) = &self.founded else { return };
-        // An earlier release may have begun to bootstrap the cluster.
+        // If an older release has begun the bootstrap, keep the feature level that it chose.
         let begun = self.answers.fence_of(*cluster).configuration;
         let level = begun.map_or(FeatureLevel::NEWEST, |begun| begun.feature_level());
         let mut founding = self.answers.given.clone();

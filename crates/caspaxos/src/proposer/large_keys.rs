@@ -1,4 +1,5 @@
-//! A proposer's records of keys with large values.
+//! Tracks the keys with large values: how long their phases take, and which rival is writing them.
+//! `yielding.rs` uses this to avoid aborting slow transfers.
 
 use std::time::Duration;
 
@@ -19,14 +20,14 @@ pub struct LargeKey {
     pub phase_time: Duration,
     /// The highest ballot that is known to be promised.
     pub promise: Ballot,
-    /// When a rival began working under that ballot; `None` once its accept has arrived.
+    /// When a rival prepared the ballot `promise`; `None` once the rival's accept has arrived.
     pub rival_since: Option<Instant>,
     /// How many prepares have failed without a conflict since a quorum last sent the value.
     pub failed_prepares: u32,
 }
 
 impl LargeKey {
-    /// A quorum has replied to a phase after this long.
+    /// Records that a quorum has replied to a phase, which took this long.
     pub fn note_quorum(&mut self, took: Duration) {
         self.phase_time = took;
         self.failed_prepares = 0;
@@ -40,7 +41,7 @@ impl LargeKey {
         }
     }
 
-    /// An accept has arrived that promises `next`. No round under a lower ballot is worth a wait.
+    /// Records an accept that promises `next`. A rival with a lower ballot is no longer waited for.
     pub fn note_accept(&mut self, next: Ballot) {
         if next >= self.promise {
             self.promise = next;
@@ -76,15 +77,16 @@ impl LargeKeys {
         self.0.get(key).copied().filter(|it| it.phase_time >= SLOW_PHASE)
     }
 
-    /// Whether the key is large, and its promises keep getting lost. Each further prepare would abort
-    /// a rival's transfer in vain, so the proposer first finds out with a read whether they arrive.
+    /// Whether the key is large, and its promises keep getting lost. Each further prepare would
+    /// abort a rival's transfer in vain, so the proposer first finds out with a read whether they
+    /// arrive.
     pub fn needs_probe(&mut self, key: &Key) -> bool {
         !self.0.is_empty() && self.0.get(key).is_some_and(|it| it.failed_prepares >= 2)
     }
 
     /// Records that an acceptor has, or is about to get, a value of this size.
     pub fn note_value(&mut self, key: &Key, bytes: usize) {
-        // Several tasks at a time make their calls under a reserved key.
+        // Reserved keys never count as large, because several tasks share them for their calls.
         if bytes >= LARGE_BYTES && !key.is_reserved() && !self.contains(key) {
             self.0.insert(key.clone(), LargeKey::default());
         }

@@ -74,7 +74,7 @@ impl Observer {
         self.watching.on_tick(&mut self.following, context);
     }
 
-    /// Another proposer is writing the key.
+    /// Polls the nearest acceptor's feed early, if another proposer is writing a watched key.
     pub fn on_preempted(&mut self, key: &Key, context: &Context) {
         if self.watching.mirror.covers(key) {
             self.following.poll_soon(context.settings.nearest.as_ref());
@@ -82,7 +82,7 @@ impl Observer {
         }
     }
 
-    /// A version with this lease was chosen.
+    /// Starts the expiry timer for a lease that is known to be chosen.
     pub fn on_lease(&mut self, key: &Key, lease: Lease, context: &mut Context) {
         self.time(key, lease.version_index(), Some(lease), context);
     }
@@ -132,7 +132,7 @@ impl Observer {
         let mut due = vec![Some(context.now + self.settings.idle_poll)];
         context.reports_all = !self.watching.mirror.is_empty();
         if self.epoch.is_some() {
-            // Rounds would reject the deletes while clients are held off.
+            // Expire nothing during a restore, because rounds would reject the deletes.
             if context.restore_mark.admits(None) {
                 due.push(self.expiry.start_due(works, &mut commands, context));
             }
@@ -167,7 +167,7 @@ impl Observer {
 
     /// Whether there is a new configuration with feeds to follow.
     pub fn is_behind(&self, context: &Context) -> bool {
-        // The level is slow to look up, so without feeds it is checked only when there is news.
+        // The feature level is slow to look up, so until feeds are followed, wait for an event.
         self.epoch.map_or(self.has_news, |epoch| epoch != context.configuration.epoch)
             && context.cluster.is_some()
             && context.configuration.feature_level() > FeatureLevel::BASE

@@ -13,10 +13,10 @@ use kv::Weighed;
 
 /// The work on a key is prolonged for at most this long without a successful round.
 const MAX_PROLONGATION: Duration = Duration::from_secs(60);
-/// The commands get time for this many more phases once the transfer has ended.
+/// Once a transfer has ended, the commands' deadlines allow for this many more round timeouts.
 const PHASES: u32 = 3;
-/// How long a read waits for a reply that would save a write-back: at 1 Mbit/s, the reply may share
-/// its link with one other value.
+/// How long a read waits, per byte of the value, for a reply that would save it from rewriting the
+/// value. This allows for a 1 Mbit/s link that is shared with one other value.
 const READ_TIME_PER_BYTE: Duration = Duration::from_micros(20);
 
 impl Proposer {
@@ -55,8 +55,9 @@ impl Round<'_> {
         self.prolong_read(now + timeout);
     }
 
-    /// An outdated acceptor with a small value replies long before one that agrees with the nearest
-    /// acceptor on a large value. A write-back would discard that transfer, and need two more.
+    /// Lets a read of a large value wait longer for agreement, since an outdated acceptor's small
+    /// value arrives first. Rewriting the value would waste the transfer in flight and need two
+    /// more.
     fn prolong_read(&mut self, until: Instant) {
         let Round { key, work, context } = self;
         if let Phase::Reading(reading) = &mut work.phase

@@ -50,13 +50,13 @@ pub struct Reconfiguration {
     stage: Stage,
     /// The acceptors that have completed the current stage.
     done: Vec<AcceptorId>,
-    /// Newcomers that know a newer configuration.
+    /// The acceptors to be added that rejected a call because they know a newer epoch or age.
     fenced: Vec<AcceptorId>,
     fence: Fence,
     deadline: Instant,
     /// The epoch of a different step that was found and is being finished instead.
     found: Option<Epoch>,
-    /// An earlier attempt proposed this step, and admitted its newcomers before that.
+    /// Whether an earlier attempt proposed this step, and so has admitted its new acceptors.
     is_inherited: bool,
     admission: Admission,
     /// The expected value of the configuration register.
@@ -139,8 +139,8 @@ impl Reconfiguration {
         if matches!(self.stage, Stage::Admitting) {
             let known = &context.configuration;
             if known.epoch > self.old.epoch {
-                // An acceptor of that step may have lost its disk since; admitting it now
-                // would hide that.
+                // Another step is already active, so stop. One of its acceptors may have lost its
+                // disk since, and admitting that acceptor again would hide the loss.
                 let result = self.superseded_by(known);
                 let result = result.unwrap_or_else(|| Err(self.mismatch(known.epoch)));
                 self.answer(result, context);
@@ -165,7 +165,7 @@ impl Reconfiguration {
         self.progress()
     }
 
-    /// The next request of the first stage to each acceptor.
+    /// The next request to each acceptor in the admission stage.
     fn admission_requests(&self, context: &Context) -> Vec<(&AcceptorId, Request)> {
         let newcomers = self.newcomers().filter_map(|id| {
             let Some(nonce) = self.admission.nonce(id) else { return Some((id, Request::Status)) };
@@ -185,7 +185,7 @@ impl Reconfiguration {
         self.newcomers().find(|id| !self.is_inherited && self.admission.nonce(id).is_none())
     }
 
-    /// Begins the first stage again. Replies to earlier requests no longer count.
+    /// Restarts the admission stage. Replies to earlier requests no longer count.
     fn ask_again(&mut self, context: &mut Context) -> Progress {
         (self.stage, self.token.round) = (Stage::Admitting, context.next_round());
         self.done.clear();
@@ -256,7 +256,7 @@ impl Reconfiguration {
                 self.admission.forget(&from);
                 Progress::Waits
             }
-            // An inherited step does not need all of its newcomers.
+            // A step taken over from an earlier attempt does not need all of its new acceptors.
             (Stage::Admitting, Some(Reply::NotEmpty | Reply::OtherCluster { .. }))
                 if self.is_inherited =>
             {
@@ -342,7 +342,7 @@ impl Reconfiguration {
                     });
                     return self.ask(context);
                 }
-                // No quorum decides a resumption, so the register still holds an earlier value.
+                // A restart from old copies does not write the register, so its value is older.
                 None if self.old.resumption().is_some()
                     && self.expected != outcome.before.value =>
                 {
@@ -375,7 +375,7 @@ impl Reconfiguration {
     /// Moves on to the next stage if enough acceptors have completed this one.
     fn progress(&mut self) -> Progress {
         match self.stage {
-            // An inherited step needs only its quorums, since its newcomers may be gone forever.
+            // A step that was taken over needs only quorums, since its new acceptors may be gone.
             Stage::Admitting
                 if (self.is_inherited || self.newcomers().all(|id| self.done.contains(id)))
                     && self.wanted.prepare.is_met_by(&self.done)

@@ -1,4 +1,8 @@
 //! One round on a key: how it begins, how it handles the acceptors' replies, and how it ends.
+//!
+//! `Round::begin` chooses a read, a prepare, or an accept under a cached promise. A read succeeds
+//! if a prepare quorum replies and an accept quorum holds the newest value (rule 10). Otherwise it
+//! needs a *write-back*: a prepare and an accept that store the newest value again.
 
 use std::time::Duration;
 
@@ -29,7 +33,7 @@ impl Round<'_> {
             self.work.waiting.refuse_changes(self.context);
         }
         self.work.waiting.sweep(self.context);
-        // The rival that it has waited for may have made a write-back unnecessary.
+        // After waiting for a rival, read again: its write may have made the acceptors agree.
         let may_read = self.work.failures == 0 || is_full || self.work.yielding_since.is_some();
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;
@@ -49,7 +53,7 @@ impl Round<'_> {
             self.work.phase = Phase::Reading(reading);
             self.start(RegisterRequest::Read);
         } else if self.context.large_keys.needs_probe(self.key) {
-            // This read answers no command.
+            // This read answers no command. It only tests whether the large replies get through.
             self.work.phase = Phase::Reading(Reading::default());
             self.start(RegisterRequest::Read);
         } else if let Some(time) = self.wait_for_turn() {
@@ -108,13 +112,13 @@ impl Round<'_> {
         self.start(RegisterRequest::Accept { ballot, value, next });
     }
 
-    /// Sends a phase's request. An accept goes to all acceptors, even in a thrifty round.
+    /// Sends a phase's request. Reads and prepares may go to a quorum only; accepts go to all.
     fn start(&mut self, request: RegisterRequest) {
         let Round { key, work, context } = self;
         let accepts = matches!(request, RegisterRequest::Accept { .. });
         let is_read = matches!(request, RegisterRequest::Read);
         context.has_written |= accepts;
-        // Rivals must hear of the round immediately.
+        // On a contested or slow key, ask all acceptors, so that rivals overhear the round.
         let asks_all =
             context.is_contested(key) || (!is_read && context.large_keys.slow(key).is_some());
         let (asked, left_out) = context.ask_first(accepts, asks_all);
@@ -252,7 +256,7 @@ impl Round<'_> {
         if is_newest_seen && reading.read_deadline.is_none() {
             context.large_keys.update(key, |it| it.note_quorum(context.now - work.began_at));
         }
-        // A probe only shows that replies arrive, so the timeouts stay as long as they have grown.
+        // This read only tested the links, so begin the real round without resetting the timeouts.
         if is_newest_seen && reading.asking == 0 {
             return self.begin();
         }
@@ -303,8 +307,8 @@ impl Round<'_> {
         self.context.set_timer(token, timeout);
     }
 
-    /// A large value may have reached the nearest acceptor since that one replied to the read. Asking
-    /// it again is much cheaper than a write-back.
+    /// A large value may have reached the nearest acceptor since that one replied to the read.
+    /// Asking it again is much cheaper than a write-back.
     pub(super) fn read_nearest_again(&mut self) {
         if let Phase::Reading(Reading { read_deadline: Some(_), outdated, .. }) = &self.work.phase
             && self.context.large_keys.contains(self.key)
@@ -367,7 +371,7 @@ impl Round<'_> {
         context.counts.accepts += 1;
         context.counts.one_round_accepts += u64::from(work.is_on_cached_promise);
         context.report_chosen(key, &value.record, value.lineage.annotation());
-        // Rule 7: only a quorum that will also answer for the next prepare.
+        // Rule 7: cache the piggybacked promise only if these acceptors are also a prepare quorum.
         if context.configuration.prepare.is_met_by(accepted) {
             let cached = CachedPromise { ballot: *next, value: std::mem::take(value) };
             context.cached.insert(key.clone(), cached);

@@ -20,10 +20,10 @@ pub struct Settings {
     pub longest_backoff: Duration,
     /// How many commands one round applies at most.
     pub commands_per_round: usize,
-    /// How many bytes of values are cached for the one-round-trip rule.
+    /// The size in bytes of the cache of values and promises that lets a write skip its prepare.
     pub cached_bytes: usize,
-    /// The acceptor that thrifty rounds ask first, followed by as many of the next ones in the list
-    /// as they need. With `None`, rounds ask all acceptors.
+    /// The acceptor to ask first in rounds that ask only a quorum. The following acceptors in the
+    /// list complete that quorum. With `None`, rounds ask all acceptors.
     pub nearest: Option<AcceptorId>,
 }
 
@@ -45,7 +45,7 @@ impl Default for Settings {
 /// A proposer's current load.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Load {
-    /// The number of keys whose values are cached for the one-round-trip rule.
+    /// The number of keys with a cached value and promise, whose next write can skip its prepare.
     pub cached: usize,
     /// The approximate size of that cache, in bytes.
     pub cached_bytes: usize,

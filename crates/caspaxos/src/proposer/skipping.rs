@@ -1,14 +1,15 @@
 //! Keeps ballots rising across a restore of all acceptors from copies.
 //!
 //! Copies that were taken within one [generation](identity::generation) pass as current. The latest
-//! of them may hold a value under a ballot that the others have never promised. A write that a quorum
-//! of those others acknowledges after the restore must get a higher ballot, or that value replaces it.
+//! of them may hold a value under a ballot that the others have never promised. A write that a
+//! quorum of those others acknowledges after the restore must get a higher ballot, or that value
+//! replaces it.
 //!
-//! So a proposer that starts skips far beyond the highest counter that a quorum knows. It publishes
-//! its counter then, and with each mark.
+//! So a starting proposer skips far beyond the highest counter that a quorum knows. It sends its
+//! counter to the acceptors then, and whenever it advances their stores' generations after a write.
 //!
-//! The counter travels as the floor of a fence without an age. That fences nobody and makes no
-//! tombstone due, because only a [watermark](super::sweeping) with a new age does.
+//! The counter is sent as the floor of a fence whose age is zero. That rejects no proposer and
+//! frees no tombstone for removal, because only a [watermark](super::sweeping) with a new age does.
 
 use super::Proposer;
 use super::context::Context;
@@ -21,7 +22,7 @@ pub const WATERMARK_LEAP: u64 = 1 << 22;
 const SKIPPED_BALLOTS: u64 = 4 * WATERMARK_LEAP;
 
 impl Proposer {
-    /// Makes the proposer skip ballots once it knows its cluster.
+    /// Makes the proposer jump its ballot counter far ahead once it knows its cluster.
     #[doc(hidden)]
     pub fn skip_ballots(&mut self) {
         self.context.skips_ballots = true;

@@ -11,10 +11,10 @@
 //!    removes the register, unless it has promised a ballot above the watermark. Acceptors that
 //!    disagree are repaired by an ordinary round, and a later sweep removes the key.
 //!
-//! A watermark is due only after [`GRACE_WATERMARKS`] later ones. The latest floor must cover the
-//! tombstone's index, so that the key's indices go on. A command whose attempt has outlived more
-//! watermarks than that no longer trusts a lineage that excludes the attempt, because the register
-//! that included it may be gone. The same holds for a watcher's cursor.
+//! A watermark is *due*, so that its tombstones may go, only after [`GRACE_WATERMARKS`] later ones.
+//! The latest floor must cover the tombstone's index, so that the key's indices keep rising. A
+//! write that has been unresolved for more watermarks than that fails as unknown, because the
+//! register that recorded its attempt may be gone. A watcher's cursor expires in the same way.
 //!
 //! Keys are independent, and every step can be lost or repeated: a lost message leaves one key for
 //! the next sweep.
@@ -88,7 +88,7 @@ struct Sweep {
     /// The acceptors that have replied, and how long the slowest of them took.
     heard: (Vec<AcceptorId>, Duration),
     items: BTreeMap<Key, Item>,
-    /// The keys that are not removed so far count as left.
+    /// The result so far. Every key counts as `left` until it is removed.
     collected: Collected,
 }
 
@@ -100,7 +100,7 @@ pub struct Sweeping {
     raising: Option<Raising>,
     /// The counters of the watermarks that are not due yet, and when they were complete.
     watermarks: VecDeque<(Instant, u64)>,
-    /// The counter of the newest watermark that is due, with the index of the latest one.
+    /// The bound for removal: the newest due watermark's counter, and the latest watermark's index.
     due: Option<TombstoneFloor>,
     /// The sweeps in progress, by round number.
     sweeps: BTreeMap<u64, Sweep>,
@@ -171,7 +171,7 @@ impl Sweeping {
         Some(fence)
     }
 
-    /// Returns whether the key needs a repair.
+    /// Handles a reply to a sweep. Returns true if the key must be rewritten to all acceptors.
     fn on_swept(
         &mut self,
         token: &Token,
@@ -250,7 +250,7 @@ impl Sweeping {
     }
 }
 
-/// Returns `false` for a duplicate.
+/// Records an acceptor's reply to a sweep's read. Returns false if it had already replied.
 fn note_read(item: &mut Item, from: AcceptorId, accepted: Ballot, record: &Record) -> bool {
     let is_new = item.read.iter().all(|(id, _)| *id != from);
     if is_new {

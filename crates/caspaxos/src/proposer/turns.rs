@@ -15,7 +15,7 @@ use super::context::Context;
 use super::round::Round;
 use kv::Key;
 
-/// How long a key counts as contested after the last evidence.
+/// How long a key counts as contested after this proposer last competed for it with a rival.
 const CONTESTED_FOR: Duration = Duration::from_millis(200);
 /// A rival that was not heard for this many round trips has finished.
 const QUIET_ROUND_TRIPS: u32 = 3;
@@ -69,7 +69,7 @@ impl Round<'_> {
         {
             return None;
         }
-        // The next ballot must pass those that the rival uses meanwhile.
+        // Make the next ballot jump ahead of the ballots that the rival uses during the wait.
         work.is_contended = true;
         // The jitter keeps two waiting proposers from starting together.
         let jitter: f64 = context.random.random();

@@ -1,4 +1,7 @@
-//! The commands that wait for a round, and how they learn the fate of their earlier attempts.
+//! The queue of commands on one key (`Waiting`), and how a round applies them (`Waiting::apply`).
+//!
+//! An *attempt* is a command's change in an accept that was sent. If that round fails, the next one
+//! looks the attempt up in the value's `Lineage`, so that no command is applied twice.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -33,9 +36,9 @@ pub enum Asker {
 pub enum Intent {
     /// A change leaves no annotation, as at feature level 1.
     Plain,
-    /// A change is annotated, and the client learns the key's leases.
+    /// A change stores its action and TTL, and the client learns the key's TTL before and after.
     Timed(Lifetime),
-    /// Like `Timed`, with the command and lifetime that the function returns.
+    /// A function computes the command and its TTL from the current value; otherwise like `Timed`.
     Computed(ChangeFunction),
     /// The command deletes the key if the key still has this lease's countdown.
     Expire(Box<Lease>),
@@ -64,7 +67,7 @@ pub struct Pending {
     attempts: SmallVec<[Attempt; 1]>,
     /// Whether a value's request table had this request, so an earlier try may have taken effect.
     is_remembered: bool,
-    /// How many watermarks were raised since it was first tried.
+    /// How many garbage collection watermarks were raised since the command was first tried.
     watermarks: u64,
     /// Whether the command was answered during a round. It keeps its position until the round ends.
     is_answered: bool,
@@ -108,7 +111,7 @@ impl Pending {
         self.submission.size_bytes()
     }
 
-    /// Whether it is subject to the restore mark.
+    /// Whether the command is a client's write or an expiry, which an unfinished restore blocks.
     fn writes_a_key(&self) -> bool {
         match self.asker {
             Asker::Client(_) => !self.submission.is_read(),
@@ -124,7 +127,7 @@ impl Pending {
         }
     }
 
-    /// Whether it is a client's untried change, which a full disk would reject on top of `current`.
+    /// Whether this is a client's command that was never tried and would add data to `current`.
     fn needs_space(&self, current: &Version) -> bool {
         matches!(self.asker, Asker::Client(_)) && self.is_untried() && self.adds_data(current)
     }
@@ -336,18 +339,18 @@ impl Waiting {
     }
 
     /// Fails the clients' changes for which there is no space, unless they were already tried.
-    /// Deletes and refreshes go on until their deadline: they may have to wait for cleaning.
+    /// Deletes and refreshes keep trying until their deadline, since space may be freed by then.
     ///
-    /// A function is judged by what it does to an absent key, whose prepare would be rejected.
-    /// [`Waiting::apply`] judges it again by the value that the round finds.
+    /// A change function is judged here by its effect on an absent key, for which a full acceptor
+    /// would reject the prepare. [`Waiting::apply`] judges it again by the value that is found.
     pub fn refuse_changes(&mut self, context: &mut Context) {
         self.fail(|pending| pending.needs_space(&Version::default()), context);
     }
 
-    /// Fails the writes that the restore mark does not admit.
+    /// Fails the writes that an unfinished restore blocks, and those of a restore that has ended.
     ///
-    /// The mark is part of the configuration, and the accept that follows carries its epoch. So
-    /// if the mark is stale, the fence rejects the accept and the next round checks again.
+    /// The restore state is part of the configuration, whose epoch the following accept carries. So
+    /// if the state is outdated, the acceptors reject the accept and the next round checks again.
     pub fn check_restore_mark(&mut self, context: &mut Context) {
         let (mark, planted) = (context.restore_mark, context.planted);
         let is_rejected = |pending: &Pending| {
@@ -363,7 +366,7 @@ impl Waiting {
         self.fail(|pending| !pending.is_untried(), context);
     }
 
-    /// Records that this many watermarks were raised.
+    /// Adds `count` garbage collection watermarks to the tally of each command that was tried.
     pub fn note_watermarks(&mut self, count: u64) {
         let tried = self.0.iter_mut().filter(|pending| !pending.is_untried());
         tried.for_each(|pending| pending.watermarks = pending.watermarks.saturating_add(count));
@@ -448,7 +451,7 @@ impl Waiting {
         }
         let Version { record, annotation } = current;
         if record == base.record {
-            // A request that failed may be new in the table.
+            // Nothing changed, but the request table may have gained a request that failed.
             return (RegisterValue { requests, ..base }, outcomes);
         }
         let lineage = base.lineage.extended(ballot).annotated(annotation);

@@ -17,8 +17,8 @@ pub enum Phase {
     Idle,
     /// A read without a write (rule 10).
     Reading(Reading),
-    /// Phase one, with the highest ballot that was accepted so far and its value. During a
-    /// resumption from copies, `holders` lists the acceptors that have accepted any value.
+    /// Phase one, with the highest ballot that was accepted so far and its value. While the cluster
+    /// restarts from old copies, `holders` lists the acceptors that have accepted any value.
     Preparing {
         ballot: Ballot,
         promised: Vec<AcceptorId>,
@@ -26,7 +26,7 @@ pub enum Phase {
         highest: Ballot,
         value: RegisterValue,
     },
-    /// Phase two; an outcome for each of the first commands that wait.
+    /// Phase two. `outcomes` has the results of the commands at the front of the queue, in order.
     Accepting {
         next: Ballot,
         value: RegisterValue,
@@ -37,7 +37,7 @@ pub enum Phase {
     BackingOff,
 }
 
-/// The work on one key.
+/// A proposer's state for a key with pending commands: their queue, and the current round.
 #[derive(Clone, Debug, Default)]
 pub struct Work {
     /// Identifies the current phase of the round. Late replies carry an earlier number.
@@ -56,9 +56,9 @@ pub struct Work {
     /// Whether an acceptor reported a rival's higher ballot in this round, or during a back-off in
     /// the previous round.
     pub is_contended: bool,
-    /// When the proposer stops waiting for its turn, if it is waiting for a rival.
+    /// When the proposer will prepare even if a rival is still writing the key (`turns.rs`).
     pub turn_at: Option<Instant>,
-    /// Since when it has been [yielding](super::yielding) instead of preparing.
+    /// When the proposer began [waiting](super::yielding) for a rival's large value to arrive.
     pub yielding_since: Option<Instant>,
     /// Whether an acceptor rejected this round because it awaits confirmation.
     pub awaits_confirmation: bool,
@@ -68,9 +68,9 @@ pub struct Work {
     pub waiting: Waiting,
     /// The number of consecutive failed rounds.
     pub failures: u32,
-    /// How many of them ran out of time.
+    /// How many rounds have timed out since the last success. It lengthens the round timeout.
     pub timeouts: u32,
-    /// When it was first [prolonged](super::prolonging) since its last success.
+    /// When the deadlines were first [extended](super::prolonging) since the last successful round.
     pub prolonged_since: Option<Instant>,
 }
 
@@ -80,8 +80,8 @@ impl Work {
         self.asked_rest_at.filter(|_| self.left_out.contains(id)).unwrap_or(self.began_at)
     }
 
-    /// Whether it has sent an accept that follows its own prepare. Only a conflict of such an accept
-    /// shows that the rival is at work now.
+    /// Whether the round is in an accept that follows its own prepare, and not a cached promise.
+    /// Only then does a conflict show that a rival is active right now.
     pub fn is_accepting_after_prepare(&self) -> bool {
         matches!(self.phase, Phase::Accepting { .. }) && !self.is_on_cached_promise
     }
@@ -130,8 +130,8 @@ impl Reading {
         self.answered.push(from);
     }
 
-    /// Counts an acceptor as a holder if its second reply shows the highest ballot. Rule 10 holds for
-    /// any replies that were given during the read.
+    /// Counts an acceptor as a holder if its second reply shows the highest ballot. Rule 10 holds
+    /// for any replies that were given during the read.
     pub fn note_caught_up(&mut self, from: &AcceptorId, accepted: Ballot) {
         if accepted == self.highest
             && let Some(at) = self.outdated.iter().position(|(_, id)| id == from)

@@ -5,9 +5,10 @@
 //! neither its value nor another prepare. It waits until the rival's accept reaches its local
 //! acceptor. The highest ballot waits for nobody, so its round finishes if its links work.
 //!
-//! The rival may crash, or this proposer may have no local acceptor. The wait is therefore limited to
-//! a multiple of this proposer's own latest phase on the key, which grows with each lost round. A
-//! proposer with fast links is thus never held up by one with slow links. None of this affects safety.
+//! The rival may crash, or this proposer may have no local acceptor. The wait is therefore limited
+//! to a multiple of this proposer's own latest phase on the key, which grows with each lost round.
+//! A proposer with fast links is thus never held up by one with slow links. None of this affects
+//! safety.
 
 use std::time::Duration;
 
@@ -44,7 +45,9 @@ impl Proposer {
         });
     }
 
-    /// Like [`Event::Preempted`]. For an accept, `value_bytes` is the size of its value.
+    /// Reports that another proposer has sent this node's acceptor a prepare or an accept that
+    /// promises the ballot `by`. `value_bytes` is the size of an accept's value, and `None` for a
+    /// prepare. This also handles an [`Event::Preempted`], so the caller need not send one.
     #[doc(hidden)]
     pub fn overhear(
         &mut self,
@@ -75,7 +78,7 @@ impl Proposer {
 }
 
 impl Round<'_> {
-    /// Extends the commands' deadlines, which do not allow for lost transfers or those of rivals.
+    /// Extends the commands' deadlines if a rival competes for a key whose transfers are slow.
     pub(super) fn allow_for_rivals(&mut self) {
         if self.work.is_contended && self.context.large_keys.slow(self.key).is_some() {
             self.postpone_deadlines(self.context.now);
@@ -103,7 +106,7 @@ impl Round<'_> {
         let Some(known) = context.large_keys.slow(key) else { return false };
         let Some(rival_since) = known.rival_since else { return false };
         let patience = known.phase_time * (RIVAL_PHASES + work.failures.min(MAX_ADDED_PHASES));
-        // Rivals that hear of each other's accepts sooner must not pass the key around forever.
+        // Cap the total wait, or rivals that react sooner could pass the key around forever.
         let rivals = context.configuration.accept.acceptors.len().max(2) as u32 - 1;
         let turn_at = *work.yielding_since.get_or_insert(context.now) + patience * rivals;
         let left = turn_at.min(rival_since + patience).saturating_sub(context.now);

@@ -39,7 +39,7 @@ pub struct Bookmark {
 #[derive(Clone)]
 struct Claim {
     state: Arc<State>,
-    /// How many clients received the state and have not moved on.
+    /// How many clients received the state and have not received a later one.
     clients: usize,
     sent_at: Instant,
 }
@@ -52,10 +52,10 @@ impl Claim {
 
 #[derive(Clone)]
 pub struct Bookmarks {
-    /// Listings in key order, by the sums of their digests.
+    /// Recent listings, each in key order, indexed by `Digest::sum`.
     snapshots: Recent<u64, Vec<Listed>>,
     by_connection: Recent<(SmolStr, u64), Bookmark>,
-    /// The oldest state first.
+    /// For each directory and index, the states that the index was sent for, oldest first.
     by_index: Recent<(SmolStr, u64), Vec<Claim>>,
 }
 
@@ -87,7 +87,7 @@ impl Bookmarks {
         State::new(digest, age)
     }
 
-    /// A client receives `index` and then knows `state`. Connection 0 is unknown.
+    /// Records that a client was sent `index` for this `state`. A `connection` of 0 means unknown.
     pub fn hand_out(
         &mut self,
         connection: u64,
@@ -126,7 +126,7 @@ impl Bookmarks {
         self.by_index.insert(key, claims, name.len() + MAX_CLAIMS * size_of::<State>());
     }
 
-    /// A client has moved on from a bookmark.
+    /// Records that a client no longer needs to resume from this bookmark.
     pub fn release(&mut self, connection: u64, name: &str, bookmark: &Bookmark) {
         self.by_connection.remove(&(name.into(), connection));
         let claims = self.by_index.get_mut(&(name.into(), bookmark.index)).into_iter().flatten();

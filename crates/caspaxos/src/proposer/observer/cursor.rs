@@ -21,7 +21,7 @@ fn bucket(key: &Key) -> usize {
     (xxh3_64(key.as_str().as_bytes()) % BUCKETS as u64) as usize
 }
 
-/// The live keys of a directory.
+/// A hash of a directory's live keys and their versions, which can be updated one key at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Digest {
     /// The sum of all fingerprints, and of a hash of the directory's name.
@@ -46,7 +46,7 @@ impl Digest {
         self.buckets[bucket(key)] != other.buckets[bucket(key)]
     }
 
-    /// Whether it belongs to this directory and is intact.
+    /// Whether the digest belongs to the directory `name`, and its buckets add up to its sum.
     pub fn is_of(&self, name: &str) -> bool {
         let empty = Digest::empty(name).sum as u32;
         self.buckets.into_iter().fold(empty, u32::wrapping_add) == self.sum as u32

@@ -1,4 +1,4 @@
-//! Expiry by countdowns, which need no wall clock.
+//! Deletes keys whose TTL (*lease*) has run out, using timers (*countdowns*) on a monotonic clock.
 //!
 //! A lease is timed from the moment this proposer first sees it, which is after its client sent
 //! the request. The delete applies only if the key still has that lease, so timing a lease that
@@ -39,8 +39,8 @@ const MAX_RUNNING: usize = 256;
 /// Bounds the congestion window. Without one, deletes that time out and are sent again can keep
 /// slow acceptors from ever answering in time.
 const WINDOW: RangeInclusive<usize> = 16..=8192;
-/// While deletes queue up, those of other proposers' leases wait this much longer than its own.
-/// Otherwise all proposers would compete for the same keys.
+/// When deletes queue up, leases that other proposers wrote rank as if they were due this much
+/// later. Otherwise all proposers would compete for the same keys.
 const OWN_LEAD: Duration = Duration::from_secs(2);
 /// The most versions tracked per key.
 const MAX_CANDIDATES: usize = 8;
@@ -49,14 +49,14 @@ const ENDED_BYTES: usize = 2 << 20;
 /// A version that is or may become the current one, or several that share a countdown.
 #[derive(Clone)]
 struct Candidate {
-    /// The index of the first one that was seen.
+    /// The modified index of the first version that was seen with this countdown.
     index: u64,
     lease: Option<Lease>,
     /// The time from which the lease has certainly expired.
     overdue_at: Instant,
     /// When its timer fires; `None` without a lease.
     due: Option<Instant>,
-    /// The deadline of its lease, until the timer takes that into account.
+    /// The lease's absolute deadline as a Unix time; `None` once it has been applied to the timer.
     deadline: Option<Duration>,
     /// Whether this proposer wrote the lease.
     is_own: bool,
@@ -94,7 +94,7 @@ impl Candidate {
 
 #[derive(Clone, Default)]
 struct Tracked {
-    /// In the order of their indices.
+    /// The versions that are or may become current, ordered by index.
     candidates: Vec<Candidate>,
     /// The highest index known to be chosen.
     chosen: u64,
@@ -103,7 +103,7 @@ struct Tracked {
 }
 
 impl Tracked {
-    /// Its first timer, and whether that is for a lease of this proposer.
+    /// When the key's next delete is due, and whether this proposer wrote that lease.
     fn due(&self) -> Option<(Instant, bool)> {
         let timers = self.candidates.iter().filter_map(|each| Some((each.due?, each.is_own)));
         timers.min().filter(|_| self.running == 0)
@@ -118,7 +118,7 @@ impl Tracked {
         self.candidates.retain(|it| it.index > index || it.includes(index, lease));
     }
 
-    /// The candidate for the same version as `new`, unless that is obsolete.
+    /// Returns the entry for `new`'s version, adding it if needed; `None` if it is superseded.
     fn add(&mut self, new: Candidate) -> Option<&mut Candidate> {
         let all = &mut self.candidates;
         if let Some(at) = all.iter().position(|it| it.includes(new.index, new.lease)) {
@@ -128,7 +128,7 @@ impl Tracked {
             return None;
         }
         if all.len() == MAX_CANDIDATES {
-            // The earliest timer stays, and its round finds the current lease.
+            // Evict an old version, but keep the earliest timer: its round finds the current lease.
             let earliest = all.iter().filter_map(|each| each.due).min();
             all.remove(usize::from(all[0].due == earliest));
         }
@@ -265,7 +265,7 @@ impl Expiry {
         !near.is_empty()
     }
 
-    /// A version that is seen now; `None` if it does not matter for expiry.
+    /// Builds the timer entry for a version seen now; `None` if it does not matter for expiry.
     fn candidate(
         &self,
         key: &Key,

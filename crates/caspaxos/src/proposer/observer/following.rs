@@ -1,4 +1,5 @@
-//! Polls the feeds of all acceptors, and scans their registers for what a feed does not reach.
+//! Polls the change feeds of all acceptors, and scans their registers for changes that a feed has
+//! dropped. A `Follower` reads one feed of one acceptor, and `Following` drives them all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +29,7 @@ pub enum News {
 pub enum Demand {
     /// Nothing is watched, or hints arrive faster than they are read.
     None,
-    /// Watchers may come back.
+    /// No watcher is left, but the watched keys stay mirrored in case one returns.
     Lingering,
     Watched,
 }
@@ -55,7 +56,7 @@ struct Follower {
 #[derive(Clone)]
 struct Call {
     follower: usize,
-    /// `None` for a poll.
+    /// The scope of a scan and the key after which it continues; `None` for a poll of the feed.
     scan: Option<(Scope, Option<Key>)>,
     deadline: Instant,
 }
@@ -64,7 +65,7 @@ struct Call {
 pub struct Following {
     settings: ObserverSettings,
     followers: Vec<Follower>,
-    /// By round, which is also the order of their deadlines.
+    /// The calls in flight, by round number, which is also the order of their deadlines.
     calls: BTreeMap<u64, Call>,
 }
 
@@ -167,7 +168,7 @@ impl Following {
             self.calls.insert(round, Call { follower: at, scan, deadline });
             round
         };
-        // The feed must already cover whatever changes behind a scan.
+        // Scan only once the feed has a position, so that it reports changes behind the scan.
         while follower.position.is_some()
             && follower.scanning.len() < MAX_SCANS
             && let Some((scope, after)) = follower.queued.pop_first()
@@ -260,7 +261,7 @@ impl Follower {
         Some(News::Hints(self.coverage, hints))
     }
 
-    /// Two scans of one scope merge into the one that has more left to read.
+    /// Queues the rest of a scan. If the scope is already queued, the earlier start key wins.
     fn continue_scan(&mut self, scope: Scope, after: Option<Key>) {
         let queued = self.queued.entry(scope).or_insert_with(|| after.clone());
         *queued = after.min(queued.take());

@@ -1,4 +1,4 @@
-//! Finds out whether the hinted values of watched keys were chosen.
+//! Finds out whether the values that acceptors report for watched keys (*hints*) were chosen.
 //!
 //! A quorum read usually shows the hinted index. If it shows a lower one, the value may still
 //! become chosen at an acceptor that never reports it, so a full round settles the question.
@@ -15,7 +15,7 @@ use kv::{Command, Key};
 
 /// The most reads in flight.
 const MAX_RUNNING: usize = 256;
-/// With this many keys in doubt, no more hints are fetched.
+/// While this many keys wait to be read, no more hints are fetched for watches.
 const MAX_DOUBTS: usize = 65_536;
 
 /// A key that may have changed.
@@ -27,11 +27,11 @@ struct Doubt {
     found: u64,
     /// How many more reads must finish, whatever they find.
     reads_needed: u8,
-    /// Whether the next command is a full round.
+    /// Whether the next command is a prepare and accept, because a read missed the hinted index.
     settles: bool,
     /// Whether a hint arrived after the last command started.
     has_new_hint: bool,
-    /// `None` while a command is in flight.
+    /// When to read the key next; `None` while a command is in flight.
     due: Option<Instant>,
     /// When a command first failed, if nothing has been learned about the key since.
     failing_since: Option<Instant>,
@@ -61,7 +61,7 @@ impl Learning {
         self.doubts.len() >= MAX_DOUBTS
     }
 
-    /// The keys of a scope that are in doubt, with their hinted indices.
+    /// The keys of a scope that may have changed and still need a read, with their hinted indices.
     pub fn doubts_in(&self, scope: &Scope) -> Vec<(Key, u64)> {
         scope.select(&self.doubts).map(|(key, doubt)| (key.clone(), doubt.hinted)).collect()
     }
@@ -78,11 +78,11 @@ impl Learning {
         doubts.filter(move |(_, it)| it.failing_since.is_some_and(is_long_ago)).map(|(key, _)| key)
     }
 
-    /// An acceptor reported an index above that in the mirror.
+    /// Schedules a read of a key for which an acceptor has reported a newer index than is mirrored.
     pub fn on_hint(&mut self, key: Key, index: u64, now: Instant) {
         let doubt = self.raise(key, now);
         (doubt.hinted, doubt.has_new_hint) = (doubt.hinted.max(index), true);
-        // The mirror may have dropped the key since it was found.
+        // Force a new read: the mirror may have dropped the version that an earlier read found.
         doubt.found = doubt.found.min(index - 1);
     }
 

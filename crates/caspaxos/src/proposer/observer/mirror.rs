@@ -1,4 +1,5 @@
-//! The chosen versions of all watched keys, and the recent changes of watched directories.
+//! The *mirror*: an in-memory copy of the chosen versions of all watched keys, with the recent
+//! changes of watched directories. Watchers read their events from it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -65,7 +66,7 @@ pub struct Change {
 }
 
 impl Change {
-    /// A deletion after `index` whose tombstone is gone.
+    /// Makes up the deletion of a key last seen at `index`, whose tombstone was garbage-collected.
     pub fn collected(key: Key, index: u64) -> Change {
         let record = Record { value: None, created_index: index, modified_index: index + 1 };
         Change { key, before: None, after: Version::new(record, None), fingerprint: 0 }
@@ -77,11 +78,11 @@ impl Change {
     }
 }
 
-/// A scope that is mirrored.
+/// The mirror's state for one watched key or subtree.
 #[derive(Clone)]
 pub struct View {
     id: u64,
-    /// `None` for a single key.
+    /// The digest of the subtree's current contents; `None` if the scope is a single key.
     pub state: Option<Arc<State>>,
     pub highest_index: u64,
     /// Whether all of its keys have been read.
@@ -99,8 +100,9 @@ pub type Transition = (Arc<Change>, Arc<State>);
 pub struct Mirror {
     pub views: BTreeMap<Scope, View>,
     pub keys: BTreeMap<Key, Arc<Change>>,
-    /// By view and digest. Each transition is older than the one that follows it, so every
-    /// path ends at the current state, also after the oldest were dropped.
+    /// The change that follows each past state, by view ID and digest. Each transition is older
+    /// than its successor, so every chain reaches the current state even after the oldest are
+    /// dropped.
     history: Recent<(u64, u64), Transition>,
     tombstones: VecDeque<Key>,
     /// Counts the views of trees by the length of their names, to skip most lookups.

@@ -1,4 +1,7 @@
 //! Decides where a watch starts, from the index or cursor that its client has last seen.
+//!
+//! Indices are per key, so a directory's index is looked up in `Bookmarks` to find the state that
+//! the client knows. If the changes since that state cannot be derived, the client must list again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +16,7 @@ use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 /// The last state that a watcher has seen.
 #[derive(Clone)]
 pub enum Position {
-    /// The written index that it has seen of its key; `None` if the current version is new to it.
+    /// The index of the key's last write that the watcher has seen; `None` if it has not seen it.
     Key(Option<u64>),
     /// The client may not have seen this written index. Unless the key changes soon after the
     /// given time, its current version is reported. The delay keeps clients from spinning.
@@ -39,7 +42,7 @@ pub struct Resuming<'a> {
 }
 
 impl Resuming<'_> {
-    /// `None` if the decision needs a current mirror.
+    /// Starts or rejects the watch. Returns `None` if the mirror must catch up first.
     pub fn start(&mut self) -> Option<Start> {
         match self.scope {
             Scope::Key(key) => self.start_at_key(key),
@@ -57,7 +60,7 @@ impl Resuming<'_> {
             Since::Index(wait_index) => wait_index,
             Since::Cursor(_) => return Some(Err(invalid("a cursor needs recursive=true"))),
         };
-        // An index that the key has not reached comes from a listing.
+        // An index beyond the key's next one must come from a listing of a parent directory.
         let is_foreign = wait_index > index + 1;
         let listing = self.listing_above(key, wait_index, is_foreign);
         let possible =
@@ -143,7 +146,8 @@ impl Resuming<'_> {
     fn bookmark_of(&self, name: &str, wait_index: u64) -> Option<Bookmark> {
         let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
         let empty = || Bookmark { index: 0, state: State::new(Digest::empty(name), self.age) };
-        // After an event, its own index does not mean the state that follows the event.
+        // A client may wait at the very index it was sent only after a listing. After an event,
+        // that index does not stand for the state that follows the event.
         let is_meant = |bookmark: &Bookmark| {
             bookmark.index < wait_index || self.bookmarks.snapshot(&bookmark.state).is_some()
         };
@@ -152,7 +156,7 @@ impl Resuming<'_> {
             .or_else(|| self.bookmarks.of_index(name, wait_index, self.now).filter(is_meant))
     }
 
-    /// Makes the history lead from a client's state to the current one, if possible.
+    /// Records changes that lead from a client's state to the current one; false if it cannot.
     fn connect(&mut self, from: &State, current: &Arc<State>) -> bool {
         let is_recorded =
             |mirror: &Mirror| mirror.transition(&mirror.views[self.scope], from).is_some();

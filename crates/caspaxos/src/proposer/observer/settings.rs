@@ -18,7 +18,7 @@ pub struct ObserverSettings {
     /// through [`Event::Preempted`](crate::Event::Preempted). Otherwise it polls that acceptor
     /// at the fast interval while there are watchers.
     pub is_notified: bool,
-    /// How long expiry is left to the proposer that wrote the TTL. Others wait once to twice this.
+    /// How long expiry is left to the proposer that wrote the TTL. Others wait 1 to 2 times this.
     pub takeover: Duration,
     /// The timeout of a call or a round. Establishing a watch may take five times as long.
     pub timeout: Duration,

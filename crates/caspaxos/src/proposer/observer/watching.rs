@@ -1,5 +1,5 @@
-//! Watchers. Each holds only a position and pulls its events from the mirror, so a slow one
-//! costs no memory.
+//! Starts, advances and drops watchers. Each holds only a position, and pulls its events from the
+//! in-memory copy of the watched keys (`mirror.rs`), so a slow watcher costs no memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub enum Notice {
 struct Watcher {
     watch: Watch,
     scope: Scope,
-    /// `None` until it is established.
+    /// The last state that the watcher has seen; `None` until the watch is established.
     position: Option<Position>,
 }
 
@@ -192,7 +192,7 @@ impl Watching {
         }
     }
 
-    /// Barriers are checked on a timer, so that a batch of replies costs one pass.
+    /// Schedules a check of the watches that wait to start. A batch of replies shares one check.
     pub fn check_soon(&mut self) {
         self.should_check = !self.barriers.is_empty();
     }
@@ -268,7 +268,7 @@ impl Watching {
         }
     }
 
-    /// Stops mirroring what nobody watches.
+    /// Stops mirroring the keys and prefixes that have had no watcher for a while.
     fn sweep(&mut self, feeds: &mut Following, now: Instant) {
         self.swept_at = now;
         let is_crowded = self.mirror.views.len() > self.watchers.len() + MAX_LINGERING;

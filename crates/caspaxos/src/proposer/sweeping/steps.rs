@@ -12,12 +12,13 @@ use crate::{
 };
 use kv::Key;
 
-/// No repair starts while the proposer works on this many keys.
+/// A sweep rewrites no key on which acceptors disagree while this many keys have pending commands.
 const MAX_WORKS: usize = 4096;
 
 impl Proposer {
-    /// Raises a watermark to at least `floor`. Earlier watermarks that are `retain` old may become
-    /// due. It ends with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
+    /// Makes all acceptors raise a watermark (a lower bound on ballots) to at least `floor`. The
+    /// tombstones below earlier watermarks may become removable, if those are at least `retain`
+    /// old. It ends with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
     #[doc(hidden)]
     pub fn raise_watermark(
         &mut self,
@@ -38,7 +39,7 @@ impl Proposer {
             sweeping.follow_configuration(context);
             let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
             let age = context.age.next_in(sweeping.epoch);
-            // A proposer may miss watermarks, as long as it can count them.
+            // A proposer that has missed watermarks can count them from the age `since`.
             let since =
                 if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
             let fence = Fence {
@@ -63,7 +64,7 @@ impl Proposer {
         self.sweeping.due
     }
 
-    /// Removes the registers of these keys from all acceptors, if they are dead and due.
+    /// Removes these keys' registers from all acceptors, if they are deleted and below `due_floor`.
     /// It ends with an [`Effect::Collected`]. Several sweeps may run concurrently.
     #[doc(hidden)]
     pub fn sweep(
@@ -107,7 +108,7 @@ impl Proposer {
                 self.follow(&fence);
             }
         } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
-            // About one attempt, because retries would congest slow acceptors.
+            // Allow the rewrite about one attempt, because retries would congest slow acceptors.
             let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
             let repair = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
             self.submit(token.key.clone(), repair);

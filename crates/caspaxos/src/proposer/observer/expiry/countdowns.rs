@@ -19,7 +19,7 @@ const PAGE_BYTES: usize = 256 << 10;
 /// An upper bound on a countdown's size, excluding its key.
 const COUNTDOWN_BYTES: usize = 128;
 
-/// A running countdown.
+/// The remaining time of one key's TTL, as one proposer reports it to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct Countdown {
@@ -51,7 +51,7 @@ impl Expiry {
         (page, None)
     }
 
-    /// Times a peer's countdown, or shortens its own timer for it.
+    /// Starts a timer from a peer's report, or shortens this proposer's timer for the same lease.
     pub fn on_countdown(&mut self, countdown: Countdown, context: &mut Context) {
         let Countdown { key, mut lease, left } = countdown;
         if is_planted!(context.planted, LearnsCountdownByKey) {
