@@ -58,7 +58,7 @@ impl ClusterId {
         }
     }
 
-    /// Its number.
+    /// The ID as a number, which is never 0.
     pub const fn number(self) -> u64 {
         self.0.get()
     }

@@ -6,8 +6,8 @@
 //! | 2 | 6 | 11 | the index floor; versioned snapshots |
 //! | 3 | 7 | 12 | restores that are checked where commands are ordered |
 //! | 4 | 8 | 13 | v3 requests beyond etcd's default limits |
-//! | 5 | 9 | 14 | receipts for forwarded writes; leader priorities |
-//! | 6 | 10 | 15 | envelopes for new messages between replicas; two-byte row prefixes; the times of revisions; absolute deadlines |
+//! | 5 | 9 | 14 | IDs of forwarded writes in the Raft log; leader priorities |
+//! | 6 | 10 | 15 | extensible messages between replicas; two-byte row prefixes; the times of revisions; absolute deadlines |
 //!
 //! A release behaves like its predecessor until the level is raised, so a node can be rolled
 //! back until then. Anything that the predecessor cannot read needs a new level.
@@ -38,7 +38,7 @@ pub struct LevelTooLow {
 impl FeatureLevel {
     /// The level of a cluster that has never recorded one.
     pub const BASE: FeatureLevel = FeatureLevel(1);
-    /// From this level on, a cluster can be made to continue its indices above a floor.
+    /// The first level with an index floor, which makes all later modified indices exceed a number.
     pub const INDEX_FLOOR: FeatureLevel = FeatureLevel(2);
     /// The highest level of this release. New clusters start here.
     pub const NEWEST: FeatureLevel = FeatureLevel(6);
@@ -54,7 +54,7 @@ impl FeatureLevel {
         FeatureLevel(version.saturating_sub(9))
     }
 
-    /// Its number.
+    /// The level as a number, as in the table of levels.
     pub const fn number(self) -> u8 {
         self.0
     }

@@ -1,15 +1,15 @@
 //! Store generations, which detect that a member runs on a stale copy of its store.
 //!
-//! Such a copy lacks later writes that may have been acknowledged, so the member must not vote with
-//! it. The store alone cannot detect this. So it counts **generations**: each time it is opened, it
-//! begins a new one with a random tag, which the other members record before it serves. A copy
-//! continues from the count at which it was made. It reaches a count that the others know with a
-//! different tag, and they refute it.
+//! A stale copy lacks writes that may have been acknowledged, so the member must not vote with it.
+//! Only the other members can detect this. Each store has a **generation**: a count and a random
+//! tag. Opening the store increments the count and picks a new tag, and the other members record
+//! both before the store serves. A stale copy counts on from an old value. So it reports either a
+//! lower count than they have recorded, or the same count with another tag, and they reject it.
 //!
-//! A generation that never served is begun again with the same count. Otherwise a copy would only
-//! have to be opened often enough to overtake the count that the others know. An acceptor uses a
-//! new tag each time, because a confirmation of the earlier attempt may still be in flight. The
-//! tags that were tried for a count are kept, because other members may have recorded one of them.
+//! If the store never served in its generation, reopening it keeps the count. Otherwise a copy
+//! could overtake the recorded count just by being opened often. An acceptor still picks a new tag,
+//! because a confirmation of the earlier attempt may be in flight. It also keeps the tags that it
+//! has tried for this count, because other members may have recorded one of them.
 
 use serde::{Deserialize, Serialize};
 
@@ -50,9 +50,9 @@ pub struct Generations {
 /// A store's report about its generation, for the other members to record.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Claim {
-    /// Its generation.
+    /// The store's current generation.
     pub generation: Generation,
-    /// Other tags of the same count, under which it never served.
+    /// The tags of earlier attempts to begin this generation. The store never served under them.
     pub tried: Vec<u64>,
 }
 
@@ -60,8 +60,8 @@ impl Claim {
     /// The maximum number of tried tags that are kept.
     pub const MAX_TRIED: usize = 256;
 
-    /// Whether the store has all that it had when its generation was `known`. If
-    /// not, it is an old copy.
+    /// Whether the store has everything that it had at the generation `known`, which another member
+    /// has recorded. If not, it is a stale copy.
     pub fn continues(&self, known: Generation) -> bool {
         let Claim { generation, tried } = self;
         let is_tried = generation.count == known.count && tried.contains(&known.tag);
@@ -75,7 +75,7 @@ impl Generations {
         self.current
     }
 
-    /// Whether the store serves.
+    /// Whether the store may serve. It may not between being opened and being confirmed as current.
     pub fn serves(&self) -> bool {
         self.serves
     }
@@ -85,7 +85,7 @@ impl Generations {
         Claim { generation: self.current, tried: self.tried.clone() }
     }
 
-    /// Records that the store was opened. It must not serve until the others record its claim.
+    /// Records that the store was opened. It must not serve until the others record its generation.
     pub fn open(&mut self, tag: u64) {
         if self.serves || self.current.count == 0 {
             self.current.count += 1;
@@ -99,18 +99,18 @@ impl Generations {
         (self.current.tag, self.serves) = (tag, false);
     }
 
-    /// Starts serving, once the others have recorded the claim. It begins the next generation,
-    /// because the current one may have been copied. The change must be durable before the store
-    /// serves, and the others should record the new generation soon.
+    /// Starts serving, once the others have recorded the current generation. It begins the next
+    /// one, because the store may have been copied meanwhile. The change must be durable before the
+    /// store serves, and the others should record the new generation soon.
     pub fn serve(&mut self, tag: u64) {
         self.serves = true;
         self.tried.clear();
         self.mark(tag);
     }
 
-    /// Stops serving, because the member may have been replaced while it was unreachable. The
-    /// others must record its claim again. It begins a new generation, so that copies of the
-    /// previous one can be detected.
+    /// Stops serving, because the member may have been replaced while it was unreachable. It begins
+    /// a new generation, so that earlier copies can be detected, and the others must record that
+    /// first.
     pub fn doubt(&mut self) {
         if self.serves {
             self.current.count += 1;

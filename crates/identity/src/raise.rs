@@ -1,4 +1,4 @@
-//! Changes of the cluster-wide numbers that only rise.
+//! `Raise`: a request to increase a cluster's feature level, index floor or restore mark.
 
 use std::fmt;
 
@@ -20,7 +20,7 @@ pub enum Raise {
 }
 
 impl Raise {
-    /// The lowest feature level of a cluster that has applied this.
+    /// The lowest feature level that a cluster has after this change.
     pub fn level(self) -> FeatureLevel {
         match self {
             Raise::FeatureLevel(level) => level,
@@ -28,7 +28,7 @@ impl Raise {
         }
     }
 
-    /// The lowest index floor of a cluster that has applied this.
+    /// The index floor that this change requests, or 0 if it changes another number.
     pub fn index_floor(self) -> u64 {
         match self {
             Raise::FeatureLevel(_) | Raise::Restore(_) => 0,
@@ -36,7 +36,7 @@ impl Raise {
         }
     }
 
-    /// The lowest restore mark of a cluster that has applied this.
+    /// The restore mark that this change requests, or the default if it changes another number.
     pub fn restore_mark(self) -> RestoreMark {
         match self {
             Raise::FeatureLevel(_) | Raise::IndexFloor(_) => RestoreMark::default(),
@@ -44,7 +44,7 @@ impl Raise {
         }
     }
 
-    /// Checks it against this release and the highest index floor of a protocol.
+    /// Checks that this release supports the level, and the floor is at most `max_index_floor`.
     pub fn check(self, max_index_floor: u64) -> Result<(), String> {
         if !self.level().is_supported() {
             let (base, newest) = (FeatureLevel::BASE, FeatureLevel::NEWEST);

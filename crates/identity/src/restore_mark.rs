@@ -1,4 +1,7 @@
-//! Whether a cluster is being restored, as a number that only rises.
+//! The *restore mark*: a cluster-wide number that only rises, and says if a restore is running.
+//!
+//! While a restore is unfinished, it *holds clients off*: their writes are rejected and no key
+//! expires. A *run* is one execution of a restore, merge or import, which writes keys in batches.
 
 use std::num::NonZeroU32;
 
@@ -8,13 +11,13 @@ use serde::{Deserialize, Serialize};
 /// low 32 bits identify the backup whose restore blocks clients, or are 0. So a delayed request to
 /// start a restore cannot undo its end.
 ///
-/// A mark is also the identity of the run that raised it: see [`RestoreStep`](super::RestoreStep).
+/// The mark that a run sets also serves as that run's ID ([`RestoreStep`](super::RestoreStep)).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]
 pub struct RestoreMark(u64);
 
 impl RestoreMark {
-    /// Holds clients off until the first restore. It is below the mark of every run, so raising
-    /// it again after a restore has no effect.
+    /// The mark of a cluster that blocks clients until its first restore (`--await-restore`). It is
+    /// below the mark of every restore, so requesting it again afterwards has no effect.
     pub const AWAITED: RestoreMark = RestoreMark(1);
 
     pub(crate) fn of(count: u32, backup: Option<NonZeroU32>) -> RestoreMark {
@@ -25,13 +28,14 @@ impl RestoreMark {
         (self.0 >> 32) as u32
     }
 
-    /// Whether a write may take effect under this mark: a batch of the given run, or else a
-    /// client's write or an expiry. Both protocols decide this where they order the write.
+    /// Whether a write may take effect. A batch of the restore `run` needs this to be that
+    /// restore's mark. A client's write or an expiry (`None`) needs no restore to be unfinished.
+    /// Both protocols check this where they order the write.
     pub fn admits(self, run: Option<RestoreMark>) -> bool {
         run.map_or(self.unfinished().is_none(), |run| run == self)
     }
 
-    /// Why this mark does not admit a write.
+    /// The error message for a write that this restore state rejects.
     pub fn rejection(self) -> &'static str {
         match self.unfinished() {
             Some(_) if self == Self::AWAITED => crate::reasons::RESTORE_AWAITED,
@@ -40,22 +44,23 @@ impl RestoreMark {
         }
     }
 
-    /// The backup that is being restored, if any.
+    /// The ID of the backup whose restore blocks clients, if any.
     pub fn unfinished(self) -> Option<NonZeroU32> {
         NonZeroU32::new(self.0 as u32)
     }
 
-    /// The mark while this backup is being restored.
+    /// The mark that starts a restore of this backup, and ends any unfinished one.
     pub fn begin(self, backup: NonZeroU32) -> RestoreMark {
         RestoreMark(self.end().0 | u64::from(backup.get()))
     }
 
-    /// The mark with a greater ID for the same restore. Like a start, it cannot undo the end.
+    /// The mark that continues this restore under the ID `backup`, if that is greater. The count is
+    /// unchanged, so a delayed request cannot undo the restore's end.
     pub fn replace(self, backup: NonZeroU32) -> RestoreMark {
         self.max(RestoreMark(self.0 & !u64::from(u32::MAX) | u64::from(backup.get())))
     }
 
-    /// The mark after the unfinished restore, if there is one.
+    /// The mark that ends the unfinished restore, or the same mark if there is none.
     pub fn end(self) -> RestoreMark {
         RestoreMark(self.0.checked_next_multiple_of(1 << 32).unwrap_or(self.0))
     }

@@ -1,4 +1,4 @@
-//! The steps by which a restore acquires and releases its identity.
+//! The steps that start and finish a restore, by raising the cluster's restore mark.
 //!
 //! Each run of a restore, merge or import has a [`RestoreMark`] of its own, and its batches are
 //! applied only while that is the cluster's mark. The tool names the mark that a step starts
@@ -16,29 +16,29 @@ use super::RestoreMark;
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum RestoreStep {
-    /// Starts a run and ends all earlier ones.
+    /// Starts a run (one execution of a restore, merge or import), and ends all earlier ones.
     Start {
-        /// The mark that the tool has read.
+        /// The cluster's mark as the tool has read it, so that a delayed step has no effect.
         after: RestoreMark,
-        /// The ID under which the run holds clients off; `None` for a merge.
+        /// The ID of the backup, which blocks clients until the run ends; `None` for a merge.
         backup: Option<NonZeroU32>,
     },
-    /// Gives a run a greater ID, without admitting clients.
+    /// Continues a run under a greater backup ID. Clients stay blocked.
     Rename {
-        /// The run.
+        /// The mark that currently identifies the run.
         run: RestoreMark,
-        /// Its new ID.
+        /// The new backup ID.
         backup: NonZeroU32,
     },
     /// Ends a run and admits clients.
     Finish {
-        /// The run.
+        /// The mark that identifies the run to end.
         run: RestoreMark,
     },
 }
 
 impl RestoreStep {
-    /// Starts a run that takes over from `mark`'s run, and holds clients off if that run does.
+    /// Replaces the run of `mark` with a new run, which blocks clients if the old one did.
     pub fn supersede(mark: RestoreMark) -> RestoreStep {
         RestoreStep::Start { after: mark, backup: mark.unfinished() }
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// How long a member listens for calls if its flags list only itself.
 pub const LISTEN_TIME: Duration = Duration::from_secs(1);
-/// The most peers whose signs are remembered. One sign is enough to prevent the bootstrap.
+/// The most peers that are remembered as evidence. One is enough to prevent the bootstrap.
 const MAX_SIGNS: usize = 300;
 
 /// An empty member's observation of a peer.

@@ -9,8 +9,8 @@
 //!    through a repair, which a quorum of the others admits, or it exits.
 //! 3. **A store is set aside only after a quorum has confirmed that it can do without it.** It is
 //!    deleted only after the repair, and only if it is corrupt and known to be of the same cluster.
-//! 4. **A store that can be read is never deleted.** If the quorum runs on old copies, the store that
-//!    looks stale or forked is the only one with the latest writes.
+//! 4. **A store that can be read is never deleted.** If the quorum runs on old copies, the store
+//!    that looks stale or forked is the only one with the latest writes.
 
 mod choice;
 mod record;
@@ -81,7 +81,7 @@ pub enum Response {
     Diverged,
     /// A store that had failed can be read again.
     Readable,
-    /// The others have a quorum without the store. If it is readable, this is its cluster.
+    /// The others have a quorum without this store. The field is the store's cluster, if readable.
     QuorumConfirmed(Option<ClusterId>),
     /// The member is healthy and counts towards this cluster's quorums. `was_admitted` says that
     /// the cluster has just admitted its new store.
@@ -92,11 +92,11 @@ pub enum Response {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Write(Record),
-    /// Like `Write`, but the member continues if writing the record fails, as on a full disk.
+    /// Saves the repair record, but continues if that fails, as on a full disk.
     Note(Record),
-    /// Moves the store's files into this directory within it.
+    /// Moves the store's files into a subdirectory with this name.
     SetAside(String),
-    /// Deletes such a directory.
+    /// Deletes the subdirectory with this name, which holds a store that was set aside.
     Delete(String),
     Verify,
     /// Opens the store, or creates one.
@@ -113,7 +113,7 @@ pub enum Mode {
     Resume,
     /// The member asks its peers, and then calls [`choose`].
     AskPeers,
-    /// The member has its new store admitted in place of the lost one.
+    /// The member asks the cluster to admit its new store in place of the lost one.
     Rejoin,
     /// The member runs without its store, until the others confirm that they can replace it.
     StandIn,

@@ -1,6 +1,7 @@
 //! Decides from its peers' responses how a member with a new store starts.
 //!
-//! 1. **One peer cannot make a member exit**, because that peer may have the wrong directory itself.
+//! 1. **One peer cannot make a member exit**, because that peer may have the wrong directory
+//!    itself.
 //! 2. **A member bootstraps only if there is no [evidence](crate::signs) of an existing cluster.**
 
 use std::time::Duration;
@@ -11,7 +12,7 @@ use crate::signs::{Obstacle, Signs};
 /// The peers' responses about this member, counted by kind.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Responses {
-    /// How many were asked, including those that have not responded.
+    /// How many peers were asked, including those that have not responded.
     pub asked: usize,
     /// The peers whose cluster knows the nonce of this member's current store.
     pub know_this_store: usize,
@@ -34,14 +35,14 @@ pub struct Peers<'a, Peer> {
 pub enum Start<Peer> {
     /// A cluster already knows this store.
     Resume,
-    /// The member has its new store admitted in place of the lost one.
+    /// The member asks the cluster to admit its new store in place of the lost one.
     Rejoin,
     /// The member asks a running cluster to record it as the member that was added.
     Join,
     /// The member takes part in bootstrapping a new cluster.
     Bootstrap,
     Wait(Obstacle<Peer>),
-    /// Only an operator may decide about its data.
+    /// The member exits, because most peers know a cluster without this store. An operator decides.
     Exit,
 }
 

@@ -1,4 +1,5 @@
-//! The state that a repair keeps outside the store. Times are in seconds since 1970.
+//! `Record`: the progress of self-repair, which is saved outside the store in `repair.json` so that
+//! it survives the store's loss. Times are in seconds since 1970.
 
 use std::collections::BTreeMap;
 
@@ -6,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{ClusterId, ReplicaId};
 
-/// Self-repair gives up if a running member finds corruption this often within the period.
+/// Self-repair gives up if a running member finds corruption this often within `PERIOD_SECONDS`.
 const MAX_FAILURES: usize = 10;
-/// Self-repair gives up if more stores are set aside within the period without a finished repair.
+/// Self-repair gives up if it sets aside more stores within `PERIOD_SECONDS` without finishing.
 const MAX_ATTEMPTS: usize = 5;
 const PERIOD_SECONDS: u64 = 3600;
 
@@ -20,9 +21,9 @@ pub enum Stage {
     Corrupt,
     /// The store's state differs from the other members' state.
     Diverged,
-    /// The files are moving into this directory.
+    /// The store's files are being moved into the subdirectory with this name.
     SettingAside(String),
-    /// A new store is being filled.
+    /// The old store was set aside, and the new one has yet to get the cluster's data.
     Replacing,
 }
 

@@ -37,18 +37,19 @@ pub enum Place {
 pub enum Standing {
     /// The server starts on the directory as it is, and its own plan decides the rest.
     Resume,
-    /// Like `Resume`, for an empty directory while no cluster responds.
+    /// The directory is empty and no cluster responds, so the server starts and may bootstrap one.
     Bootstrap,
     Join,
     /// The cluster has to add the member first.
     Wait,
-    /// The directory is set aside, and may be deleted once the new member is healthy.
+    /// The directory is a removed member's, or has no store. It is set aside, and may be deleted
+    /// once the new member is healthy.
     Former,
     /// The directory is set aside permanently, because it may belong to another cluster.
     Foreign,
 }
 
-/// Decides how the directory relates to the cluster. Without a listing, nothing is moved.
+/// Decides how the directory relates to the cluster. If the membership is unknown, nothing moves.
 pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> Standing {
     let (stored, Listing { cluster, ids, place }) = match (stored, listing) {
         (None, None) => return Standing::Bootstrap,
