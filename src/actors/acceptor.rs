@@ -28,7 +28,7 @@ pub struct Acceptor {
 impl Acceptor {
     /// The mailbox capacity. Further messages are rejected.
     const MAX_MESSAGES: usize = 4096;
-    /// A group is written once it holds this many calls.
+    /// The collected calls are written to the store once there are this many.
     const MAX_GROUP_CALLS: usize = 512;
 
     /// Starts an acceptor on its own thread, which exits when the acceptor stops.

@@ -27,7 +27,7 @@ use crate::store::{StoredConfiguration, write_configuration};
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Reconfigure {
-    /// The step.
+    /// The new acceptor lists and quorum sizes.
     pub step: ConfigurationStep,
     /// How long the operator waits.
     pub timeout: Duration,
@@ -43,7 +43,7 @@ pub struct Collect {
     pub keys: Vec<(Key, u64)>,
     /// The time limit for the collection.
     pub timeout: Duration,
-    /// Receives the result.
+    /// Receives the numbers of keys that were removed and that are left.
     pub answer: oneshot::Sender<Collected>,
 }
 
@@ -51,7 +51,7 @@ pub struct Collect {
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Inquire {
-    /// The acceptor.
+    /// The name of the acceptor to ask.
     pub to: AcceptorId,
     /// The acceptor's address, if the configuration lacks it.
     pub address: Option<AcceptorAddress>,
@@ -79,7 +79,7 @@ pub(crate) struct FindObstacles;
 pub(crate) struct Obstacles {
     /// The acceptors that have rejected a write for lack of room.
     pub full_acceptors: BTreeSet<String>,
-    /// Whether every quorum includes one of them.
+    /// Whether a write cannot reach a quorum without one of the full acceptors.
     pub is_quorum_full: bool,
     /// Whether writes keep failing although a quorum responds to reads.
     pub is_stalled: bool,
@@ -115,12 +115,12 @@ pub struct ProposerView {
     pub(crate) store_problems: Arc<StoreProblems>,
 }
 
-// The public API promises these traits. The disk lacks them, but the view only reads its status.
+// The public API promises unwind safety. `Disk` lacks it, but the view only reads its status.
 impl UnwindSafe for ProposerView {}
 impl RefUnwindSafe for ProposerView {}
 
 impl ProposerView {
-    /// Creates the view for a starting proposer. `cluster` is `None` if it has not joined one yet.
+    /// Creates a starting proposer's shared state. `cluster` is `None` if it has not joined one.
     pub fn new(cluster: Option<ClusterId>, configuration: Configuration) -> Arc<Self> {
         Self::with_problems(cluster, configuration, Arc::default())
     }

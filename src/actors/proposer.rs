@@ -1,5 +1,6 @@
-//! The proposer actor: runs the effects of the pure
-//! [`Proposer`](crate::caspaxos::Proposer). Clients' commands enter in `proposer/commands.rs`.
+//! The proposer actor, which does the I/O for the [`Proposer`](crate::caspaxos::Proposer) state
+//! machine (the *core*). `handle_events` feeds it replies and timers, and executes its effects.
+//! Clients' commands enter in `proposer/commands.rs`.
 
 mod admin;
 pub(crate) mod commands;
@@ -40,8 +41,8 @@ use crate::kv::{Answer, Key, Outcome, Refusal};
 use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, LargeValueLink, RepeatedWarning, Replies};
 
-/// How often acceptors that were written to get a new generation mark, which advances their store's
-/// version. A copy of a store that is older than this interval is detected as stale.
+/// How often the acceptors that were written to are asked to advance their store's generation. A
+/// copy of a store that is older than this interval can then be detected as stale.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
@@ -95,7 +96,7 @@ pub struct Proposer {
     operators: HashMap<CommandId, Operator>,
     /// The other shards of this node.
     siblings: Vec<Recipient<Follow>>,
-    /// Present on the one shard that saves the configuration for all.
+    /// Saves the configuration on disk. Only one of the node's shards has it.
     keeper: Option<ConfigurationKeeper>,
     view: Arc<ProposerView>,
     clients: foldhash::HashMap<CommandId, Client>,
@@ -109,7 +110,7 @@ pub struct Proposer {
     serial: u64,
     /// The clock for TTLs. If a timer fires early by this clock, it is set again.
     clock: Clock,
-    /// Present on the shard that expires keys.
+    /// Reads the acceptors' wall clocks. Only the shard that expires keys has it.
     clock_reader: Option<ClockReader>,
     timers: Timers<CallId>,
     /// The timers of long-lived tasks. In `timers`, they would block the cleanup of later timers.
@@ -187,8 +188,8 @@ impl Proposer {
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
             ctx.run_interval(MARK_EVERY, |proposer, ctx| {
-                // Report a full local acceptor first. The marks, which are writes, then show
-                // whether the other acceptors are full too, even if no client writes.
+                // Report a full local acceptor first. `MarkDue` then sends all acceptors a small
+                // write, which shows whether they are full too, even if no client writes.
                 let full = proposer.view.store_problems.own_if_full();
                 let full = full.map(|by| Event::TurnedAway { by, reply: caspaxos::Reply::Full });
                 proposer.handle_events(full.into_iter().chain([Event::MarkDue]), ctx);
@@ -296,7 +297,8 @@ impl Proposer {
         }
     }
 
-    /// Each key is ordered independently, so a response's index is the key's modified index.
+    /// Converts a command's result for its client. There is no cluster-wide index, so the
+    /// response's index is the key's modified index.
     fn answer(&self, result: Result<Outcome, Failure>) -> Result<Answer, Refusal> {
         let outcome = result.map_err(|failure| self.explain(failure))?;
         Ok(Answer { index: outcome.after.modified_index, outcome, position: None })

@@ -17,7 +17,7 @@ use crate::store::{AcceptorStore, Disk, StoreError};
 /// How long a rejected write is reported if no other write follows to confirm or refute it.
 const REJECTION_LIFETIME: Duration = Duration::from_secs(60);
 
-/// Shared by all shards of a proposer.
+/// The current problems of the node's acceptor stores, shared by all of its proposer shards.
 #[derive(Default)]
 pub(crate) struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
@@ -89,7 +89,7 @@ impl StoreProblems {
         error.as_ref().or(recent.map(|(_, why)| why)).cloned()
     }
 
-    /// Like [`Self::reason`], and also covers the embedded acceptor.
+    /// An acceptor's current problem: an external store's [`Self::reason`], or a lack of space.
     pub fn current(&self, id: &AcceptorId) -> Option<String> {
         match self.own.get() {
             Some((own, disk)) if own == id => Self::of_disk(disk).map(str::to_owned),

@@ -29,7 +29,7 @@ const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
 pub(super) struct Refusals {
     cause: RepeatedWarning,
     remedy: RepeatedWarning,
-    /// The number of successful rounds at the acceptor's previous rejection, and its time.
+    /// The proposer's count of successful rounds when the acceptor last rejected it, and the time.
     successes: Option<(u64, std::time::Instant)>,
 }
 

@@ -14,7 +14,7 @@ use crate::rpc::{CountdownPage, InquiryClient};
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 const LONGEST_RETRY: Duration = Duration::from_secs(10);
 
-/// The countdowns of this node, which its first shard keeps.
+/// A handle to the shard that times this node's TTLs, for exporting and importing them.
 #[derive(Clone)]
 pub(crate) struct Countdowns([Addr<Proposer>; 1]);
 

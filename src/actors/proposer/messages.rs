@@ -25,9 +25,10 @@ pub(crate) struct SubmitTimed {
     pub(crate) operation: Operation,
     pub timeout: Duration,
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
-    /// `None` for the reads of a backup, which limits its own concurrency.
+    /// Counts the command as in flight. `None` for a backup, which limits its own concurrency.
     pub permit: Option<Permit>,
-    /// The key's leases that the first shard found overdue. Empty for the first shard itself.
+    /// The key's expired leases, as found by the first shard, which times all TTLs. The receiver
+    /// deletes the key first if it still has one. Empty if the receiver is the first shard.
     pub overdue: Vec<Lease>,
 }
 
@@ -36,7 +37,7 @@ pub(crate) struct SubmitTimed {
 #[rtype(result = "()")]
 pub(crate) struct OpenInbox<T: Send + 'static>(pub Inbox<T>);
 
-/// The state that the first shard publishes to other threads.
+/// The expiry state that the first shard, which times all TTLs, shares with other threads.
 #[derive(Default)]
 pub(crate) struct Published {
     pub is_enabled: AtomicBool,
@@ -83,7 +84,7 @@ pub(crate) struct ListCountdowns {
     pub answer: oneshot::Sender<CountdownPage>,
 }
 
-/// Countdowns that another node has reported.
+/// Passes a proposer the keys' remaining TTLs, as another node has reported them.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(crate) struct LearnCountdowns(pub Vec<Countdown>);
@@ -108,7 +109,7 @@ pub(crate) struct StartWatch {
 
 pub(crate) struct Watcher {
     pub sink: Sink,
-    /// Taken when the watch is established.
+    /// Receives the result of starting the watch; `None` once that has been sent.
     pub answer: Option<oneshot::Sender<Result<Indexed<()>, Failure>>>,
     pub retries: u32,
     pub awaits_retry: bool,

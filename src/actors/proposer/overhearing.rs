@@ -7,7 +7,7 @@ use super::Proposer;
 use crate::caspaxos::{Ballot, Call, RegisterRequest, Request};
 use crate::kv::Key;
 
-/// Like [`Preempted`](super::Preempted), but it distinguishes accepts from prepares.
+/// The prepares and accepts that other nodes have sent to this node's acceptor, for one shard.
 #[derive(Message)]
 #[rtype(result = "()")]
 struct Overheard(Vec<RivalCall>);

@@ -24,7 +24,7 @@ pub(crate) const STOPPED: &str = identity::reasons::STOPPED_BEFORE_END;
 
 /// While expiry lags by more than this, the response to a write that adds a TTL is delayed.
 const TOLERATED_LAG_MS: u64 = 1000;
-/// The delay is the excess lag divided by this, up to `MAX_DELAY_MS`.
+/// A write is delayed by the lag beyond `TOLERATED_LAG_MS` divided by this, up to `MAX_DELAY_MS`.
 const LAG_PER_DELAY: u64 = 50;
 const MAX_DELAY_MS: u64 = 100;
 
@@ -35,7 +35,7 @@ pub(crate) struct Shards<'a> {
     pub proposers: &'a [Addr<Proposer>],
     /// One batching queue to each proposer. If this is empty, commands go to their mailboxes.
     pub handoffs: &'a [Handoff<SubmitTimed>],
-    /// `None` unless the commands come from clients.
+    /// The first shard's expiry state; `None` unless the commands come from clients.
     pub(crate) published: Option<&'a Published>,
 }
 

@@ -22,8 +22,8 @@ struct Unanswered {
     first: Duration,
     latest: Duration,
     calls: u32,
-    /// Whether the acceptor has answered a read since the stall began, and whether a write was
-    /// tried after that. Without both, the stall may be left over from an outage that has ended.
+    /// Whether the acceptor has answered a read since the stall began. `is_selective` adds that a
+    /// write was sent after that read, so the stall is not left over from an outage that has ended.
     has_read: bool,
     is_selective: bool,
 }

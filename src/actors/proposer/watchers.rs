@@ -1,4 +1,5 @@
-//! Connects the watchers of the pure proposer to their clients.
+//! Delivers watch events from the proposer's state machine to clients, and answers other shards'
+//! questions about TTLs. A client whose queue stays full is dropped.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,7 +24,7 @@ const MAX_RETRIES: u32 = 250;
 #[rtype(result = "()")]
 struct EndWatch(WatcherId);
 
-/// The notifications of the previous watcher, which the next one usually shares.
+/// The notifications built for the previous watcher. The next one usually gets the same events.
 type Shared = Vec<((v2::Event, Option<Cursor>), Arc<Notification>)>;
 
 impl Proposer {
@@ -101,7 +102,7 @@ impl Handler<StartObserving> for Proposer {
         self.published = message.published;
         self.clock_reader = Some(super::ClockReader::new(message.own_acceptor));
         self.publish_level();
-        // Any event starts the observer.
+        // The task that expires keys and serves watches starts with the next event, so send one.
         self.handle_events([Event::MarkDue], ctx);
     }
 }

@@ -8,7 +8,7 @@ use tokio::sync::mpsc::Receiver;
 use crate::actors::acceptor::end_with_broken_disk;
 use crate::raft::{Job, Store};
 
-/// A group is written once it holds this many jobs.
+/// The most queued jobs that are written to the disk together.
 const MAX_GROUP_JOBS: usize = 256;
 
 /// Starts the thread that writes to a replica's disk. While one group is written, the next one
@@ -23,7 +23,7 @@ fn run(mut store: Store, mut jobs: Receiver<Job>) {
     let syncer = store.syncer();
     let sync = || syncer.sync().unwrap_or_else(|error| end_with_broken_disk("replica", &error));
     std::thread::scope(|scope| {
-        // One request is enough, because a sync covers all that was staged before it.
+        // The channel holds one sync request, because a sync covers all earlier writes.
         let (request_sync, requests) = std::sync::mpsc::sync_channel(1);
         let thread = std::thread::Builder::new().name("sync-replica".into());
         let has_thread = thread.spawn_scoped(scope, move || requests.iter().for_each(|()| sync()));
