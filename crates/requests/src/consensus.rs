@@ -3,7 +3,8 @@
 //! | module | job |
 //! |---|---|
 //! | `handoff` | carries messages to the consensus loop of either protocol, in batches |
-//! | `raft_loop`, `failed_proposals` | the messages to the replica actor, and the count of failed writes |
+//! | `raft_loop` | the messages to the replica actor |
+//! | `failed_proposals` | counts failed writes |
 //! | `local_view` | reads the local replica without a message |
 
 pub(crate) mod failed_proposals;

@@ -28,7 +28,7 @@ use crate::limits::memory::{Reservation, SMALL_BYTES};
 use crate::node::context::Context;
 use crate::redis::registers::Registers;
 
-/// The memory that queued read replies must leave free, so that earlier replies can be sent.
+/// A queued read reply is kept only if this much memory stays free for sending earlier replies.
 const SENDING_ROOM_BYTES: usize = 2 * MAX_REPLY_BYTES;
 
 /// A request's result, on its way to the connection.
@@ -74,7 +74,7 @@ impl Waiter {
         let ended = Ended { result: Some(result), value_bytes };
         let mut delivery = Delivery { ended, memory: None };
         if self.is_concurrent {
-            // A write cannot be repeated if its reply is dropped, so it may take half of the room.
+            // A write cannot be repeated if its reply is dropped, so it may use half the headroom.
             let room_bytes = if self.turn.is_some() { MAX_REPLY_BYTES } else { SENDING_ROOM_BYTES };
             delivery.reserve(context, room_bytes);
         }
@@ -152,7 +152,8 @@ impl RedisQueues {
         delivery.ended.result.expect("only replies to concurrent requests are dropped")
     }
 
-    /// Queues a request immediately, and commits it in another task. A write has a `turn`.
+    /// Queues a request immediately, and commits it in another task. For a write, `turn` is its
+    /// position in the order of its connection's writes.
     pub fn submit(
         self: &Arc<Self>,
         request: Request,
@@ -203,7 +204,7 @@ impl RedisQueues {
     }
 }
 
-/// Empties one key's queue.
+/// Commits one key's queued requests, one batch at a time, until the queue is empty.
 struct Committer {
     node: Arc<RedisQueues>,
     key: Key,
@@ -238,7 +239,7 @@ impl Committer {
     /// Commits one batch and responds.
     async fn commit(&self, mut requests: Vec<Request>, mut waiters: Vec<Waiter>) {
         if let Some(Waiter { turn: Some(turn), deadline, .. }) = waiters.first() {
-            // If the time runs out, the request is overdue below.
+            // After a timeout here, the code below rejects the request as overdue.
             let _ = timeout_at(*deadline, turn.wait()).await;
         }
         let now = Instant::now();

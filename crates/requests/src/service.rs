@@ -1,5 +1,6 @@
 //! `Service`, the layer between the client APIs and a consensus protocol: the messages to the
-//! protocol's actor, local reads, and the limits on requests in flight.
+//! protocol's actor, local reads, and the limits on requests in flight. Start at `submit_within`,
+//! which checks a command against the free memory, waits for admission, and sends it.
 
 mod importing;
 mod nodes;
@@ -42,15 +43,15 @@ use crate::v3::V3;
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Submit {
-    /// The key.
+    /// The key that the command reads or changes.
     pub key: Key,
     /// The command, and its request ID.
     pub submission: Submission,
     /// How long the client waits.
     pub timeout: Duration,
-    /// The reply channel.
+    /// Receives the command's result, or the reason why it failed.
     pub answer: oneshot::Sender<Result<Answer, Refusal>>,
-    /// Held until the command has a response.
+    /// Counts the command against the limit on work in flight, until it has a response.
     pub permit: Permit,
 }
 
@@ -64,9 +65,9 @@ pub struct List {
     pub scope: Scope,
     /// How long the client waits without progress.
     pub timeout: Duration,
-    /// The reply channel.
+    /// Receives the listed records, or the reason why the listing failed.
     pub answer: oneshot::Sender<Result<Listed, Refusal>>,
-    /// Held until the listing has a response.
+    /// Counts the listing against the limit on work in flight, until it has a response.
     pub permit: Permit,
 }
 
@@ -78,9 +79,9 @@ pub struct ChangeMembers {
     pub change: MemberChange,
     /// How long the client waits.
     pub timeout: Duration,
-    /// The reply channel.
+    /// Receives the result of the change, or the reason why it failed.
     pub answer: oneshot::Sender<Result<Changed, ChangeError>>,
-    /// Held until the change has a response.
+    /// Counts the change against the limit on work in flight, until it has a response.
     pub permit: Permit,
 }
 
@@ -89,7 +90,7 @@ pub struct ChangeMembers {
 #[derive(Clone)]
 pub struct Service {
     route: Route,
-    /// `None` in a simulator, which has no actors.
+    /// The actor that lists keys, or `None` in a simulator, which has no actors.
     list: Option<Recipient<List>>,
     replica: Option<Local>,
     keyspace: Option<Arc<dyn Keyspace>>,
@@ -181,7 +182,7 @@ impl Service {
         self.v3.clone()
     }
 
-    /// Runs a command.
+    /// Runs a command on one key, with a timeout that grows with the size of its value.
     pub async fn submit(
         &self,
         key: Key,
@@ -208,7 +209,7 @@ impl Service {
         Ok(answer)
     }
 
-    /// Reads a key.
+    /// Reads a key: from the local replica if a stale read is possible, or else through a quorum.
     pub async fn get(&self, key: Key, consistency: Consistency) -> Result<Answer, Refusal> {
         match self.local_for(consistency) {
             Some(local) => {
@@ -336,7 +337,7 @@ impl Service {
         Service { keyspace: Some(Arc::new(keys)), v3, ..service }
     }
 
-    /// Serves a proposer in a simulator. Listings, TTLs and watches fail, because they need an actor.
+    /// Serves a proposer in a simulator. Listings, TTLs and watches fail, as they need an actor.
     pub fn for_handoff(proposer: Handoff<Submit>, admitter: Arc<Admitter>) -> Self {
         Service::with_route(Route::Proposers([proposer].into()), None, admitter)
     }

@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `keyspace` | the interface that each protocol implements |
-//! | `raft_keyspace`, `watch_hub` | Raft's implementation; CASPaxos's is in the server, beside its actors |
+//! | `raft_keyspace`, `watch_hub` | Raft's implementation; CASPaxos's is in the server crate |
 //! | `subscription` | the bounded queue of each watcher |
 
 #[doc(hidden)]

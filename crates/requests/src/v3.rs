@@ -60,7 +60,7 @@ use crate::limits::memory::{Encoding, Reserved};
 use crate::limits::permit::Permit;
 use crate::node::context::Context;
 
-/// A read that handles more than this starts over on the blocking pool.
+/// A read that handles more bytes than this leaves the event loop, and restarts on another thread.
 const INLINE_BYTES: usize = 32 << 10;
 
 /// A write may be, or wait behind, a deletion of all keys. Its timeout grows with their number,
@@ -108,7 +108,7 @@ struct Member {
     fits_history: AtomicBool,
     /// The size of the largest write that is waiting for room in the quota.
     awaited_bytes: AtomicU64,
-    /// See [`health::Quota::rejected_bytes`].
+    /// The size of the latest write that needed room in the quota if it was rejected, or else 0.
     rejected_bytes: AtomicU64,
     /// The last revision without a stored time, and when this member first saw it.
     untimed: Mutex<Option<TimeMark>>,
@@ -260,7 +260,8 @@ impl V3 {
         }
     }
 
-    /// Adds the actual cap to the error only if the setting exceeds it: clients match etcd's text.
+    /// Names the effective size limit in a "too large" error, but only if the configured limit was
+    /// capped. Otherwise the text stays etcd's, because clients match it.
     fn with_real_limit(&self, command: &Command, error: Error) -> Error {
         let bytes = self.request_limits().bytes;
         let is_lowered = self.member.etcd.max_request_bytes > Some(bytes)
@@ -277,9 +278,9 @@ impl V3 {
     }
 
     /// Checks a proposal against the feature level and the quota. It may wait for a compaction, so
-    /// the caller must not have pinned the history.
+    /// the caller must not hold a `Moment`, which keeps compacted history from being freed.
     async fn await_admission(&self, proposal: &Proposal) -> Result<(), Error> {
-        // A leader that runs an earlier release could not explain why it rejects the proposal.
+        // Checked here, since a leader on an earlier release could not explain its rejection.
         let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
         if proposal.is_oversized() && level().is_err() {
             Box::pin(self.catch_up()).await?;

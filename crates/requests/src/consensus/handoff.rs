@@ -28,7 +28,7 @@ thread_local! {
     static TURN: RefCell<Option<Turn>> = const { RefCell::new(None) };
 }
 
-/// Creates a queue whose inbox is served by the current thread, which should be [attached](attach).
+/// Creates a queue to an inbox that the current thread serves. That thread should call [`attach`].
 pub fn channel<T>() -> (Handoff<T>, Inbox<T>) {
     let state = Queued { items: Vec::new(), wanted: 1, receiver: None, is_closed: false };
     let (home, in_flight) = (THREAD.with(|id| *id), InFlight::default());
@@ -88,7 +88,7 @@ impl<T: Send + 'static> Handoff<T> {
     }
 }
 
-/// Yields all items that have arrived, at least one at a time. It never ends.
+/// The receiving end of a queue: an endless stream of nonempty batches of the items that arrived.
 ///
 /// While many requests of other threads are in flight, it waits for a larger batch: see `Pace`.
 pub struct Inbox<T> {
@@ -152,7 +152,7 @@ impl<T> Queue<T> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Unless the items `may_wait` for a larger batch, the receiver is woken now.
+    /// Queues items and wakes the receiver, but with `may_wait` only once `wanted` are queued.
     fn deliver(&self, items: impl IntoIterator<Item = T>, may_wait: bool) {
         let mut state = self.lock();
         if state.is_closed {
@@ -195,7 +195,8 @@ impl Turn {
     }
 }
 
-/// Runs `work` on this thread's turn. Returns `None` if the thread is not attached or is exiting.
+/// Runs `work` on the state in which this thread batches outgoing items (its `Turn`). Returns
+/// `None` if the thread has not called `attach`, or is exiting.
 fn with_turn<R>(work: impl FnOnce(&mut Turn) -> R) -> Option<R> {
     TURN.try_with(|turn| turn.borrow_mut().as_mut().map(work)).ok().flatten()
 }
@@ -205,7 +206,7 @@ struct Outbox<T> {
     items: Vec<T>,
 }
 
-/// An [`Outbox`] of any type.
+/// Erases the item type of an [`Outbox`], so that one list holds the outboxes of all queues.
 trait Deliver: Any {
     fn deliver(self: Box<Self>);
 }

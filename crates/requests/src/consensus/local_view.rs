@@ -57,7 +57,7 @@ pub trait LocalView: Send + Sync {
 /// A member of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MemberView {
-    /// The member's ID.
+    /// The ID that Raft and membership changes use for this member.
     pub id: ReplicaId,
     /// The node's name, which is empty until the node has started once.
     pub name: String,

@@ -1,7 +1,7 @@
 //! Sends requests from any thread to the replica actor, whose event loop runs all Raft futures.
 //!
-//! The requests of one turn arrive as one message. A request carries its permit and gets it back
-//! with the reply, so a client that leaves frees nothing early.
+//! The requests from one turn of a thread's event loop arrive as one message. Each carries its
+//! admission permit until the reply, so a client that disconnects frees no capacity early.
 
 use std::pin::pin;
 use std::sync::{Arc, LazyLock};
@@ -30,7 +30,7 @@ use crate::node::context::Context;
 pub struct RaftLoop {
     replica: Replica,
     requests: Handoff<Request>,
-    /// Separate, so that a batch of reads does not wait for the clients of slower writes.
+    /// A separate queue, so that a batch of reads does not wait for the clients of slower writes.
     reads: Handoff<Request>,
 }
 
@@ -51,7 +51,7 @@ pub enum Task {
     Compare(oneshot::Sender<Result<u64, Refusal>>),
     Defragment(oneshot::Sender<()>),
     Raise(Raise, oneshot::Sender<Result<(), ChangeError>>),
-    /// Applies a batch of the restore with this mark.
+    /// Applies a batch of restored data. The `RestoreMark` identifies the restore that sent it.
     Restore(RestoreMark, RestoreBatch, Client<Indexed<MachineOutput>>),
     TransferLeadership(ReplicaId, oneshot::Sender<bool>),
 }
@@ -82,8 +82,8 @@ impl Task {
     }
 }
 
-/// Starts the requests of one turn, on the replica's event loop. They share the work: one read index
-/// for all reads, and one task for each batch of commands.
+/// Starts a batch of requests on the replica's event loop. They share the work: one read index for
+/// all reads, and one task for each batch of commands.
 pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) {
     let mut writes = Vec::new();
     let mut reads = Vec::<(Duration, Vec<Client<()>>)>::new();
@@ -124,7 +124,8 @@ pub fn serve(replica: &Replica, context: &Arc<Context>, requests: Vec<Request>) 
 }
 
 impl Request {
-    /// Returns the request for a command on one key, and its result. The awaiting task does a read.
+    /// Returns the request for a command on one key, and the future of its result. For a read, the
+    /// request only waits for the replica to catch up, and the future then reads the key.
     pub fn submit(
         replica: &Replica,
         key: Key,
@@ -155,7 +156,7 @@ pub struct Client<T> {
 }
 
 impl<T> Client<T> {
-    /// Returns a client and the future of its reply, which is `stopped` if the node stops first.
+    /// Returns a client and its reply's future. `stopped` builds the error if the node stops first.
     fn new(
         permit: Permit,
         stopped: fn(String) -> Refusal,

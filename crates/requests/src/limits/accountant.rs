@@ -30,10 +30,10 @@ pub struct MemoryReport {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct RoomReport {
     pub memory: MemoryReport,
-    /// Its present budget for history.
+    /// How much history the node has room for, given what other programs currently use.
     budget: Option<Budget>,
     restraint: u8,
-    /// The memory that its data takes.
+    /// The memory in bytes that the node's live data and history take.
     data_bytes: Option<u64>,
 }
 
@@ -52,7 +52,7 @@ pub struct Accountant {
     peers_top_bytes: AtomicU64,
     has_additions: AtomicBool,
     ranking: Mutex<Ranking>,
-    /// The present budget of each voter.
+    /// The history budget that each voter last reported, or `None` for a voter that did not.
     budgets: Mutex<Vec<Option<Budget>>>,
 }
 
@@ -61,13 +61,13 @@ struct Ranking {
     /// The address and user of the client that adds the most data, even after it disconnects.
     top_client: Option<(IpAddr, Option<String>)>,
     decayed_at: Option<Duration>,
-    /// Whether any addition was admitted while clients were limited, in the current and the previous
-    /// [`DECAY_INTERVAL`]. It is `None` if none was tried.
+    /// Whether any write that adds data was admitted while the heaviest writers were rejected, in
+    /// the current and the previous [`DECAY_INTERVAL`]. It is `None` if no such write was tried.
     has_admitted: [Option<bool>; 2],
 }
 
 impl Accountant {
-    /// The account as of the latest survey.
+    /// The node's usage and limits for memory, disk and quota, as last measured.
     pub fn account(&self) -> Account {
         self.ledger.account()
     }
@@ -95,7 +95,7 @@ impl Accountant {
         decision
     }
 
-    /// Whether every recent write that adds data came from a client that is rejected for its growth.
+    /// Whether all recent writes that add data were rejected because their clients add the most.
     pub fn rejects_all_writers(&self) -> bool {
         let [current, previous] = lock(&self.ranking).has_admitted;
         current.max(previous) == Some(false) && self.account().limits_clients()
@@ -104,8 +104,8 @@ impl Accountant {
     /// Admits a write to a raw, v2 or Redis key, and returns the cost for [`Accountant::settle`].
     /// Every CASPaxos command passes here.
     ///
-    /// The cost of such a write depends on the key's state, which takes a round trip to read. So the
-    /// `estimate` counts while nobody is rejected, and only otherwise is `exact` called.
+    /// The exact cost depends on the key's state, which takes a round trip to read. So `exact` is
+    /// called only while this kind of write may be rejected. Otherwise `estimate` is charged.
     pub async fn admit_write(
         &self,
         estimate: Cost,
@@ -192,8 +192,9 @@ impl Accountant {
         }
     }
 
-    /// Whether the peers' reports could change a decision. A quiet Raft member with room needs
-    /// none. CASPaxos nodes always do: a full acceptor accepts every delete, so they must throttle.
+    /// Whether the peers' memory reports could change a decision. A quiet Raft member with room
+    /// needs none. CASPaxos nodes always do: a full acceptor accepts every delete, so the node that
+    /// receives a client's delete must throttle it.
     pub fn needs_reports(&self) -> bool {
         let account = self.account();
         let has_flood = self.has_additions.swap(false, Relaxed)
@@ -206,7 +207,7 @@ impl Accountant {
             || account.needs_budgets()
     }
 
-    /// Takes the report of each voter or acceptor, including this node if it is one.
+    /// Records the memory report of each voter or acceptor, including this node if it is one.
     pub fn note_reports(&self, reports: &[Option<RoomReport>]) {
         let stages = reports.iter().map(|it| it.map(|it| Stage::from_number(it.memory.stage)));
         let quorum_stage = Stage::of_majority(stages);

@@ -1,5 +1,5 @@
-//! Admits commands and listings. Those that do not fit wait for their client's turn, within their
-//! deadline, and are rejected before they have begun.
+//! Admission control for commands and listings. A request that exceeds a limit waits in a queue
+//! that clients share fairly. If it waits too long, it is rejected before it has had any effect.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,17 +18,17 @@ use crate::node::context::{Context, MAX_TIMEOUT};
 /// How many commands a node runs at a time.
 pub const MAX_COMMANDS: usize = 4096;
 pub(crate) const MAX_LISTINGS: usize = 4;
-/// A command waits only while this much of its timeout remains, or half if that is less. A later
-/// start would risk an unknown outcome instead of a rejection.
+/// A queued command is rejected once only this much of its timeout is left, or half of it if that
+/// is less. A command that started later might time out, which leaves its outcome unknown.
 const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
 
 /// The timeout and the permit of an admitted request.
 pub struct Admission {
     /// How long the client waits.
     pub timeout: Duration,
-    /// Held until the work is done.
+    /// Counts the request against the limits on work in flight, until it is dropped.
     pub permit: Permit,
-    /// As in [`kv::v2::Watch::connection`]; set for listings only.
+    /// The client's connection ID, as in [`kv::v2::Watch::connection`]; 0 except for listings.
     pub connection: u64,
 }
 

@@ -38,7 +38,7 @@ impl Default for Shared {
     }
 }
 
-/// Counts a value as waiting until it is dropped.
+/// A guard that counts one value as waiting in a queue, until the guard is dropped.
 struct Waiting<'a>(&'a AtomicUsize);
 
 impl Drop for Waiting<'_> {
@@ -69,9 +69,8 @@ impl AdmissionLimit {
     /// The initial limit. A disk that writes 50 MB/s stores this much in time, even with the
     /// other writes.
     const FIRST_BYTES: usize = 4 << 20;
-    /// The lowest limit.
+    /// The limit is never halved below this. Small values may always use this much.
     const MIN_BYTES: usize = 1 << 20;
-    /// The highest limit.
     const MAX_BYTES: usize = 6 << 20;
     /// A value that takes longer is late. This is a sixth of a command's timeout, so commands
     /// still complete if the limit doubles while the disk becomes three times slower.
@@ -83,7 +82,7 @@ impl AdmissionLimit {
         is_first.then(|| self.take_if_fits(bytes))?
     }
 
-    /// Admits a value when it is its client's turn.
+    /// Waits in a queue that clients share fairly, and admits the value once it is first and fits.
     pub async fn take_in_turn(&self, bytes: usize) -> Result<BytesPermit, Rejected> {
         let waiting = Waiting(&self.0.waiting[Self::line(bytes)]);
         waiting.0.fetch_add(1, Ordering::Relaxed);
@@ -97,7 +96,7 @@ impl AdmissionLimit {
         }
     }
 
-    /// A limit whose waiting values count among a node's calls.
+    /// Creates a limit whose waiting values count toward the memory of the calls in progress.
     pub(crate) fn tracked_by(calls: &Calls) -> Self {
         let lines = [1, 1].map(|capacity| calls.track(Limit::new(capacity)));
         AdmissionLimit(Arc::new(Shared { lines, ..Shared::default() }))
@@ -107,7 +106,7 @@ impl AdmissionLimit {
         usize::from(bytes > SMALL_BYTES)
     }
 
-    /// Whatever the limit, one large value and `MIN_BYTES` of small ones fit.
+    /// Admits a value if it fits. One large value and `MIN_BYTES` of small ones always fit.
     fn take_if_fits(&self, bytes: usize) -> Option<BytesPermit> {
         let mut state = self.lock();
         let under_way_bytes = state.under_way_bytes + bytes;
@@ -116,7 +115,7 @@ impl AdmissionLimit {
             false => state.small_bytes + bytes <= Self::MIN_BYTES,
         };
         if !is_guaranteed && under_way_bytes > state.limit_bytes {
-            // Otherwise the limit would never grow on a node that gets only small values.
+            // Counts rejected demand too, or the limit would never grow if all values are small.
             state.most_bytes = state.most_bytes.max(under_way_bytes);
             return None;
         }

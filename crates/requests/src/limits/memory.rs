@@ -7,11 +7,11 @@
 //! leaves of the memory. The `room::Account` sets its size. Requests only make the pool smaller.
 //! They never wait for it, because they wait for their responses.
 //!
-//! All messages also share one *budget*: the configured one, or what the data leaves if that is less.
-//! Each kind of message has a *share* with its own queue, which may take a part of what the other kinds
-//! leave. So no kind keeps out another. Nothing waits for a share while holding part of it or of the
-//! pool, and work that needs several takes them in the order requests, responses, listings, pool. So
-//! waiting cannot deadlock.
+//! All messages also share one *budget*: the configured one, or what the data leaves if that is
+//! less. Each kind of message has a *share* with its own queue, which may take a part of what the
+//! other kinds leave. So no kind starves another. Nothing waits for a share while holding part of
+//! it or of the pool, and work that needs several takes them in the order requests, responses,
+//! listings, pool. So waiting cannot deadlock.
 
 mod budget;
 pub(crate) mod calls;
@@ -59,11 +59,11 @@ pub struct Memory {
     pub pool: Arc<Budget>,
     /// The largest reservation that the pool can grant while nothing else is in transit.
     largest_bytes: AtomicUsize,
-    /// See [`room::Memory::sure_response_bytes`].
+    /// The response size that is served even if the pool is smaller; such a response runs alone.
     sure_bytes: AtomicUsize,
     /// Large client requests, from their first bytes until they have been executed.
     pub requests: Arc<Budget>,
-    /// Bytes that already exist and wait for another share, or for their stream's handler.
+    /// Messages already in memory that wait for another share, or for their stream's handler.
     pub backlog: Arc<Budget>,
     /// Lease renewals that have arrived but not been processed.
     pub renewals: Arc<Budget>,
@@ -81,7 +81,7 @@ pub struct Memory {
     pub v2_watchers: Arc<Budget>,
     /// Pages of history for lagging v3 watchers.
     pub v3_watchers: Arc<Budget>,
-    /// Takes the responses of slow readers out of their shares.
+    /// Moves the responses of slow readers to disk, which frees their memory.
     pub spool: Spool,
 }
 
@@ -91,7 +91,7 @@ impl Memory {
         let total = Arc::new(Total { bytes: to_usize(total_bytes).into(), ..Total::default() });
         let budget = |name| Budget::new(name, 0, clients.clone());
         let share = |name| budget(name).share_of(&total, 2);
-        // These take several times their size, in copies on their way to the disk or to a socket.
+        // These messages are copied on their way to disk or a socket, so they get smaller shares.
         let copied = |name| budget(name).share_of(&total, 8);
         let pool = Arc::new(Budget::new("pool", usize::MAX, clients.clone()));
         let memory = Memory {
@@ -143,7 +143,7 @@ impl Memory {
         }
     }
 
-    /// Gives the budget, the pool and the large requests the room that the account leaves for them.
+    /// Resizes the total budget, the pool and the limit on large requests to fit the free memory.
     pub(crate) fn resize(&self, memory: &room::Memory) {
         self.total.bytes.store(to_usize(self.total_bytes.min(memory.transit_bytes())), Relaxed);
         self.shares().iter().for_each(|share| share.fit_to_total());
@@ -206,7 +206,7 @@ fn total_for(setting: Option<MemoryBudget>) -> u64 {
     setting.map_or_else(|| default_bytes(machine::limit_bytes(Path::new("/"))), MemoryBudget::bytes)
 }
 
-/// Half of the available memory. The stored data may take from that half too.
+/// The default budget: half of the available memory, within bounds. Stored data may use it too.
 fn default_bytes(available_bytes: Option<u64>) -> u64 {
     let half = available_bytes.unwrap_or(u64::MAX) / 2;
     half.clamp(MemoryBudget::MIN.bytes(), MAX_DEFAULT_BYTES) >> 20 << 20

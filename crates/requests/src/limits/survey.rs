@@ -16,8 +16,8 @@ use crate::node::context::Context;
 const TTL_BYTES: u64 = 400;
 
 impl Context {
-    /// Records the memory of the process and its traffic. If the environment does not know the
-    /// former, the previous measurement stays.
+    /// Records the memory of the process and its traffic. If the process cannot be measured, its
+    /// previous measurement is kept.
     pub fn measure_memory(&self) -> Account {
         let measurement = self.environment.memory();
         let connection_bytes = self.open_bytes(measurement.unwrap_or_default().socket_bytes);
@@ -70,7 +70,7 @@ impl Context {
         account
     }
 
-    /// How soon the account must be filled in again.
+    /// The time until the next measurement, which is shorter when less memory is free.
     pub fn survey_interval(&self) -> Duration {
         meter::interval(&self.accountant.account().memory.measurement)
     }

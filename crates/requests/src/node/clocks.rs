@@ -18,13 +18,13 @@ pub const HEADER: &str = "gryadka-clock";
 /// A link sends the header at most this often.
 pub const INTERVAL: Duration = Duration::from_secs(1);
 
-/// As in etcd, a smaller difference is not logged.
+/// As in etcd, a clock that differs from this node's by less than this causes no warning.
 const TOLERANCE_MS: i64 = 1000;
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// A difference is reported for this long after it was measured.
 const REPORTED_FOR: Duration = Duration::from_secs(60);
-/// An acceptor's clock counts towards a majority for this long after it was read. Otherwise two
-/// clocks that were ahead at different times would add up. Proposers read them every second or two.
+/// An acceptor's clock counts toward a majority for this long after it was read. Otherwise clocks
+/// that were ahead at different times could form one. Proposers read them every second or two.
 const COUNTS_FOR: Duration = Duration::from_secs(5);
 /// A clock is forgotten after this long, as its member may have left.
 const KEPT_FOR: Duration = Duration::from_secs(3600);
@@ -57,7 +57,7 @@ impl Reading {
         Reading::new(str::from_utf8(header).ok()?.parse().ok()?, requested)
     }
 
-    /// A reading that has just arrived.
+    /// Creates a reading that has just arrived, or `None` for a negative or absurdly high time.
     pub fn new(unix_ms: i64, requested: Option<Instant>) -> Option<Reading> {
         // 48 bits leave room for the arithmetic below.
         (unix_ms >> 48 == 0).then(|| Reading { unix_ms, received: Instant::now(), requested })

@@ -55,22 +55,22 @@ pub struct Context {
     pub forwarded_renewals: Limit,
     /// The watchers of all APIs.
     pub watchers: Limit,
-    /// Watch streams and the calls that wait for a lock or an election. The memory bounds them.
+    /// Limits watch streams and the calls that wait for a lock or an election, by available memory.
     pub waiters: Limit,
     /// When the node last began to close connections for memory, and their heap bytes at that time.
     pub(crate) closing: Mutex<Option<(Duration, u64)>>,
-    /// The other gRPC streams, such as those for renewals, which a full member must serve too.
+    /// Limits the other gRPC streams, such as lease renewals, which must work when memory is full.
     pub streams: Limit,
     /// The threads that encode and decode large messages.
     pub codec_threads: Limit,
-    /// Limits concurrent backups. Like rescans, they read all keys.
+    /// Limits concurrent backups, because each reads all keys.
     pub backups: Limit,
     pub rescans: Limit,
     pub scrub: Mutex<node_status::Scrub>,
     pub keeps_safety_copy: AtomicBool,
     /// Whether another replica has called this one since the process started.
     pub is_called: AtomicBool,
-    /// Replaces the advice to restore, once a peer has responded with an earlier cluster's data.
+    /// Replaces the error that asks for a restore, if a peer still has an earlier cluster's data.
     pub survivor_advice: OnceLock<String>,
     /// On a learner that has caught up at least once, the time up to which it has every write.
     pub complete_until: Mutex<Option<SystemTime>>,
@@ -79,7 +79,7 @@ pub struct Context {
 /// Settings that a binary may set once, before its node starts.
 #[derive(Default)]
 pub struct Settings {
-    /// Replaces [`TIMEOUT`].
+    /// The timeout of a command, if it differs from the default [`TIMEOUT`].
     pub request_timeout: OnceLock<Duration>,
     /// The minimum timeout for connecting to another node, and for calling it.
     pub least_peer_timeout: OnceLock<Duration>,
@@ -150,8 +150,8 @@ impl Context {
         bytes
     }
 
-    /// Runs work on a thread that may block. `held` is kept until it is done, even if the caller
-    /// leaves. It fails only if the node stops.
+    /// Runs work on a thread that may block. `held`, such as a permit, is dropped only when the
+    /// work is done, even if the caller is canceled. It fails only if the node stops.
     pub async fn blocking<T: Send + 'static>(
         &self,
         held: impl Send + 'static,

@@ -21,7 +21,7 @@ const MAX_DISTANCE: Duration = Duration::from_secs(1);
 const LARGE_BYTES: usize = 256 << 10;
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(3);
 
-/// The links of a node.
+/// The round-trip measurements of all links from this node to its peers.
 #[derive(Default)]
 pub struct Distances(Mutex<Vec<Weak<Published>>>);
 
@@ -34,7 +34,7 @@ struct Published {
     extends_deadlines: bool,
 }
 
-/// Measures one link. Its results are used until it is dropped.
+/// Measures the round trips of one link. Dropping it removes the link from `Distances`.
 pub struct Meter {
     round_trips: [Duration; SAMPLES],
     count: usize,
@@ -60,7 +60,7 @@ impl Meter {
 }
 
 impl Distances {
-    /// Registers a link. With `extends_deadlines`, it counts for [`Self::has_slow_link`].
+    /// Registers a link. With `extends_deadlines`, large writes get longer timeouts if it is slow.
     pub fn meter(&self, url: &str, extends_deadlines: bool) -> Meter {
         let (distance_micros, is_slow) = Default::default();
         let published =

@@ -64,7 +64,8 @@ pub async fn settled() {
     SETTLED.notified().await;
 }
 
-/// Starts the ticks on a dedicated thread, so that a busy event loop is not mistaken for a pause.
+/// Whether the thread that detects pauses has started. It is a dedicated thread, so that a busy
+/// event loop is not mistaken for a pause.
 static HAS_TICKS: LazyLock<bool> = LazyLock::new(|| {
     TICKED_MS.store(now_ms(), SeqCst);
     let ticks = || loop {
@@ -83,7 +84,7 @@ static HAS_TICKS: LazyLock<bool> = LazyLock::new(|| {
     started.inspect_err(|error| log::error!("pauses will go unnoticed: {error}")).is_ok()
 });
 
-/// When the latest pause ended. Other threads may wake up before the one that ticks.
+/// When the latest pause ended, or 0. An overdue tick means that a pause is ending at `now`.
 fn resumed_ms(now: u64) -> u64 {
     match *HAS_TICKS && now.saturating_sub(TICKED_MS.load(SeqCst)) > PAUSE_MS {
         true => now,

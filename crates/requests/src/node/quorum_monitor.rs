@@ -30,17 +30,17 @@ const GRACE: Duration = Duration::from_secs(3);
 
 /// The node that the monitor probes.
 pub(crate) trait Monitored {
-    /// Whether any client depends on the probes.
+    /// Whether the node needs probing, because it has watchers or serves Redis clients.
     fn is_in_use(&self) -> bool;
 
     /// Fails unless a quorum responds and this node keeps up with it.
     async fn probe(&self) -> Result<(), Lag>;
 
-    /// Called after each probe that fails during an outage.
+    /// Ends the node's watches. It is called after each probe that fails during an outage.
     fn end_watches(&self);
 }
 
-/// The periods in which clients should use another node.
+/// Counts the outages: the periods in which probes keep failing, and clients should move away.
 #[derive(Default)]
 struct Outages {
     count: u64,
@@ -131,7 +131,7 @@ impl QuorumMonitor {
         });
     }
 
-    /// Begins an outage that never ends.
+    /// Declares a permanent outage because the node is stopping, so that clients move away.
     pub fn stop(&self) {
         self.is_stopping.store(true, Relaxed);
         self.set_outage(None);

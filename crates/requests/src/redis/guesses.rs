@@ -11,9 +11,10 @@ use resp::State;
 use tokio::time::Instant;
 
 const CACHE_BYTES: usize = 4 << 20;
-/// Locks and counters are small.
+/// Larger values are not cached. Guesses are meant for locks and counters, which are small.
 const MAX_VALUE_BYTES: usize = 4 << 10;
-/// A script treats a TTL that began after its guess as new, so `PTTL` may be too high by this much.
+/// Older guesses are ignored. A script treats a TTL that began after the guess as new, so `PTTL`
+/// may be too high by this much.
 const MAX_AGE: Duration = Duration::from_secs(1);
 
 struct Guess(State, Instant);

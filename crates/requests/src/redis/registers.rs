@@ -1,6 +1,6 @@
 //! Reads and writes single CASPaxos keys for the Redis API.
 //!
-//! Only [`Refusal::Unknown`] leaves a write's outcome open. Every other error is a definite failure.
+//! Only [`Refusal::Unknown`] leaves a write's outcome open. Any other error is a definite failure.
 
 mod translation;
 
@@ -17,9 +17,9 @@ use room::Cost;
 use self::translation::Translation;
 use crate::limits::admission::{Admission, Admitter};
 
-/// Older proposers would restart a countdown at every write that keeps it.
+/// The feature level that Redis needs. Older proposers restart a TTL at every write that keeps it.
 const NEEDED_LEVEL: FeatureLevel = FeatureLevel::new(3);
-/// Older nodes cannot read a lease that has a deadline.
+/// The feature level for absolute expiry times, which older nodes cannot read.
 const DEADLINE_LEVEL: FeatureLevel = FeatureLevel::new(6);
 
 /// An operation that a proposer runs on a key.
@@ -37,7 +37,7 @@ impl From<Command> for Operation {
 
 /// The proposers of a node.
 pub trait Proposers: Send + Sync {
-    /// The feature level and the restore mark as this node knows them. Called for every request.
+    /// The feature level and the restore state as this node knows them. Called for every request.
     fn level_and_mark(&self) -> (FeatureLevel, RestoreMark);
 
     /// The time in milliseconds since 1970 that a majority's clocks have reached, if known.
@@ -46,7 +46,7 @@ pub trait Proposers: Send + Sync {
     /// Every write gets an index above this one.
     fn index_floor(&self) -> u64;
 
-    /// Reads from a quorum without a permit, and so learns the feature level and the restore mark.
+    /// Reads from a quorum without a permit, and so learns the feature level and the restore state.
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>>;
 
     /// Runs an operation. It may take effect even if the future is dropped.
@@ -61,7 +61,7 @@ pub trait Proposers: Send + Sync {
 /// The keys of a CASPaxos cluster, as one node serves them.
 pub struct Registers {
     pub admitter: Arc<Admitter>,
-    /// `None` on Raft.
+    /// This node's CASPaxos proposers, or `None` on Raft.
     pub proposers: Option<Arc<dyn Proposers>>,
     /// Whether requests fail until the cluster has had a restore.
     pub awaits_restore: bool,
@@ -70,8 +70,8 @@ pub struct Registers {
 impl Registers {
     /// The time in milliseconds since 1970 by which absolute deadlines are judged.
     ///
-    /// Just after its start, the node knows only its own clock, which may be wrong. A stored deadline
-    /// can wait for the others, so no deadline then counts as passed.
+    /// Just after its start, the node knows only its own clock, which may be wrong. If deadlines
+    /// are stored, it then returns 0: none counts as passed until a majority's clocks are known.
     pub fn unix_ms(&self) -> i64 {
         match self.proposers.as_ref().and_then(|it| it.unix_ms()) {
             Some(unix_ms) => unix_ms,
@@ -137,7 +137,7 @@ impl Registers {
             Ok(cost_of(&key, &state, &write))
         };
         let cost = accountant.admit_write(Cost::default(), exact).await?;
-        // Even a round that changes nothing would create a register, or keep one from being collected.
+        // Skips the write: even a no-op would create a register, or delay its garbage collection.
         if let Some(state) = absent {
             return Ok((state.clone(), state));
         }
@@ -208,7 +208,7 @@ impl Registers {
         }
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
         let (Answer { outcome, .. }, leases) = proposers.run(key, operation, admission).await?;
-        // Proposers check the restore mark for writes only, and the read may have brought a new one.
+        // Proposers block only writes during a restore, and this read may have revealed one.
         if is_read {
             self.check()?;
         }

@@ -79,7 +79,7 @@ impl Scripts {
     }
 }
 
-/// Evaluates on the calling thread.
+/// Evaluates scripts on the calling thread, and gives up if they exceed a small budget.
 #[derive(Clone)]
 pub(super) struct Quick {
     pub cache: Arc<ScriptCache>,

@@ -14,7 +14,7 @@ use super::Service;
 use crate::V3;
 use crate::limits::clients::amend_audit;
 
-/// Nested transactions share the default limit with their parent.
+/// Each key is a nested transaction, which shares the default limit on operations with its parent.
 const KEYS_PER_TXN: usize = RequestLimits::DEFAULT.ops - 1;
 
 /// Options that limit what a restore may overwrite or discard.
@@ -61,7 +61,7 @@ impl Service {
             false => Some(Condition::IsAbsent),
         };
         let mut written = 0;
-        // Two contenders with the same create revision would both hold their lock.
+        // Leased keys get a revision each: two lock keys created together would both hold the lock.
         for group in kvs.chunk_by(|one, next| one.lease == 0 && next.lease == 0) {
             for part in group.chunks(KEYS_PER_TXN) {
                 written += self.put_all(&v3, run, part, condition).await?;
@@ -117,7 +117,7 @@ fn proposal(command: &Command) -> Result<Proposal, Refusal> {
 #[derive(Clone, Copy)]
 enum Condition {
     IsAbsent,
-    /// Also holds for an absent key.
+    /// The key has no lease, or does not exist.
     HasNoLease,
 }
 

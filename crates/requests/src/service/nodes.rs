@@ -1,5 +1,5 @@
-//! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits
-//! it; until then, plain ones run as commands on single keys.
+//! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits it.
+//! Until then, *plain* requests, which one `kv::Command` can express, run as such commands.
 
 use std::time::Duration;
 
@@ -24,8 +24,8 @@ impl Service {
         self.enabled_keyspace().is_some()
     }
 
-    /// Applies a write. Unless it is plain, the caller has checked the feature level. A renewal
-    /// may take as long as its client will `wait`, because an unknown outcome extends no lock.
+    /// Applies a write. Unless it is plain, the caller has checked the feature level. A TTL renewal
+    /// may take as long as its client will `wait`, because one that times out extends no lock.
     pub async fn write(
         &self,
         write: Write,
@@ -74,19 +74,19 @@ impl Service {
         })
     }
 
-    /// Only the result of a write shows whether its key is new. An overwrite does not count.
+    /// Corrects the client's charge after a write: if the key existed, the write cost nothing.
     pub(super) fn settle(&self, cost: Cost, has_existed: bool) {
         self.context().accountant.settle(cost, if has_existed { Cost::default() } else { cost });
     }
 
-    /// See [`Keyspace::load`]. The caller has checked the feature level.
+    /// Applies a restore's writes, as [`Keyspace::load`]. The caller has checked the feature level.
     pub async fn load(&self, run: RestoreMark, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
         let bytes = writes.iter().map(|it| it.name.len() + it.size_bytes()).sum();
         let admission = self.admitter.admit(bytes).await?;
         Ok(self.keyspace()?.load(run, writes, admission).await?.value)
     }
 
-    /// The restore mark as this node knows it. The cluster's may be higher.
+    /// The cluster's restore state as this node knows it, which may be out of date.
     pub fn restore_mark(&self) -> RestoreMark {
         self.keyspace.as_ref().map(|keyspace| keyspace.restore_mark()).unwrap_or_default()
     }
@@ -150,7 +150,7 @@ impl Service {
     ) -> Result<T, Failure> {
         let permit = self.admitter.scan_permit(MAX_LISTING_BYTES).await?;
         let max_bytes = self.context().accountant.ledger.largest_listing_bytes();
-        // On Raft this normally makes it one page, and so a snapshot.
+        // On Raft, this normally fits the whole listing into one page, and so into one snapshot.
         request.max_bytes = max_bytes;
         let first = self.page_with(request.clone(), consistency, permit.clone()).await?;
         let mut all = Indexed::new(Listing::default(), first.index, first.position);
@@ -187,7 +187,7 @@ impl Service {
         self.keyspace()?.page(request, consistency, admission).await
     }
 
-    /// Whether it can list in pages. A service that is assembled from public parts cannot.
+    /// Whether the service can list in pages. One that was created by `Service::new` alone cannot.
     pub fn has_pages(&self) -> bool {
         self.keyspace.is_some()
     }

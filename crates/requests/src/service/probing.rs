@@ -13,7 +13,7 @@ use crate::node::quorum_monitor::Monitored;
 /// The timeout of the read with which a request checks whether an outage is over.
 const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// How much longer than its read a probe waits, so that the read's own error is shown if it has one.
+/// A probe waits this much longer than its read's timeout, so that the read's own error is shown.
 const PROBE_MARGIN: Duration = Duration::from_millis(250);
 
 #[doc(hidden)]
@@ -37,7 +37,7 @@ impl Service {
         self.quorum.confirm().await && self.serves_registers().await
     }
 
-    /// A linearizable read with its own permit, since overload says nothing about the quorum.
+    /// Checks the quorum with a linearizable read. It skips admission, which overload would fail.
     pub async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
         self.admitter.check_open()?;
         let permit = self.admitter.exempt();
@@ -70,7 +70,7 @@ impl Monitored for Service {
 
     async fn probe(&self) -> Result<(), Lag> {
         match &self.v3 {
-            // Unlike a read, it tolerates a replica that is merely busy.
+            // Unlike a read, this check passes on a replica that is merely busy.
             Some(v3) => v3.replica().check_progress().await,
             None => self.check_quorum(Self::TIMEOUT).await.map_err(Lag::Unconfirmed),
         }

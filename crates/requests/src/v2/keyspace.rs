@@ -26,12 +26,12 @@ pub trait Keyspace: Send + Sync {
     /// plain requests run as commands on single keys. Called for every request.
     fn is_enabled(&self) -> bool;
 
-    /// Applies a write.
+    /// Applies a write, and returns the v2 event that describes the change.
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event>;
 
-    /// Applies writes to distinct keys, and returns the errors of those that were rejected. If it
-    /// fails with an unknown outcome, any of them may have been applied. None is applied once
-    /// the restore mark has risen above `run`.
+    /// Applies a restore's writes to distinct keys, and returns the errors of the rejected ones. If
+    /// it fails with an unknown outcome, any of them may have been applied. `run` identifies the
+    /// restore, and no write is applied once the cluster's restore state has moved past it.
     fn load(
         &self,
         run: RestoreMark,
@@ -47,7 +47,7 @@ pub trait Keyspace: Send + Sync {
         admission: Admission,
     ) -> Reply<'_, u64>;
 
-    /// The restore mark as this node knows it. Called for every request.
+    /// The cluster's restore state as this node knows it. Called for every request.
     fn restore_mark(&self) -> RestoreMark;
 
     /// Reads the key of this name, or else the stored directory.

@@ -25,7 +25,7 @@ use crate::v2::watch_hub::WatchHub;
 /// long-polling client returns for the events that it missed.
 const WATCHED_FOR: Duration = Duration::from_secs(60);
 
-/// A recursive delete is one atomic step without visible progress, and may remove every row.
+/// Extends a recursive delete's timeout per stored row: it may remove them all in one atomic step.
 const TIME_PER_DELETED_ROW: Duration = Duration::from_micros(50);
 
 /// Passes the changes of a store to a watch hub.
@@ -97,7 +97,7 @@ impl ReplicaKeyspace {
         self.raft.replica().state()
     }
 
-    /// Waits until the applied state is recent enough, and hands the permit back.
+    /// Waits until the applied state is recent enough for the read, and returns the permit.
     async fn prepare_read(
         &self,
         consistency: Consistency,

@@ -25,7 +25,7 @@ pub const MAX_WATCHERS: usize = 65_536;
 const MAX_QUEUED_EVENTS: usize = 4096;
 /// How many bytes a watcher may be behind.
 const MAX_QUEUED_BYTES: usize = 8 << 20;
-/// A queue up to this size is not worth evicting.
+/// A queue up to this size is never discarded to free memory.
 const SMALL_QUEUE_BYTES: usize = 4 << 10;
 /// A large event stays shared between its watchers; each connection copies only a chunk.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -77,7 +77,7 @@ struct Queue {
     sent_bytes: usize,
     /// When the queue last became non-empty.
     behind_since: Option<Instant>,
-    /// No more events are accepted.
+    /// Whether the queue accepts no more events.
     is_closed: bool,
     is_too_slow: bool,
     reader: Option<Waker>,
@@ -161,7 +161,7 @@ impl Subscriptions {
         for queue in large.iter().take_while(|_| budget.used_bytes() > budget.limit_bytes() / 4 * 3)
         {
             let mut queue = lock(queue);
-            // Its thread may have drained it since it was chosen.
+            // The watcher's thread may have drained the queue since it was chosen.
             if queue.bytes > SMALL_QUEUE_BYTES {
                 (queue.events, queue.bytes) = (VecDeque::new(), 0);
                 self.drop_slow(&mut queue);
@@ -285,7 +285,7 @@ impl Subscription {
                 queue.bytes -= first.event.size_bytes();
                 queue.sent_bytes = 0;
             } else if start == 0 {
-                // Rendering has added to the total.
+                // Rendering the event used more of the watchers' memory, which may be over budget.
                 drop(queue);
                 self.all.evict_stalled();
             }

@@ -39,11 +39,11 @@ struct Shared {
 /// An actor's status, shared with the publisher.
 #[derive(Default)]
 struct Status {
-    /// Becomes true only while the history is locked.
+    /// Whether the actor has watchers. It becomes true only while the history is locked.
     has_watchers: AtomicBool,
     /// The size of the events in its mailbox.
     backlog_bytes: AtomicUsize,
-    /// Events were skipped, and its watchers have not been ended yet.
+    /// Whether events were skipped for this actor, and its watchers have not been ended yet.
     has_gap: AtomicBool,
 }
 
@@ -86,7 +86,7 @@ impl WatchHub {
         shared.actors.values().for_each(|(actor, _)| actor.do_send(EndWatchers));
     }
 
-    /// Advances the history to a new index floor. Watchers miss no event, so they stay open.
+    /// Advances the history to `index`, past unused indices. No event is missed, so watchers stay.
     pub fn skip_to(&self, index: u64) {
         lock(&self.0).history.skip_to(index);
     }
@@ -111,7 +111,7 @@ impl WatchHub {
 /// An event for the actors of all threads.
 struct Published {
     event: Event,
-    /// Weak, so that it counts against the watchers' memory only while one of them has it.
+    /// Weak, so that the event counts against the watchers' memory only while a watcher queues it.
     notification: Mutex<Weak<Notification>>,
 }
 
@@ -189,7 +189,7 @@ impl Hub {
             self.notify_at(watched, event, send);
         }
         if event.removes_directory() {
-            // '0' follows '/'.
+            // '0' is the byte after '/', so this range holds all names below the directory.
             let below = self.watchers.range(format!("{name}/")..format!("{name}0"));
             for watched in Vec::from_iter(below.map(|(watched, _)| watched.clone())) {
                 self.notify_at(&watched, event, send);

@@ -6,7 +6,7 @@ use room::{Account, Cost, Role, Shortage, Usage};
 
 use super::{V3, v3_error};
 
-/// The lookups run on an event loop. Any further keys of a transaction count at their highest cost.
+/// The most keys looked up to price a command on the event loop. Further keys get the highest cost.
 const MAX_LOOKUPS: usize = 256;
 
 impl V3 {

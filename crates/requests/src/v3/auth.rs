@@ -16,7 +16,7 @@ use super::passwords::check_hash;
 use super::tokens::Tokens;
 use super::{Caller, V3};
 
-/// etcd's text, for which it has no gRPC code.
+/// etcd's error text for a password login by a user without a password. It has no gRPC code.
 const NO_PASSWORD: &str = "auth: authentication failed, password was given for no password user";
 
 static MEMBER: Principal = Principal { name: String::new(), epoch: 0, is_member: true };
@@ -39,7 +39,7 @@ impl V3 {
         self.replica().state().pin_v3().auth().clone()
     }
 
-    /// Whether this member must have users, and authentication is still off.
+    /// Whether `--root-password-file` is set, but authentication has not been enabled yet.
     pub fn awaits_users(&self) -> bool {
         self.member.etcd.root_password_file.is_some() && !self.auth().is_enabled()
     }
@@ -97,7 +97,7 @@ impl V3 {
         attempt().await
     }
 
-    /// Admits a call, unless its client does not meet the requirement.
+    /// Rejects a call unless its client has the identity that it requires: any user, or root.
     pub async fn admit_login(&self) -> Result<(), Error> {
         match self.needs_no_login() {
             true => Ok(()),
@@ -105,7 +105,7 @@ impl V3 {
         }
     }
 
-    /// Repeats the admission after this member has caught up.
+    /// Checks the client's credentials again, after this member has caught up with the leader.
     pub async fn readmit_login(&self) -> Result<(), Error> {
         if self.needs_no_login() {
             return Ok(());
@@ -128,7 +128,7 @@ impl V3 {
             .await
     }
 
-    /// Adds the principal only if auth is enabled, so other clusters send and store nothing extra.
+    /// Adds the caller's identity to a proposal, but only if auth is enabled, to save the bytes.
     pub(crate) fn signed(&self, proposal: &Proposal) -> Proposal {
         match self.auth().is_enabled() {
             true => proposal.signed(self.principal()),
@@ -180,7 +180,7 @@ impl V3 {
         let stored = &account.user.password;
         Ok(match plain {
             "" => !hash.is_empty() && *stored == hash,
-            // The version and the cost come first. A new cost needs a new hash.
+            // A bcrypt hash begins with its version and cost. If those differ, it must be replaced.
             plain if stored.get(..7) == hash.get(..7) => {
                 self.member.passwords.verify(plain, stored).await.is_ok()
             }

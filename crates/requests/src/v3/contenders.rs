@@ -1,4 +1,6 @@
-//! Tracks a member's Lock and Campaign calls (*contenders*), until each has won or withdrawn.
+//! Tracks a member's Lock and Campaign calls (*contenders*), until each has won or withdrawn. Each
+//! put of a lock key carries a random *tag*, by which its call learns that the put was applied even
+//! if the response was lost. `withdrawal.rs` uses this to delete the keys of failed calls.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -14,7 +16,7 @@ use crate::limits::clients::{self, Grant, Limit};
 const MAX_CONTENDERS: usize = 1 << 17;
 /// How many failed puts are remembered per key.
 const MAX_FAILURES: usize = 256;
-/// The maximum number of withdrawals in flight.
+/// The maximum number of failed calls that delete their lock keys concurrently.
 const MAX_WITHDRAWALS: usize = 1024;
 
 pub(crate) struct Contenders {
@@ -30,7 +32,7 @@ struct State {
     keys: HashMap<Bytes, Calls>,
 }
 
-/// The calls for one key, which share a lease.
+/// The calls in progress for one lock key. The key contains the lease ID, so they share a lease.
 #[derive(Default)]
 struct Calls {
     count: usize,
@@ -74,12 +76,12 @@ impl Contenders {
     }
 }
 
-/// One call's entry in [`Contenders`].
+/// One put's entry in [`Contenders`], which tracks its outcome until the entry is dropped.
 pub(super) struct Registration {
     contenders: Arc<Contenders>,
     place: Arc<Grant>,
     pub key: Bytes,
-    /// Identifies the call's put.
+    /// A random number that the put's proposal carries, to recognize it when it is applied.
     pub tag: u64,
     /// Receives the revision of that put when this member applies it.
     pub applied: oneshot::Receiver<i64>,
@@ -101,7 +103,7 @@ impl Registration {
         }
     }
 
-    /// Whether failed calls made the latest put of the key, and whether they made all of them.
+    /// Returns whether the key's latest put came from a failed call, and whether all its puts did.
     pub fn failed_puts(&self, kv: &KeyValue) -> (bool, bool) {
         let state = lock(&self.contenders.state);
         let failures = &state.keys[&self.key].failures;

@@ -21,7 +21,7 @@ use crate::node::context::Context;
 const GRACE: Duration = Duration::from_secs(2);
 /// The default interval of progress notifications. kubeadm configures etcd likewise.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-/// As in etcd. Each round visits every watcher.
+/// The shortest progress interval, as in etcd. Each round of notifications visits every watcher.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// Exceeds the sum of the fair-share limits on watchers and waiting calls, so those apply first.
 const MAX_WATCHERS: usize = 200_000;
@@ -54,7 +54,7 @@ pub struct V3Feed {
     pub(super) contenders: Arc<Contenders>,
     pub auth_changes: watch::Sender<()>,
     activity: Arc<Notify>,
-    /// Only the clone that observes the store uses it.
+    /// Counts lease events for the metrics. Only the clone that observes the store uses it.
     lease_counter: LeaseCounter,
 }
 

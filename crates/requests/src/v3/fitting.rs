@@ -17,7 +17,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// How long a write waits for a compaction to make room in the quota.
 const QUOTA_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Clears a write's demand for room when its wait ends. Other waiting writes then renew theirs.
+/// Resets `awaited_bytes` when a write stops waiting for quota. Other waiting writes set it again.
 struct Awaited<'a>(&'a AtomicU64);
 
 impl Drop for Awaited<'_> {
@@ -59,7 +59,7 @@ impl V3 {
             return None;
         }
         let mut account = self.count_data();
-        // In this order, a write that has ended its wait is never counted twice.
+        // Read after the usage, so a write that was just applied is not also counted as waiting.
         let awaited_bytes = self.member.awaited_bytes.load(SeqCst);
         if account.quota.limit_bytes > Some(account.quota.live_bytes + awaited_bytes) {
             account.quota.live_bytes += awaited_bytes;
@@ -93,7 +93,8 @@ impl V3 {
         is_done
     }
 
-    /// Waits for room instead of raising the alarm, which only an operator could clear.
+    /// Waits until compaction makes room in the quota. It raises no alarm, which only an operator
+    /// could clear.
     pub(super) async fn await_quota(&self, proposal: &Proposal) -> Result<(), Error> {
         let deadline = Instant::now() + QUOTA_PATIENCE;
         let bytes = proposal.size_bytes() as u64;

@@ -13,7 +13,7 @@ const MAX_RENEWALS: usize = 16_384;
 pub struct Leases {
     pub timers: LeaseTimers,
     renewals: Limit,
-    /// Held for a turn of the consensus loop by each batch of renewals that starts.
+    /// Held by a starting batch of renewals for one iteration of the consensus event loop.
     starting: Limit,
 }
 

@@ -33,12 +33,12 @@ pub struct Login {
     requirement: Requirement,
     credentials: Option<Vec<u8>>,
     proved: OnceLock<Principal>,
-    /// The epoch of the password that the credentials did not match, which saves hashing twice.
+    /// The version (epoch) of the stored password that did not match, which saves hashing twice.
     failed_epoch: AtomicU64,
 }
 
 impl Login {
-    /// The common name of a verified certificate counts only without other credentials.
+    /// Creates a call's login. A certificate's `common_name` counts only without other credentials.
     pub fn new(
         requirement: Requirement,
         credentials: Option<&[u8]>,

@@ -1,8 +1,8 @@
 //! Reads history for lagging watchers, in bounded memory.
 //!
-//! A page holds whole revisions and belongs to one watcher, so one event may be copied many times.
-//! Each page therefore takes from the pool until it has been sent. A revision that exceeds the
-//! watchers' share is read in parts, if its watcher accepts fragments.
+//! A *page* is a batch of events from whole revisions, read for one watcher, so one event may be
+//! copied many times. Each page therefore reserves memory until it has been sent. A revision that
+//! exceeds the watchers' memory budget is read in chunks, if its watcher accepts fragments.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ fn with_memory(mut page: Page, memory: Reservation) -> Page {
     page
 }
 
-/// A member's reader of pages.
+/// Reads pages of history for all lagging watchers of a member, a few at a time.
 #[derive(Clone)]
 pub(super) struct Pages {
     context: Arc<Context>,
@@ -71,7 +71,7 @@ impl Pages {
         &self.context.accountant.ledger
     }
 
-    /// Cancel-safe: a read that has begun keeps its turn until it ends.
+    /// Reads a page. Cancel-safe: a read that has begun keeps its concurrency slot until it ends.
     pub async fn read(&self, fetch: Fetch) -> Result<Page, Error> {
         match self.read_small(&fetch).await {
             Err(error) if error == over_budget() => self.read_large(fetch).await,

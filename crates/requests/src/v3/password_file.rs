@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-/// Far more than a password with its line ends.
+/// The size limit of the file, which is far more than a password with its line ends needs.
 const MAX_FILE_BYTES: u64 = 4096;
 
 /// The contents of `--root-password-file`.

@@ -16,7 +16,7 @@ use super::errors::v3_error;
 use crate::limits::clients::{self, Grant, Holder, Limit};
 use crate::node::context::Context;
 
-/// One hash takes seconds at this cost, and each step doubles that.
+/// The highest bcrypt cost. One hash takes seconds at this cost, and each step doubles that.
 const MAX_COST: u32 = 16;
 /// bcrypt ignores the bytes of a password beyond this length.
 const MAX_PASSWORD_BYTES: usize = 72;
@@ -106,7 +106,7 @@ impl Passwords {
         let thread = self.thread(hash.as_bytes()).await?;
         let (hash, password, known) = (hash.to_owned(), password.to_vec(), self.known.clone());
         let verify = move || {
-            // Clients that start together often have the same password.
+            // Checks the cache again: a client with the same password may have filled it meanwhile.
             let is_right = lock(&known).is_right(&digest);
             let is_right =
                 is_right.unwrap_or_else(|| bcrypt::verify(password, &hash).unwrap_or(false));
@@ -116,8 +116,8 @@ impl Passwords {
         self.context.blocking(thread, verify).await.map_err(v3_error)?
     }
 
-    /// Waits for a hashing thread. No client is authenticated yet, so turns are shared among
-    /// the attempted users, identified by salted hash, and then among the addresses for each user.
+    /// Waits for a hashing thread. No client is authenticated yet, so the threads are shared fairly
+    /// among the attempted users, identified by salted hash, and then among each user's addresses.
     async fn thread(&self, hash: &[u8]) -> Result<Grant, Error> {
         let address = clients::current_session().map(|session| session.peer.ip());
         let (client, connection) = (self.hasher.hash_one(hash), self.hasher.hash_one(address));

@@ -24,7 +24,7 @@ use super::watches::WatchStream;
 /// The TTL of the lease granted to a contender that has none, as in etcd. It is never renewed.
 const DEFAULT_TTL_SECONDS: i64 = 60;
 
-/// The key of a contender.
+/// A client's place in a lock's or an election's queue: its key, ordered by `create_revision`.
 #[derive(Clone)]
 pub struct Entry {
     pub key: Bytes,
@@ -36,7 +36,7 @@ pub struct Entry {
 pub fn first(name: &[u8]) -> RangeRequest {
     RangeRequest {
         key: [name, b"/"].concat().into(),
-        // '0' follows '/'.
+        // '0' is the byte after '/', so the range holds all keys under `NAME/`.
         range_end: [name, b"0"].concat().into(),
         limit: 1,
         sort_target: SortTarget::Create.into(),
@@ -89,8 +89,8 @@ pub async fn acquire(
                 first = wait(&v3, &queue, &put.key, revision, &authorize) => first,
             }?;
             let KeyValue { key, create_revision, mod_revision, .. } = own;
-            // Another call has put the key since. Put it again, so that if that call failed,
-            // its withdrawal does not match. That call's value is newer, and is kept.
+            // Another call with this lease has put the key since. Put it again, so that the other
+            // call's failure cannot delete it. That call's value is newer, and is kept.
             if mod_revision != revision {
                 let put = PutRequest { value: Bytes::new(), ignore_value: true, ..put };
                 let again = if_created_at(key.clone(), create_revision, Request::RequestPut(put));
@@ -124,7 +124,7 @@ async fn wait(
     revision: i64,
     authorize: impl AsyncFn(&TxnRequest) -> Result<(), Error>,
 ) -> Result<(KeyValue, ResponseHeader), Error> {
-    // Any state that includes the put was current at some time during this call.
+    // A local read is linearizable once it includes the put, which this call made.
     let mut serializable = v3.status().revision >= revision;
     let own =
         RangeRequest { key: key.clone(), keys_only: true, serializable, ..Default::default() };

@@ -9,7 +9,7 @@ use mvcc::{Command, Proposal};
 
 use super::V3;
 
-/// How long the data may grow beyond this member's quota through other members.
+/// How often the member checks whether writes through other members have exceeded its quota.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 #[doc(hidden)]

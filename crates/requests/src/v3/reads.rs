@@ -24,7 +24,7 @@ impl V3 {
         read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Result<Reserved<T>, Error> {
         let mut memory = budget.nothing();
-        // Most reads need no reservation, for which all threads would contend.
+        // The first attempt is small enough to need no reservation, for which threads contend.
         for limit_bytes in [SMALL_BYTES, INLINE_BYTES] {
             if limit_bytes > SMALL_BYTES && !memory.try_resize(limit_bytes) {
                 break;
@@ -52,8 +52,9 @@ impl V3 {
         let mut steps = ReadSteps::new(self.context().memory(), budget, self.encoding, LARGE_BYTES);
         loop {
             let memory = steps.reserve(Some(deadline)).await.map_err(v3_error)?;
-            // A large read waits for its turn among the listings.
-            // A pool that is smaller than the first limit must not keep a long scan from running.
+            // A large read takes one of the slots for listings, and may then scan many keys. So
+            // does a read that needs most of a small pool, which could otherwise never run a long
+            // scan.
             let turn = match steps.wanted_bytes > LARGE_BYTES || steps.is_huge() {
                 true => Some(self.member.admitter.admit_large_read().await.map_err(v3_error)?),
                 false => None,

@@ -25,8 +25,8 @@ const LEADERLESS: Duration = Duration::from_millis(300);
 type Renewed = (Vec<i64>, Option<Error>);
 
 impl Renew {
-    /// Runs on the consensus loop, whose turns pace it. A client that reads no responses then holds
-    /// no permits either.
+    /// Renews the leases on the consensus loop. The permit is held only until they are renewed, so
+    /// a client that reads no responses holds none.
     pub async fn run(self) {
         let Renew { v3, holder, ids, mut reply } = self;
         let _permit = tokio::select! {
@@ -116,12 +116,12 @@ impl V3 {
             self.readmit_login().await?;
             renewed = attempt(timeout).await;
         }
-        // Renewing twice is harmless, and lets a stream outlast a leader that died with the request.
+        // Retries once: renewing twice is harmless, and the leader may have died with the request.
         if renewed.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
             if self.has_bug(Bug::RetriesRenewalLocally) {
                 return Ok(self.replica().state().v3().lease(id).map_or(0, |lease| lease.ttl));
             }
-            // If the cluster is merely slow, ending the stream would waste all that is in flight.
+            // A live leader gets more time: ending the stream would waste all renewals in flight.
             let patience = if self.replica().hears_leader() { PATIENCE } else { 1 };
             renewed = attempt(patience * timeout).await;
         }

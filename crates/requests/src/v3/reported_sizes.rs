@@ -6,7 +6,7 @@
 use super::V3;
 
 impl V3 {
-    /// `dbSize` and `dbSizeInUse`.
+    /// Returns etcd's `dbSize` and `dbSizeInUse`: the data's size with and without garbage.
     #[doc(hidden)]
     pub fn reported_sizes(&self) -> (u64, u64) {
         let (allocated_bytes, used_bytes) = self.sizes();

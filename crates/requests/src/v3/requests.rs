@@ -19,17 +19,17 @@ const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
 const RECLAIM_POLL: Duration = Duration::from_millis(10);
 
 impl V3 {
-    /// Reads keys.
+    /// Runs etcd's Range request, which reads one key or a range of keys.
     pub async fn range(&self, range: RangeRequest) -> Result<RangeResponse, Error> {
         Ok(self.range_reserved(range).await?.value)
     }
 
-    /// Writes a key.
+    /// Runs etcd's Put request, which writes one key at a new revision.
     pub async fn put(&self, put: PutRequest) -> Result<PutResponse, Error> {
         Ok(self.put_reserved(put).await?.value)
     }
 
-    /// Deletes keys.
+    /// Runs etcd's DeleteRange request, which deletes one key or a range of keys.
     pub async fn delete_range(
         &self,
         delete: DeleteRangeRequest,

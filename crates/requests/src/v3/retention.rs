@@ -19,7 +19,7 @@ pub fn believed_start_ms(clock_ms: i64, newest_revision_ms: i64, retention: Dura
     }
 }
 
-/// The revision that was current at a time, given the marks from that time on.
+/// Returns the revision that was current at `time_ms`, given the stored times from then on.
 pub fn revision_at(time_ms: i64, times: &TimesResponse) -> Option<i64> {
     times.marks.first().filter(|mark| mark.time_ms <= time_ms)?;
     Some(times.marks.get(1).map_or(times.revision, |next| next.revision - 1))

@@ -13,8 +13,8 @@ use super::{V3, v3_error};
 const INTERVAL: Duration = Duration::from_millis(500);
 
 impl V3 {
-    /// Returns the times of revisions. Only a search by time gets the remembered mark, because
-    /// that mark is not the time of a write.
+    /// Returns the times of revisions. Only a search by time includes the time at which this member
+    /// first saw the last untimed revision, because that is not the time of a write.
     pub fn times(&self, request: TimesRequest) -> Result<TimesResponse, Error> {
         let mut times = self.replica().state().try_v3().map_err(v3_error)?.times(request);
         let last_untimed = times.marks.first().map_or(times.revision, |first| first.revision - 1);

@@ -1,4 +1,4 @@
-//! Tokens: a user, its password's epoch and a time, signed with the cluster's replicated key.
+//! Login tokens: a user, its password version (epoch) and a time, signed with a replicated key.
 //!
 //! So any member can verify one, and a login is not a write. As in etcd, using a token restarts
 //! its TTL on that member: many clients never log in a second time.

@@ -1,4 +1,4 @@
-//! The v3 watch hubs of a member: one for each thread that has opened a stream.
+//! The v3 watch hubs of a member. A *hub* is an actor that serves one thread's watch streams.
 //!
 //! A hub that has streams gets one message for each applied batch. It is sent before any client
 //! has a response to that batch, so a later request follows it in the mailbox of every hub. The
@@ -69,14 +69,15 @@ impl Watches {
         hubs.all[hub].streams += 1;
         hubs.next_stream += 1;
         drop(hubs);
-        // Holds one batch per demand.
+        // Unbounded, but the hub sends only one batch for each `Input::Demand`.
         let (sender, batches) = mpsc::unbounded_channel();
         actor.do_send(Input::Open(id, sender, Requester::current()));
         let (watches, batch) = (self.clone(), Vec::new().into_iter());
         WatchStream { id, watches, hub, actor, batches, batch, has_demand: false, last_event: None }
     }
 
-    /// A stale member sends no periodic progress, which clients would take as a sign of health.
+    /// Sets whether the member may be out of date. If so, it sends no periodic progress
+    /// notifications, which clients would take as a sign of health.
     pub fn set_stale(&self, is_stale: bool) {
         self.shared.is_stale.store(is_stale, Relaxed);
     }
@@ -130,7 +131,7 @@ pub struct WatchStream {
     batches: mpsc::UnboundedReceiver<Batch>,
     batch: std::vec::IntoIter<Response>,
     has_demand: bool,
-    /// Keeps a page counted as unsent while the transport holds a copy of it.
+    /// Keeps the memory of a page of history reserved while the transport holds a copy of it.
     last_event: Option<Bytes>,
 }
 

@@ -1,11 +1,14 @@
 //! Joining the queue of a lock or an election, and leaving it after a failure.
 //!
-//! A call that fails must not leave its key behind: the key would own the lock later, without its
-//! client knowing. But all calls with one lease share a key, and the key of a successful call must
-//! stay. So a withdrawal deletes the key only if
+//! A Lock or Campaign call that fails must *withdraw*, that is, delete its key. Otherwise the key
+//! would own the lock later, without its client knowing. But all calls with one lease share a key,
+//! which must stay if any of them has succeeded. So the key is deleted only if both of these hold:
 //!
-//! 1. a failed call put it last. A call succeeds only while its own put is the latest; and
-//! 2. no call had succeeded before that put: all earlier puts failed too, or another key was ahead.
+//! 1. Its latest put came from a failed call. (A call succeeds only while its put is the latest.)
+//! 2. No call had succeeded before that put: all earlier puts failed too, or another key was ahead.
+//!
+//! Each put has a `Registration` in `contenders.rs`, which records the failed puts of its key. The
+//! put also carries a random *tag*, by which the member learns its revision even after a timeout.
 
 use std::time::Duration;
 
@@ -28,7 +31,7 @@ const MAX_DELAY: Duration = Duration::from_secs(300);
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// One put of a Lock or Campaign call.
+/// One put of a Lock or Campaign call, tracked so that its key can be deleted if the call fails.
 pub(crate) struct Contender {
     v3: V3,
     registration: Registration,
@@ -44,9 +47,9 @@ enum Put {
 }
 
 impl V3 {
-    /// Admits a call that is about to put this key.
+    /// Registers a Lock or Campaign call that is about to put `key`. Fails if there are too many.
     pub(crate) fn contend(&self, key: Bytes) -> Result<Contender, Error> {
-        // A key that is too long to withdraw must not join.
+        // Rejects a key that is too long for the transaction that would delete it after a failure.
         Proposal::new(&delete_if(&key, i64::MAX, i64::MAX))?;
         let tag = u64::from_le_bytes(self.context().random());
         let registration = self.member.feed.contenders.register(key, tag)?;
@@ -62,8 +65,8 @@ impl Contender {
         Contender { v3: self.v3.clone(), registration, put: Put::NotApplied, holder: self.holder }
     }
 
-    /// Puts the key, which keeps its position if it exists. Returns the revision, unless the command
-    /// is a transaction whose comparison has failed.
+    /// Puts the key, which keeps its queue position if it exists. Returns the revision, or `None`
+    /// if the command is a transaction whose comparison has failed.
     pub async fn put(&mut self, command: Command) -> Result<Option<i64>, Error> {
         let proposal = Proposal::new(&command)?.tagged(self.registration.tag)?;
         self.v3.admit_cost(&command)?;
@@ -81,7 +84,7 @@ impl Contender {
     /// Removes the key from `queue`, retrying for as long as the cluster is unavailable. The key is
     /// gone at the latest when its lease expires.
     pub async fn withdraw(mut self, queue: &RangeRequest) {
-        // The client may have lost its permission.
+        // Uses the member's own permissions, because the client may have lost its permission.
         self.v3 = self.v3.as_member();
         let Some(revision) = self.revision().await else { return };
         self.registration.fail(revision);
@@ -113,7 +116,7 @@ impl Contender {
 
     async fn try_withdraw(&self, queue: &RangeRequest, revision: i64) -> Result<(), Error> {
         let _turn = self.v3.member.feed.contenders.withdrawals.take_for(self.holder, 1).await;
-        // Usually this call created the key.
+        // Usually this put created the key and is still its only one, so try that case first.
         if self.delete(revision, 1).await? {
             return Ok(());
         }
@@ -139,7 +142,8 @@ impl Contender {
         Ok(first?.kvs.first().is_some_and(|first| first.create_revision < kv.create_revision))
     }
 
-    /// Needs no admission, so that it also works under overload and while the member stops.
+    /// Deletes the key if it still has this revision and version, and returns whether it did. It
+    /// skips admission, so that it also works under overload and while the member stops.
     async fn delete(&self, mod_revision: i64, version: i64) -> Result<bool, Error> {
         let delete = Proposal::new(&delete_if(&self.registration.key, mod_revision, version))?;
         let command = MachineCommand::V3(self.v3.signed(&delete));

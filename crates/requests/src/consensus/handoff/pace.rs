@@ -11,14 +11,14 @@ use std::time::Duration;
 
 /// A batch waits at most this long after the previous one, plus the timer's resolution of 1 ms.
 pub(super) const MAX_WAIT: Duration = Duration::from_millis(2);
-/// With fewer requests in flight, nothing waits.
+/// With fewer requests in flight, the loop takes each batch without waiting for it to fill.
 const MIN_IN_FLIGHT: usize = 16;
 /// A batch of this size makes the cost of its round negligible.
 const MAX_SIZE: usize = 64;
-/// With each batch, the peak decreases by `peak / DECAY_DIVISOR`.
+/// With each batch, the remembered peak of requests in flight falls by `peak / DECAY_DIVISOR`.
 const DECAY_DIVISOR: usize = 16;
 
-/// Counts the requests that await a reply. The upper 32 bits hold the period, raised by `restart`.
+/// Counts the requests that await a reply, in the lower 32 bits. The upper bits count the restarts.
 #[derive(Clone, Default)]
 pub(super) struct InFlight(Arc<AtomicU64>);
 

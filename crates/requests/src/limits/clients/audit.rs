@@ -1,4 +1,4 @@
-//! The audit log: a JSON line for each write, failed login, and change of users, members or history.
+//! The audit log: a JSON line per write, failed login, and change of users, members or history.
 //!
 //! An [`Entry`] has no place for a value, a password or a token.
 
@@ -45,7 +45,8 @@ impl Log {
 /// The audit log. Like the ordinary log, it is shared by all nodes of the process.
 static LOG: OnceLock<Log> = OnceLock::new();
 
-/// Sends the lines to `output`, which writes to `path` and must not block. Only the first call counts.
+/// Starts the audit log. `output` writes lines to `path`, and must not block. Later calls do not
+/// replace the output.
 pub fn start(path: PathBuf, output: Output) -> io::Result<()> {
     LOG.get_or_init(|| Log {
         output,
@@ -147,7 +148,7 @@ struct Change {
 pub enum Effect {
     /// The key has changed if the line's outcome shows success.
     AsRequested,
-    /// The key stays listed only if the request never learns its result.
+    /// The request may change the key. Its actual results replace this entry, if they arrive.
     Planned,
     Unchanged,
 }
@@ -156,10 +157,10 @@ pub enum Effect {
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entry {
-    /// The user, role, member or lease that it is about.
+    /// The user, role, member or lease that the request is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     target: Option<String>,
-    /// Replaces the target if the request succeeds, which proves that it names a user.
+    /// A name that is logged as the target only on success, which proves that it is a user name.
     #[serde(skip)]
     pub target_if_done: Option<String>,
     keys: Vec<Change>,
@@ -170,7 +171,7 @@ pub struct Entry {
     /// How many keys a v3 delete or transaction has removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted: Option<i64>,
-    /// Whether it was refused because its credentials are wrong.
+    /// Whether the request was rejected because its credentials are wrong.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub login_failed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -49,13 +49,14 @@ pub(super) fn hash_key(key: &[u8]) -> [u64; 2] {
     [prefix_of(key), key].map(|it| FixedState::default().hash_one(it))
 }
 
-/// The most frequent address, its most frequent client, and so on, as far as each has over an eighth
-/// of all connections. A prefix or a key must also have over half of those that share the rest.
+/// The dominant set of similar connections. It is narrowed to the most frequent address, then
+/// client, key prefix and key, while each step keeps over an eighth of all connections. A prefix or
+/// a key must also keep over half of the connections from the previous step.
 pub struct Crowd {
     traits: Traits,
     /// Connections that share fewer than this many of the crowd's traits stay open.
     spared_below: usize,
-    /// Whether the crowd is at least twice the size of the new connection's set, counting it too.
+    /// Whether the crowd is at least twice as large as the set that the new connection would join.
     must_yield: bool,
 }
 
@@ -80,7 +81,7 @@ impl Crowd {
             if is_alike {
                 let own = counts.get(&newcomer.values[level]).copied().unwrap_or(0);
                 let is_majority = 2 * count > total;
-                // A new connection may yet turn out to be one of the crowd.
+                // A new connection whose key is still unknown may turn out to belong to the crowd.
                 let is_comparable = level == 0 || is_majority && newcomer.known == LEVELS;
                 crowd.must_yield = is_comparable && 2 * (own + 1) <= count;
                 // A crowd that is a majority displaces no other connections, and is closed first.

@@ -1,6 +1,6 @@
 //! The client and the keys of the request that the current task is serving.
 //!
-//! Outside a [`scope`], the member works for itself, and these functions record nothing.
+//! Outside a [`scope`] there is no client, as in background work, so nothing is recorded.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -73,7 +73,7 @@ impl Requester {
     }
 }
 
-/// Prepares work of the current client and connection for a task of its own.
+/// Wraps work for a new task, so that it is still charged to the current client and connection.
 pub fn fork<F: Future>(work: F) -> impl Future<Output = F::Output> {
     Requester::current().scope(work)
 }
@@ -91,7 +91,8 @@ pub fn holder() -> Holder {
     holder.unwrap_or_default()
 }
 
-/// Makes the current request's key the connection's key, and returns the connection's traits.
+/// Associates the connection with the current request's key, and returns the hashes (`Traits`) by
+/// which similar connections are recognized when some must be closed.
 pub fn current_traits() -> Traits {
     let traits = with(|Current { session, account, key, .. }| {
         if !key.is_empty() {
@@ -105,7 +106,7 @@ pub fn current_traits() -> Traits {
     traits.unwrap_or_default()
 }
 
-/// Forgets the previous request of the task, and its user.
+/// Clears the key, the user and the audit entry left by this task's previous request.
 pub fn begin_request() {
     with(|it| {
         if it.account.user.is_some() {
@@ -126,8 +127,8 @@ pub fn identify(user: &str) {
     });
 }
 
-/// Records whom the client tries to log in as. It must be a known user: any other name may be a
-/// secret in the wrong place.
+/// Records the user name of a login attempt for the audit log. Pass only existing users: any other
+/// name may be a password that was typed into the wrong field.
 pub fn note_login_attempt(user: &str) {
     if audit::is_on() {
         with(|it| it.login_user = Some(user.into()));
@@ -190,8 +191,7 @@ pub fn note_rejection(lacking: &str) {
     }
 }
 
-/// Gives the request a line in the audit log, and adds to that line. It does nothing while there is
-/// no such log.
+/// Creates or updates the current request's audit log entry. It does nothing if auditing is off.
 pub fn update_audit(update: impl FnOnce(&mut audit::Entry)) {
     if audit::is_on() {
         with(|it| update(it.audit.get_or_insert_default()));
@@ -205,7 +205,7 @@ pub fn amend_audit(amend: impl FnOnce(&mut audit::Entry)) {
     }
 }
 
-/// How a request has ended.
+/// The summary of a finished request, for the usage statistics and the audit log.
 pub struct Ended<'a> {
     pub api: &'static str,
     pub operation: &'a str,

@@ -7,9 +7,9 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// With one [`decayed`] per interval, an amount halves in about ten minutes.
+/// How often counts of added bytes are reduced by [`decayed`]. They halve in about ten minutes.
 pub const DECAY_INTERVAL: Duration = Duration::from_secs(30);
-/// A client that has added less than this is never singled out.
+/// A client that has recently added less than this is never rejected as a heavy writer.
 pub const MODEST_BYTES: u64 = 256 << 10;
 /// A connection is quiet if it has added less than this for each second since it opened, and less
 /// than an eighth as much as its client's busiest connection.
@@ -46,7 +46,7 @@ impl Added {
 pub struct Allowance {
     /// The bytes recently added by the cluster's heaviest writer.
     pub top_bytes: u64,
-    /// The memory limit.
+    /// The memory available to the node, in bytes.
     pub limit_bytes: u64,
 }
 
@@ -79,7 +79,7 @@ impl Growth {
         age: Duration,
         bytes: u64,
     ) -> bool {
-        // The bound keeps a second flood from taking all the room that is left.
+        // The cap keeps a second heavy writer, at under half the first's rate, from filling memory.
         let most_bytes = allowance.limit_bytes / 64;
         if self.total.bytes() < (allowance.top_bytes / 2).min(most_bytes).max(MODEST_BYTES) {
             return true;

@@ -16,7 +16,7 @@ type Waiter = oneshot::Sender<Grant>;
 #[derive(Clone)]
 pub struct Limit(Arc<Mutex<Scheduler<Waiter>>>);
 
-/// A part of a [`Limit`], until it is dropped.
+/// An amount taken from a [`Limit`]. Dropping the grant releases it.
 pub struct Grant {
     limit: Limit,
     holder: Holder,
@@ -39,7 +39,7 @@ impl Limit {
         Limit(Arc::new(Mutex::new(Scheduler::new(capacity, max_waiting))))
     }
 
-    /// A limit that rejects nobody, for work whose number is bounded elsewhere.
+    /// Creates a limit that never rejects a waiting request. The caller must bound their number.
     pub fn with_unbounded_queue(capacity: usize) -> Limit {
         Limit::with_queue(capacity, usize::MAX)
     }
@@ -48,22 +48,22 @@ impl Limit {
         lock(&self.0).used()
     }
 
-    /// See [`Scheduler::throttle`].
+    /// Grants nothing while more than `threshold` is in use.
     pub(crate) fn throttle(&self, threshold: usize) {
         self.change(|scheduler| scheduler.throttle(threshold));
     }
 
-    /// See [`Scheduler::set_capacity`].
+    /// Changes the total amount. Existing grants stay valid.
     pub(crate) fn set_capacity(&self, capacity: usize) {
         self.change(|scheduler| scheduler.set_capacity(capacity));
     }
 
-    /// See [`Scheduler::narrow`].
+    /// Grants nothing while `ceiling` or more is in use, and caps a bounded queue at that length.
     pub(crate) fn narrow(&self, ceiling: usize) {
         self.change(|scheduler| scheduler.narrow(ceiling));
     }
 
-    /// See [`Scheduler::demand`].
+    /// The amount in use, plus one for each waiting request.
     pub(crate) fn demand(&self) -> usize {
         lock(&self.0).demand()
     }
@@ -131,7 +131,7 @@ impl Limit {
         let mut scheduler = lock(&self.0);
         let (result, mut served) = (change(&mut scheduler), Vec::new());
         served.extend(std::iter::from_fn(|| scheduler.serve_next()));
-        // A grant whose request has just left is dropped here, which takes the lock.
+        // Unlocks first: a grant whose request is gone is dropped below, which takes the lock.
         drop(scheduler);
         for (holder, amount, waiter) in served {
             let _ = waiter.send(Grant { limit: self.clone(), holder, amount });
@@ -140,7 +140,7 @@ impl Limit {
     }
 }
 
-/// A request's place in the queue.
+/// A guard that removes a request from the queue if its future is dropped.
 struct Place<'a>(&'a Limit, Ticket);
 
 impl Drop for Place<'_> {

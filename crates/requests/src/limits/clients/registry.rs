@@ -93,11 +93,11 @@ pub struct Session {
     pub(super) anonymous: Arc<Account>,
     /// The client of the latest request that named a user.
     latest: Mutex<Arc<Account>>,
-    /// The ID of that client, which is read far more often.
+    /// The ID of the client in `latest`, copied here so that frequent reads need no lock.
     latest_id: AtomicU64,
     /// The prefix and key hashes of the connection's first or watched key; 0 until it has one.
     key: [AtomicU64; 2],
-    /// It is unset unless the connection speaks Redis's protocol.
+    /// The state that `CLIENT LIST` shows. It is set only for Redis connections.
     pub redis: OnceLock<Mutex<RedisState>>,
     pub(super) pace: Mutex<Pace>,
     ended: CancellationToken,
@@ -169,7 +169,8 @@ impl Session {
         latest.clone()
     }
 
-    /// Whether the connection's large transfers are slow, and pin at least half of `held_bytes`.
+    /// Whether the connection's large transfers are slow, and at least half of its `held_bytes` can
+    /// be freed only by closing it.
     pub(super) fn is_slow(&self, held_bytes: usize) -> bool {
         let pace = lock(&self.pace);
         pace.is_slow(Instant::now()) && 2 * pace.pinned_bytes >= held_bytes as u64
@@ -218,7 +219,7 @@ impl Registry {
         lock(&self.sessions).get(&id)?.upgrade()
     }
 
-    /// Closes a connection because another client needs what it holds, and logs that.
+    /// Closes a connection to free its resources for other requests, and logs the reason `why`.
     pub fn end_connection(&self, connection: u64, why: &str) {
         if let Some(session) = self.session(connection).filter(|session| session.end()) {
             let account = session.account();

@@ -1,22 +1,22 @@
 //! Shares a limited amount among clients, and among the connections of each client. No I/O.
 //!
-//! Anybody may take all of it while nobody else wants any. Once requests wait, the client that holds
-//! the least is served first, and equals take turns. The same rule orders one client's connections.
-//! A connection's own requests keep their order.
+//! Any client may take the whole amount while no other wants any. Once requests wait, the client
+//! that holds the least is served first, and ties are served round-robin. The same rule orders one
+//! client's connections. A connection's own requests keep their order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
 
 use foldhash::HashMap;
 
-/// A connection of a client. The default stands for the member's own work.
+/// The client and connection to which an amount is charged. The default is the node itself.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Holder {
     pub client: u64,
     pub connection: u64,
 }
 
-/// Names a waiting request.
+/// Identifies a waiting request by its holder and its sequence number.
 pub type Ticket = (Holder, u64);
 
 /// The amount that a client or a connection holds, and its number of waiting requests.
@@ -24,7 +24,7 @@ pub type Ticket = (Holder, u64);
 struct Share {
     held: usize,
     waiting: usize,
-    /// When it began to wait, or was last served while it waited.
+    /// The logical time at which it began to wait or was last served. The earliest wins a tie.
     turn: u64,
 }
 
@@ -32,7 +32,7 @@ struct Share {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Claim {
     Granted,
-    /// Granted, and this connection must give back what it holds.
+    /// Granted, but the given connection, which holds the most, must be closed to make room.
     Displaces(Holder),
     Rejected,
 }
@@ -40,10 +40,10 @@ pub enum Claim {
 /// The state of one limit. `W` is the handle that notifies a waiting request.
 pub struct Scheduler<W> {
     capacity: usize,
-    /// The use above which nothing is granted.
+    /// Nothing is granted while more than this amount is in use.
     threshold: usize,
     max_waiting: usize,
-    /// A further bound on the use, and on a queue that has a bound.
+    /// Nothing is granted while this much is in use. It also caps the length of a bounded queue.
     ceiling: usize,
     used: usize,
     clock: u64,
@@ -78,8 +78,8 @@ impl<W> Scheduler<W> {
         self.used
     }
 
-    /// Grants nothing as long as more than `threshold` is in use. So every amount still gets its
-    /// turn, but fewer are held at once.
+    /// Grants nothing while more than `threshold` is in use. Unlike a lower capacity, this still
+    /// grants large requests in full, but fewer at a time.
     pub fn throttle(&mut self, threshold: usize) {
         self.threshold = threshold;
     }
@@ -89,7 +89,8 @@ impl<W> Scheduler<W> {
         self.capacity = capacity;
     }
 
-    /// Acts as a throttle, and also shortens a bounded queue. Queued requests are not evicted.
+    /// Grants nothing while `ceiling` or more is in use, and caps a bounded queue at that length.
+    /// Requests that are already queued stay.
     pub fn narrow(&mut self, ceiling: usize) {
         self.ceiling = ceiling;
     }
@@ -110,7 +111,6 @@ impl<W> Scheduler<W> {
         excess.max((self.used + amount).saturating_sub(self.capacity))
     }
 
-    /// The use above which nothing is granted.
     fn threshold(&self) -> usize {
         self.threshold.min(self.capacity)
     }
@@ -134,9 +134,10 @@ impl<W> Scheduler<W> {
         fits
     }
 
-    /// Takes a small amount from a `reserve` beyond the capacity, whoever waits. The less a client holds,
-    /// the more of the reserve it may use, so the last of it stays for the lightest. For the client
-    /// that holds the majority, that applies to its connections and to half of the reserve.
+    /// Takes a small amount from a `reserve` beyond the capacity, ahead of waiting requests. The
+    /// less a client holds, the more of the reserve it may use, so the last of it stays for the
+    /// lightest clients. A client that holds over half of all use is judged per connection, and may
+    /// use only half of the reserve.
     ///
     /// Under a throttle, the reserve begins at the throttle's threshold. Borrowers could keep the
     /// use above it forever and starve the queue, so there they may not overtake a waiting request.
@@ -288,7 +289,7 @@ impl<W> Scheduler<W> {
         own.max().map_or(preferred, |(.., holder)| holder)
     }
 
-    /// Changes the share of a connection and that of its client in the same way.
+    /// Applies `change` to both the connection's share and its client's share.
     fn update(&mut self, holder: Holder, change: impl Fn(&mut Share)) {
         let Holder { client, connection } = holder;
         let place = |share: Share| (share.held, share.turn, client);

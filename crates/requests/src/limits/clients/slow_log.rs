@@ -9,7 +9,7 @@ use util::lock;
 
 use super::current::current_session;
 
-/// Redis's defaults.
+/// The latency from which a command is logged. It and `MAX_ENTRIES` are Redis's defaults.
 pub const THRESHOLD: Duration = Duration::from_millis(10);
 const MAX_ENTRIES: usize = 128;
 const MAX_KEY_BYTES: usize = 128;

@@ -8,14 +8,14 @@ use util::lock;
 use super::current::current_session;
 use super::registry::Session;
 
-/// A large request or response that waits only for the client, until it is dropped.
+/// A guard that tracks the speed of a large request or response while it waits only for the client.
 pub struct Transfer {
     session: Option<Arc<Session>>,
     pinned_bytes: u64,
 }
 
 impl Transfer {
-    /// Begins a transfer that pins all the memory of its connection.
+    /// Begins a transfer during which only closing the connection can free any of its memory.
     pub fn begin() -> Transfer {
         Transfer::pinning(u32::MAX as usize)
     }

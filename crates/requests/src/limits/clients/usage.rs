@@ -11,7 +11,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 const PREFIXES: usize = 8;
 const SHOWN_PREFIXES: usize = 3;
 const MAX_PREFIX_BYTES: usize = 64;
-/// A client with more leases is shown with this many.
+/// At most this many leases are tracked per client, so the reported count stops here.
 const MAX_LEASES: usize = 1000;
 
 #[derive(Clone, Copy, Default)]
@@ -162,7 +162,7 @@ impl Pace {
     }
 }
 
-/// A key up to its second slash or colon, not counting a leading one, or else up to its first.
+/// A key's prefix, through its second `/` or `:`, or else its first. A leading one does not count.
 pub(super) fn prefix_of(key: &[u8]) -> &[u8] {
     let key = &key[..key.len().min(MAX_PREFIX_BYTES)];
     let separators = (1..key.len()).filter(|at| matches!(key[*at], b'/' | b':'));

@@ -20,14 +20,14 @@ use crate::limits::clients::{Grant, Holder, Limit, Registry, Rejected};
 
 /// Reservations are multiples of this.
 const UNIT_BYTES: usize = 1 << 10;
-/// Messages above this size are large. They never take the room that one of this size needs.
+/// Messages above this size count as large, and together may use only part of a budget.
 pub(crate) const LARGE_BYTES: usize = 2 << 20;
-/// How long a request waits before slow connections must make room, and how often it looks again.
+/// How long a request waits before slow connections are closed for it, and the time between checks.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a waiting request spares its own client's slow connections. `etcdctl` waits only 5 s.
 const OWN_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// The one budget from which all kinds of messages take.
+/// The total memory budget for messages, and the shares into which it is divided by message kind.
 #[derive(Default)]
 pub(super) struct Total {
     pub bytes: AtomicUsize,
@@ -48,7 +48,7 @@ pub struct Budget {
     pool: Option<Arc<Budget>>,
     /// The shared total, and a divisor: this budget's size is what the other shares leave, divided.
     total: Option<(Arc<Total>, usize)>,
-    /// Whether it keeps a part that only clients who hold little may use.
+    /// Whether a sixteenth of the budget is kept for small messages of clients that hold little.
     has_room_for_small: bool,
     all: Limit,
     large: Limit,
@@ -94,13 +94,13 @@ impl Budget {
         if self.has_room_for_small { units / 16 } else { 0 }
     }
 
-    /// Makes it a share of a total, whose size follows what the other shares hold.
+    /// Makes this budget a share of `total`: what the other shares leave, divided by `divisor`.
     pub(super) fn share_of(self, total: &Arc<Total>, divisor: usize) -> Budget {
         Budget { total: Some((total.clone(), divisor)), ..self }
     }
 
-    /// Sizes a share by what the others leave. This is the dynamic threshold of a switch's shared
-    /// buffer (Choudhury and Hahne, 1998): no share takes all that is free, so the next one finds room.
+    /// Sizes a share by what the others leave, like the dynamic threshold of a switch's shared
+    /// buffer (Choudhury and Hahne, 1998): no share takes all free memory, so the next finds room.
     pub(super) fn fit_to_total(&self) {
         let Some((total, divisor)) = &self.total else { return };
         let shares = total.shares.get().into_iter().flatten().filter_map(Weak::upgrade);
@@ -152,8 +152,8 @@ impl Budget {
         self.queue.waiting() > 0 || self.pool.as_ref().is_some_and(|pool| pool.has_waiters())
     }
 
-    /// Allows a holder to keep reserved bytes for any time. All holders share a quarter of the
-    /// budget for that, so the largest reservation still fits.
+    /// Lets a connection keep reserved bytes indefinitely without being closed. Such grants total
+    /// at most a quarter of the budget, so the largest reservation still fits.
     pub(super) fn try_keep(&self, holder: Holder, bytes: usize) -> Option<Grant> {
         let mut grant = self.lasting.nothing_for(holder);
         grant.try_borrow_to(self.units_for(bytes), self.units() / 4).then_some(grant)
@@ -225,7 +225,7 @@ impl Budget {
         Box::pin(self.queue.wait(deadline, self.wait_for(bytes, grace))).await
     }
 
-    /// Like [`Budget::reserve_with_pool`], for work that has no deadline and bounds its own waiters.
+    /// Like [`Budget::reserve_with_pool`], but with no deadline. The caller bounds the waiters.
     pub(crate) async fn reserve_eventually(
         self: &Arc<Self>,
         bytes: usize,
@@ -248,7 +248,7 @@ impl Budget {
         }
     }
 
-    /// Slow connections of the waiter's own client get the time `grace` before they must make room.
+    /// Waits for memory, closing slow connections. Those of its own client are spared for `grace`.
     async fn wait_for(
         self: &Arc<Self>,
         bytes: usize,
@@ -273,7 +273,7 @@ impl Budget {
         }
     }
 
-    /// Every waiter runs this, but only one of them acts in each period.
+    /// Closes slow connections periodically. All waiters run this, but only one acts per period.
     async fn evict_slow_holders(&self, spares_own_until: Instant) -> ! {
         loop {
             sleep(RETRY_INTERVAL).await;

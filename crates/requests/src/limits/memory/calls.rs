@@ -1,5 +1,5 @@
-//! The memory of small calls. Their messages need no reservation, but each call has its futures, its
-//! stream and its part of a connection to the leader. So their number follows the size of the pool.
+//! Bounds the memory of small calls. Their messages need no reservation, but each has futures, a
+//! stream and part of a connection to the leader. So their number follows the response pool's size.
 
 use std::sync::Mutex;
 
@@ -28,7 +28,7 @@ impl Calls {
         lock(&self.0).iter().map(|limit| limit.demand() as u64 * CALL_BYTES).sum()
     }
 
-    /// Allows as many calls as a pool of this size has room for: half of it runs, and half waits.
+    /// Limits the calls to what fits in `pool_bytes`: half for running and half for waiting calls.
     pub(crate) fn fit(&self, pool_bytes: u64) {
         let calls = (pool_bytes / 2 / CALL_BYTES).max(MIN_CALLS);
         let calls = usize::try_from(calls).unwrap_or(usize::MAX);

@@ -7,8 +7,8 @@ use std::sync::OnceLock;
 /// A limit that the process cannot see itself, such as that of all pods of a Kubernetes node.
 pub static DECLARED_LIMIT_BYTES: OnceLock<u64> = OnceLock::new();
 
-/// The lowest of the physical memory, the declared limit, and the limits of the process's cgroup and
-/// its ancestors. `root` is the root of the file system. `None` if nothing can be read.
+/// Returns the lowest of the physical memory, the declared limit, and the limits of the process's
+/// cgroup and its ancestors, or `None` if nothing can be read. `root` is the file system's root.
 pub fn limit_bytes(root: &Path) -> Option<u64> {
     lowest_limit(root, &groups(root))
 }
@@ -106,7 +106,7 @@ fn unescape(path: &str) -> String {
     path.replace("\\040", " ").replace("\\134", "\\")
 }
 
-/// Without a limit, v2 says `max` and v1 a huge number.
+/// A cgroup's memory limit. Without one, cgroup v2 reports `max` and v1 a huge number.
 fn group_limit(directory: &Path) -> Option<u64> {
     let read = |name| read_to_string(directory.join(name)).unwrap_or_default();
     let own = ["memory.max", "memory.high", "memory.limit_in_bytes"].map(read);

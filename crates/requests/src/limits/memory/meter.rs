@@ -28,7 +28,7 @@ pub fn interval(measurement: &Measurement) -> Duration {
     Duration::from_millis(room_bytes / FASTEST_BYTES_PER_MS).clamp(MIN_INTERVAL, MAX_INTERVAL)
 }
 
-/// Remembers the limits for up to [`MAX_INTERVAL`], because they take several files to read.
+/// Measures memory. It caches the limits for [`MAX_INTERVAL`], as they take several files to read.
 pub struct Meter {
     groups: Vec<PathBuf>,
     /// The measurement with which the limits were read, and its time.

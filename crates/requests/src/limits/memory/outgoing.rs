@@ -1,7 +1,7 @@
 //! A large response on its way to a client, on gRPC or HTTP/1.
 //!
-//! A quick reader gets it from memory. For a slow one, it moves to the [spool](super::spool), and
-//! only a small window stays reserved. A slow connection is closed to free memory for other
+//! A quick reader gets it from memory. For a slow one, it moves to a [spool](super::spool) file,
+//! and only a small window stays reserved. A slow connection is closed to free memory for other
 //! requests only if it *pins* memory, that is, holds memory that spooling cannot free.
 
 use std::io;
@@ -25,10 +25,10 @@ const MIN_SPOOLED_BYTES: usize = (1 << 20) + WINDOW_BYTES;
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A response is spooled after this time, or earlier if others wait and it would take longer.
 const QUICK: Duration = Duration::from_secs(2);
-/// Without room in the spool, others wait for a response that takes no longer than this.
+/// If spooling fails, a response that will take longer than this may have its connection closed.
 const TOLERABLE: Duration = Duration::from_secs(25);
 
-/// Hands out the chunks of a response. Its reservation ends when it and all of them are dropped.
+/// Yields the chunks of a response. Its memory stays reserved until it and all chunks are dropped.
 pub struct Outgoing {
     response: Arc<Response>,
     position: usize,
@@ -44,7 +44,7 @@ struct Progress {
     source: Source,
     memory: Reservation,
     transfer: Transfer,
-    /// The chunks that the transport holds.
+    /// The bytes of the chunks that the transport has taken but not yet sent.
     queued_bytes: usize,
     sent_bytes: usize,
 }
@@ -90,7 +90,7 @@ impl Outgoing {
         self.response.length - self.position
     }
 
-    /// Whether the transport should take a chunk only when it can send that.
+    /// Whether the response has moved to disk. The transport should then not read chunks ahead.
     pub fn is_spooled(&self) -> bool {
         matches!(lock(&self.response.progress).source, Source::Spool(_))
     }

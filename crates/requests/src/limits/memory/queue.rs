@@ -8,9 +8,9 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::limits::clients::{self, Rejected};
 
-/// Counts the waiters of a resource. Its limit keeps their order, and bounds their number.
+/// Counts the requests that wait for a resource. A separate `Limit` orders and bounds them.
 pub struct Queue {
-    /// What the log calls the resource.
+    /// The resource's name in log messages.
     resource: String,
     waiting: AtomicUsize,
     rejected: AtomicU64,
@@ -21,7 +21,7 @@ impl Queue {
         Queue { resource, waiting: AtomicUsize::new(0), rejected: AtomicU64::new(0) }
     }
 
-    /// Waits for `turn`. Fails if that is rejected or the deadline passes.
+    /// Awaits `turn`, which acquires the resource. Fails on a rejection, or at the deadline.
     pub async fn wait<T>(
         &self,
         deadline: Instant,

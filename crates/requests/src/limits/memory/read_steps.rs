@@ -1,4 +1,4 @@
-//! The rising limits for a read of unknown size.
+//! Chooses the memory limit for each attempt at a read whose size is unknown in advance.
 //!
 //! Each attempt reserves memory for its limit, which doubles until the response fits or the pool
 //! has no more. A read that exceeds its share runs alone in that share.
@@ -21,7 +21,7 @@ const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 pub enum Encoding {
     #[default]
     Protobuf,
-    /// Base64 makes it a third longer.
+    /// JSON, in which base64 makes keys and values a third longer.
     Json,
 }
 
@@ -45,7 +45,7 @@ impl Encoding {
     }
 }
 
-/// The attempts at one read.
+/// The size limits of successive attempts at one read.
 pub struct ReadSteps<'a> {
     memory: &'a Memory,
     share: &'a Arc<Budget>,
@@ -57,7 +57,7 @@ pub struct ReadSteps<'a> {
 }
 
 impl<'a> ReadSteps<'a> {
-    /// In a small pool, the first limit is lower, so that a small read need not wait for much.
+    /// Starts at `first_bytes`, or lower in a small pool, so that small reads wait less.
     pub fn new(
         memory: &'a Memory,
         share: &'a Arc<Budget>,

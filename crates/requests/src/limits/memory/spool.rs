@@ -1,7 +1,7 @@
 //! Keeps the responses of slow readers on the disk.
 //!
-//! They share one file, so that they need only one descriptor. The file has no name, and its space
-//! returns with each response or with the end of the process.
+//! The responses share one file, the *spool*, so they need only one descriptor. It has no name, and
+//! its disk space is freed as each response ends, or when the process exits.
 
 use std::fs::File;
 use std::io;
@@ -20,15 +20,14 @@ const BLOCK_BYTES: usize = 256 << 10;
 const KEPT_FREE_BYTES: u64 = 256 << 20;
 const MAX_BYTES: u64 = 8 << 30;
 
-/// The spool of a node.
+/// A node's temporary file for the responses of slow readers.
 pub struct Spool {
     directory: OnceLock<PathBuf>,
     file: Mutex<Weak<Blocks>>,
-    /// Counts blocks. It has no capacity of its own: all are borrowed from the free space.
+    /// Counts each client's blocks. Its capacity is 0: each write borrows from free disk space.
     pub(super) space: Limit,
 }
 
-/// A file that is divided into blocks.
 struct Blocks {
     file: File,
     unused: Mutex<Unused>,
@@ -54,12 +53,12 @@ impl Spool {
         Spool { directory: OnceLock::new(), file: Mutex::default(), space: Limit::new(0) }
     }
 
-    /// Says where the file goes. Until then, nothing can be spooled.
+    /// Sets the directory for the spool file. Until then, nothing can be spooled.
     pub fn set_directory(&self, directory: &Path) {
         let _ = self.directory.set(directory.into());
     }
 
-    /// Writes bytes if the client of the empty grant `space` may have that much more. It blocks.
+    /// Writes bytes to disk, blocking. They are charged to `space`, an empty grant, if it can grow.
     pub(super) fn write(&self, bytes: &[u8], mut space: Grant) -> io::Result<Spooled> {
         let directory = self.directory.get().ok_or(io::ErrorKind::NotFound)?;
         let disk = rustix::fs::statvfs(directory)?;

@@ -1,4 +1,8 @@
 //! Translates Redis's writes into CASPaxos's commands. No I/O and no clock.
+//!
+//! Each write becomes a `Command` and a `Lifetime`, which sets the key's expiry. A renewal
+//! (`Write::Renew`) changes only the expiry. Its command carries an empty placeholder value,
+//! because a refreshing `Lifetime` makes the proposer keep the key's current value.
 
 use std::time::Duration;
 
@@ -7,7 +11,7 @@ use caspaxos::Lifetime;
 use kv::{Command, Compare};
 use resp::{Bug, Write};
 
-/// The node state that a translation needs.
+/// The current time and the cluster's capabilities, which determine how an expiry is stored.
 #[derive(Clone, Copy)]
 pub(super) struct Translation {
     /// The time in milliseconds since 1970, from which an absolute deadline is counted down.
@@ -17,14 +21,15 @@ pub(super) struct Translation {
 }
 
 impl Translation {
-    /// The command for a write that was chosen from the key's current state.
+    /// The unconditional command for a write that was chosen from the key's current state.
     pub fn change(self, write: Write, exists: bool) -> (Command, Lifetime) {
         let lifetime = self.lifetime(&write);
         match write {
             Write::Set(value, _) => (Command::Set(value), lifetime),
             Write::Renew(_) => (Command::Update(Bytes::new()), lifetime),
             Write::Delete if exists => (Command::Delete, lifetime),
-            // The batch has created the key and deleted it, so it must get a new index.
+            // The batch created the absent key and deleted it again. `Transient` writes a new
+            // tombstone for that, so the key still gets a new index.
             Write::Delete => (Command::Delete, Lifetime::Transient),
         }
     }
@@ -48,6 +53,8 @@ impl Translation {
         (command, lifetime)
     }
 
+    /// The expiry that a write sets. A write's `ms` is a duration, or a Unix time if its top bit is
+    /// set. Such a deadline becomes the remaining TTL, and is also stored if `stores_deadlines`.
     fn lifetime(self, write: &Write) -> Lifetime {
         let (ms, is_refresh) = match *write {
             Write::Set(_, resp::Lifetime::Permanent) | Write::Delete => return Lifetime::Permanent,

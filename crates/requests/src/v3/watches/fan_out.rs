@@ -24,7 +24,7 @@ use crate::v3::counters::COUNTERS;
 use crate::v3::pages::Pages;
 
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
-/// How much is handed to streams before other tasks run.
+/// How many bytes of responses the actor delivers before it yields to other tasks.
 const TURN_BYTES: usize = 512 << 10;
 /// Waking a stream costs about as much as sending this many bytes.
 const WAKEUP_BYTES: usize = 16 << 10;
@@ -45,7 +45,8 @@ pub(crate) struct Shared {
     pub is_stale: AtomicBool,
 }
 
-/// The data that a hub needs in the next changes. If they lack it, its watchers read the store.
+/// Tells the publisher what a hub needs in the next changes. If they lack it, the hub's watchers
+/// read the store.
 #[derive(Default)]
 pub(super) struct Hints {
     pub has_watchers: AtomicBool,
@@ -157,7 +158,7 @@ impl FanOut {
         }
     }
 
-    /// Serves streams until none is ready or the turn is over.
+    /// Delivers responses until no stream is ready, or until it yields at `TURN_BYTES`.
     fn deliver(&mut self, context: &Context<Self>) {
         while self.turn_bytes < TURN_BYTES {
             let Some(Delivery { stream, responses, fetch, .. }) = self.hub.next_delivery() else {

@@ -1,4 +1,4 @@
-//! A part of a budget that one message holds.
+//! `Reservation`, the memory that one message has taken from a budget and from its pool.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,15 +10,15 @@ use util::lock;
 use super::{Budget, UNIT_BYTES, large_units};
 use crate::limits::clients::{Grant, Limit};
 
-/// Part of a budget, until it is dropped.
+/// Memory reserved from a budget. Dropping the reservation releases it.
 pub struct Reservation {
     pub(super) budget: Arc<Budget>,
-    /// The size that it was granted for. `all` is less if the budget was smaller than that.
+    /// The requested size. `all` covers less if the budget was too small to grant all of it.
     pub(super) granted_bytes: usize,
     pub(super) all: Option<Grant>,
     /// For a large reservation, the same number of units from the budget's `large` limit.
     pub(super) large: Option<Grant>,
-    /// Its part of the budget's pool.
+    /// The matching reservation in the pool, if the budget takes from one.
     pub(super) pooled: Option<Box<Reservation>>,
     pub(super) is_pooled: bool,
 }
@@ -27,7 +27,7 @@ fn try_grow(grant: &mut Option<Grant>, limit: &Limit, units: usize) -> bool {
     units == 0 || grant.get_or_insert_with(|| limit.nothing()).try_grow_to(units)
 }
 
-/// An empty grant is dropped, because its connection may have another user next time.
+/// Shrinks a grant, and drops it if empty: the connection's next request may be another user's.
 fn shrink(grant: &mut Option<Grant>, units: usize) {
     grant.take_if(|_| units == 0);
     grant.iter_mut().for_each(|grant| grant.shrink_to(units));
@@ -74,7 +74,7 @@ impl Reservation {
         self.pooled.as_ref().map(|pooled| pooled.bytes())
     }
 
-    /// Keeps only its part of the budget. It takes from the pool again when it is resized.
+    /// Releases the memory taken from the pool, but not from the budget. A resize takes it again.
     pub fn release_pool(&mut self) {
         self.pooled = None;
     }
@@ -152,8 +152,9 @@ impl Reservation {
         shrink(&mut self.large, large_units(units));
     }
 
-    /// The same reservation, as `gryadka::rpc::Held`. That public type is a semaphore's
-    /// permit, so a task keeps the reservation until the permit of a spare semaphore returns.
+    /// Converts the reservation to `gryadka::rpc::Held`, a public type that is a semaphore permit.
+    /// It returns a spare semaphore's permit, and a task holds the reservation until that is
+    /// dropped.
     pub fn into_permit(mut self) -> Option<SemaphorePermit<'static>> {
         static SPARE: Mutex<Vec<&Semaphore>> = Mutex::new(Vec::new());
         self.all.as_ref()?;
