@@ -18,16 +18,16 @@ pub struct Usage {
     pub history_bytes: u64,
 }
 
-/// The account of one member. The default has no limits.
+/// One member's usage and limits, from which admission decisions follow. The default has no limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// Its memory.
+    /// The member's memory limit, and what its data and traffic use.
     pub memory: Memory,
-    /// Its disk.
+    /// The usage and size of the file system that holds the store.
     pub disk: Usage,
-    /// Whether the store has reached the reserve of its disk.
+    /// Whether the disk's free space has fallen to the reserve that the store keeps.
     pub is_disk_full: bool,
-    /// Its quota.
+    /// The size of the v3 data, and the operator's quota on it.
     pub quota: Usage,
     /// The bytes that deleting all v3 keys would add to the quota usage.
     pub tombstone_quota_bytes: u64,
@@ -38,16 +38,16 @@ pub struct Account {
     pub may_lag: bool,
     /// The strongest backpressure on deletes that any member [asks for](Account::asked_restraint).
     pub peer_restraint: Restraint,
-    /// The stage as of the latest [`Account::update_stage`].
+    /// The level of memory pressure, as of the latest [`Account::update_stage`].
     pub stage: Stage,
-    /// The lowest stage that some majority of the members is within, if that is known.
+    /// The lowest memory stage that a majority of the members is at or below, if that is known.
     pub quorum_stage: Option<Stage>,
     /// The memory that the data takes on a majority of the members, if that is known.
     pub quorum_data_bytes: Option<u64>,
 }
 
 impl Account {
-    /// The use and the limit of a resource. The traffic is left out.
+    /// The usage and the limit of a resource, excluding connections and messages in transit.
     pub fn usage(&self, resource: Resource) -> Usage {
         let Memory { measurement, holdings, .. } = self.memory;
         match resource {
@@ -68,7 +68,7 @@ impl Account {
         Some(limit_of(resource, limit_bytes?.saturating_sub(others_bytes), live_bytes))
     }
 
-    /// Derives the stage from the memory.
+    /// Recomputes the level of memory pressure (`stage`) from the current usage.
     ///
     /// The stages below `Full` only slow heavy writers, so they use `claimed_bytes`, the long-term
     /// need. The later stages stop all writers, so they use the memory that the data holds now.
@@ -119,9 +119,9 @@ impl Account {
         state_bytes <= self.memory.last_reserve_bytes().min(budget_bytes / 8)
     }
 
-    /// How many bytes of entries a follower applies before it asks the account again.
+    /// How many bytes of Raft entries a follower may apply before it checks its memory again.
     pub fn step_bytes(&self) -> u64 {
-        /// A short key takes about three times as much in the index as in its entry.
+        /// A safe bound on memory per byte of entry. A short key takes about 3 times as much.
         const MAX_GROWTH: u64 = 8;
         let room_bytes = self.memory.room_below_backstop(Stage::Exhausted.percent());
         room_bytes.saturating_add(self.memory.last_reserve_bytes()) / MAX_GROWTH

@@ -33,7 +33,8 @@ pub enum Role {
 pub enum Source {
     /// The member is not full.
     Free,
-    /// The reserve that a full member keeps. The store must still have space for the command.
+    /// The reserve that a full member keeps, mainly for commands that add no data. The store must
+    /// still have space for the command.
     Reserve,
 }
 
@@ -180,7 +181,7 @@ impl Account {
         } else if self.stage == Stage::Exhausted || memory.is_overcommitted() {
             Restraint::All
         } else if !self.may_lag && is_nearly_full {
-            // An acceptor sets no room aside, and a flood of deletes must not make it full.
+            // An acceptor keeps no memory for deletes, so it slows them before they fill it.
             Restraint::Heavy
         } else {
             Restraint::None

@@ -25,7 +25,7 @@ pub enum Effect {
     FreesMany,
     /// It restarts a TTL by writing its key again. The previous copy is reclaimed later.
     Rewrites,
-    /// It is the small write that a compaction needs in order to free the names of deleted keys.
+    /// It is a small write whose new revision lets a compaction free the keys deleted before it.
     Unblocks,
     /// It may add keys, values or leases.
     Adds,
@@ -36,51 +36,51 @@ pub enum Effect {
 pub struct Cost {
     /// How the command changes the amount of data.
     pub effect: Effect,
-    /// The memory that it takes until its data is deleted.
+    /// The memory that the command's data takes until it is deleted.
     pub live_bytes: u64,
-    /// The memory that it takes until a compaction or a garbage collection.
+    /// The memory that the command leaves behind until a compaction or a garbage collection.
     pub history_bytes: u64,
     /// The bytes that count toward the quota.
     pub quota_bytes: u64,
 }
 
 impl Cost {
-    /// A command that takes no further memory.
+    /// The cost of a command that has this effect, and takes no further memory or quota.
     pub const fn of(effect: Effect) -> Cost {
         Cost { effect, live_bytes: 0, history_bytes: 0, quota_bytes: 0 }
     }
 
-    /// A new key in any keyspace.
+    /// The cost of creating a key in any keyspace.
     pub fn key(name_bytes: usize) -> Cost {
         Cost { live_bytes: KEY_BYTES + 2 * name_bytes as u64, ..Cost::of(Effect::Adds) }
     }
 
-    /// A further version of a v3 key.
+    /// The cost of overwriting a v3 key, which leaves its previous version as history.
     pub fn version() -> Cost {
         Cost { history_bytes: VERSION_BYTES, ..Cost::of(Effect::Adds) }
     }
 
-    /// A new v3 lease.
+    /// The cost of granting a v3 lease.
     pub fn lease() -> Cost {
         Cost { live_bytes: LEASE_BYTES, ..Cost::of(Effect::Adds) }
     }
 
-    /// The deletion of a v3 key by its name.
+    /// The cost of deleting one v3 key by its name.
     pub fn tombstone() -> Cost {
         Cost { history_bytes: SET_ASIDE_BYTES, ..Cost::of(Effect::Frees) }
     }
 
-    /// The deletion of a v3 range whose two bounds have this length together.
+    /// The cost of deleting a v3 range whose two bounds total `bound_bytes`.
     pub fn range_deletion(bound_bytes: usize) -> Cost {
         Cost { history_bytes: RANGE_BYTES + 2 * bound_bytes as u64, ..Cost::of(Effect::Frees) }
     }
 
-    /// The deletion of a CASPaxos key, whose name is then also listed for garbage collection.
+    /// The cost of deleting a CASPaxos key, whose name is then also listed for garbage collection.
     pub fn dead_register(name_bytes: usize) -> Cost {
         Cost { history_bytes: KEY_BYTES + name_bytes as u64, ..Cost::of(Effect::Frees) }
     }
 
-    /// Whether a full member rejects it.
+    /// Whether the command may add keys, values or leases, so that a full member rejects it.
     pub fn adds_data(self) -> bool {
         self.effect == Effect::Adds
     }

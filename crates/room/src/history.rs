@@ -2,8 +2,8 @@
 //!
 //! A voter has two history budgets. Its *own* budget depends only on its limits and live data. It
 //! enforces that budget alone, because a full member could not follow the leader. Its *present*
-//! budget also subtracts what other programs use, and applies only if a majority is as short.
-//! A disk has no own budget, because its size may depend on other programs, as on ZFS.
+//! budget also subtracts what other programs use, and is enforced only as far as a majority lacks
+//! room too. A disk has no own budget, because its size may depend on other programs, as on ZFS.
 //! Neither budget depends on the traffic or on the measured memory.
 
 use crate::account::{Account, Usage};
@@ -22,7 +22,7 @@ pub struct Excess {
 }
 
 impl Account {
-    /// The budget that the member reports to the other voters.
+    /// The history that fits beside the live data and other programs. It is reported to all voters.
     pub fn present_budget(&self) -> Budget {
         Resource::ALL.map(|resource| match self.present_limit(resource) {
             Some(limit) => limit.history_budget(self.usage(resource).live_bytes),
@@ -30,8 +30,8 @@ impl Account {
         })
     }
 
-    /// Whether `fit` would discard the deleted keys to free this resource, if one request deleted
-    /// all of them. A member warns before that can happen.
+    /// Whether deleting all keys in one request could not be undone, because `fit` would discard
+    /// their history to free this resource. A member warns before that can happen.
     pub fn endangers_undo(&self, resource: Resource) -> bool {
         let Usage { limit_bytes, others_bytes, live_bytes, .. } = self.usage(resource);
         let Some(limit_bytes) = limit_bytes.filter(|_| self.fits_history) else { return false };
@@ -47,7 +47,7 @@ impl Account {
         budget_bytes.is_some_and(|bytes| deleted_bytes + tombstone_bytes > kept_bytes(bytes))
     }
 
-    /// Whether the other voters' budgets could make it discard history.
+    /// Whether this member needs the other voters' budgets to decide how much history to discard.
     pub fn needs_budgets(&self) -> bool {
         self.fits_history && self.excess(&[Some(self.present_budget())]) != self.excess(&[])
     }

@@ -10,7 +10,7 @@ const MEMORY_TARGET_PERCENT: u64 = 60;
 const _: () = assert!(MEMORY_TARGET_PERCENT < Stage::Tight.percent());
 /// The rest of the disk is left for the garbage between the store's records.
 const DISK_TARGET_PERCENT: u64 = 70;
-/// The most that unpacking a snapshot adds to the two copies of the data.
+/// The most extra disk space that unpacking a snapshot needs, beyond the data and the snapshot.
 const UNPACKING_BYTES: u64 = 128 << 20;
 
 /// A resource that stored data consumes.
@@ -28,7 +28,7 @@ impl Resource {
     /// All resources, in the order that a `Budget` uses.
     pub const ALL: [Resource; 3] = [Resource::Quota, Resource::Memory, Resource::Disk];
 
-    /// Its name in metrics and messages.
+    /// The resource's name in metrics and messages.
     pub fn name(self) -> &'static str {
         match self {
             Resource::Quota => "quota",
@@ -41,7 +41,7 @@ impl Resource {
 /// A limit on the sum of live data and history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// The sum stays below this, unless the live data comes close to it.
+    /// The soft limit: history is discarded to stay below it, unless live data comes close to it.
     pub target_bytes: u64,
     /// The hard limit: writes are rejected once the sum reaches it.
     pub wall_bytes: u64,
@@ -66,7 +66,7 @@ pub fn kept_bytes(budget_bytes: u64) -> u64 {
     budget_bytes - budget_bytes / 16
 }
 
-/// The limit on the history of a member that has this much of a resource.
+/// The soft and hard limits on live data plus history, given a resource's capacity.
 pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Limit {
     let between = |target_percent, wall_percent| Limit {
         target_bytes: percent_of(capacity_bytes, target_percent),
@@ -101,7 +101,7 @@ pub fn own_budget(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> O
     usual.or_else(|| following?.history_budget(live_bytes))
 }
 
-/// The largest amount that a majority of the members has.
+/// The largest amount that a majority of the members reaches or exceeds.
 pub fn of_majority(amounts: impl Iterator<Item = Option<u64>>) -> Option<u64> {
     let mut amounts = Vec::from_iter(amounts);
     amounts.sort_unstable_by(|one, other| other.cmp(one));

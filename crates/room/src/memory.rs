@@ -11,12 +11,14 @@ const MIN_POOL_BYTES: u64 = 16 << 20;
 /// It includes the copies that the allocator has not returned yet.
 const REQUEST_COPIES: u64 = 16;
 
-/// The process may hold this much of the limit more than its counted data before a stage begins.
+/// The margin for uncounted memory: a stage's threshold for the whole process is normally this many
+/// percentage points above its threshold for counted data.
 const UNCOUNTED_PERCENT: u64 = 7;
-/// The last stage begins at the latest when only this much of the limit is free.
+/// The `Exhausted` stage begins at the latest when only this percentage of the limit is free.
 const LAST_RESERVE_PERCENT: u64 = 3;
 
-/// The gaps that compactions leave must not cause a warning, so no backstop is below `Tight`.
+/// The percentage of the limit at which the whole process triggers a stage that begins at
+/// `percent`. It is at least `Tight`'s, so that the gaps left by compactions cause no warning.
 fn backstop_percent(percent: u64) -> u64 {
     (percent + UNCOUNTED_PERCENT).clamp(Stage::Tight.percent(), 100 - LAST_RESERVE_PERCENT)
 }
@@ -24,7 +26,7 @@ fn backstop_percent(percent: u64) -> u64 {
 /// The memory limit and usage of the process, as the environment reports them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Measurement {
-    /// The limit of its container or machine. It is 0 while that is unknown.
+    /// The memory limit of the process's container or machine. It is 0 while that is unknown.
     pub limit_bytes: u64,
     /// The memory that other processes use under the same limit.
     pub others_bytes: u64,
@@ -84,17 +86,17 @@ impl Traffic {
 /// The largest consumer of a member's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {
-    /// [`Holdings::key_bytes`].
+    /// Live keys, in any keyspace.
     Keys,
-    /// [`Holdings::lease_bytes`].
+    /// The v3 leases.
     Leases,
-    /// [`Holdings::ttl_bytes`].
+    /// Keys with a TTL, and their timers.
     Ttls,
-    /// [`Holdings::history_bytes`].
+    /// Old versions and deleted keys that compaction or garbage collection has not freed yet.
     History,
-    /// The [`Traffic`].
+    /// Connections, watch streams and messages in transit.
     Clients,
-    /// [`Measurement::others_bytes`].
+    /// Other processes under the same memory limit.
     OtherProcesses,
     /// Memory that is measured but not counted, such as the gaps that scattered deletes leave.
     Uncounted,
@@ -138,8 +140,8 @@ impl Memory {
         self.bytes_at(LAST_RESERVE_PERCENT)
     }
 
-    /// Whether `data_bytes` has reached a stage, or the process that stage's backstop. `margin` lowers
-    /// both by that many percentage points.
+    /// Whether `data_bytes` has reached a stage's threshold, or the whole process has reached its
+    /// higher backstop. `margin` lowers both by that many percentage points.
     pub(crate) fn reaches(&self, data_bytes: u64, stage: Stage, margin: u64) -> bool {
         let reaches = |bytes, percent: u64| bytes >= self.bytes_at(percent.saturating_sub(margin));
         reaches(data_bytes, stage.percent())
@@ -168,8 +170,8 @@ impl Memory {
         whole_bytes - self.traffic.pooled_bytes
     }
 
-    /// The size of the pool while no request is in transit. Only a response that exceeds this is
-    /// refused. The pool leaves the room that is set aside for deletes.
+    /// The size of the response pool while no request is in transit. Only a response that exceeds
+    /// this is rejected. The pool excludes the memory that is set aside for deletes.
     pub fn idle_pool_bytes(&self) -> u64 {
         let beside_deletes = self.bytes_at(100).saturating_sub(self.holdings.set_aside_bytes);
         let ceiling = self.bytes_at(Stage::Exhausted.percent()).min(beside_deletes);
@@ -177,7 +179,7 @@ impl Memory {
         ceiling.saturating_sub(taken_bytes).max(self.min_pool_bytes())
     }
 
-    /// The size of the pool now. Requests in transit and the backstop make responses wait.
+    /// The current size of the response pool. Queued requests and a large process size shrink it.
     pub fn pool_bytes(&self) -> u64 {
         let counted = self.idle_pool_bytes().saturating_sub(self.traffic.queued_bytes);
         counted.min(self.room_below_backstop(Stage::Exhausted.percent())).max(self.min_pool_bytes())
@@ -201,10 +203,11 @@ impl Memory {
         room_bytes.saturating_sub(self.traffic.pooled_bytes) / 2
     }
 
-    /// The bytes of connections and streams that must be closed because they could fill the member.
+    /// How many bytes of connections and streams the member must close to avoid running out of
+    /// memory. It is 0 until the process nears its threshold for the `Full` stage.
     ///
-    /// Clients may always keep the gap between `Full` and its backstop, so a member that is full of
-    /// data stays usable. Nothing is closed if the process would exceed its limit even then.
+    /// Clients may always keep `UNCOUNTED_PERCENT` of the limit, so that a member full of data
+    /// stays usable. Nothing is closed if the process would exceed its limit even after closing.
     pub fn excess_open_bytes(&self) -> u64 {
         let percent = Stage::Full.percent();
         let kept_bytes = self.backstop_bytes(percent) - self.bytes_at(percent);

@@ -9,11 +9,11 @@ pub enum Stage {
     /// Nothing is restricted.
     #[default]
     Ample,
-    /// The member warns.
+    /// The member warns that its memory is low.
     Low,
     /// The clients that add the most data may not add more.
     Tight,
-    /// The store counts as full.
+    /// The member counts as full: as a leader or an acceptor, it accepts no new data.
     Full,
     /// A Raft follower stops taking entries that add data.
     Exhausted,
@@ -39,7 +39,7 @@ impl Stage {
         Self::ALL.get(usize::from(number)).copied().unwrap_or(Self::Exhausted)
     }
 
-    /// The lowest stage that some majority is within; `None` unless a majority has reported.
+    /// The lowest stage that a majority is at or below; `None` unless a majority has reported.
     pub fn of_majority(members: impl ExactSizeIterator<Item = Option<Stage>>) -> Option<Stage> {
         let middle = members.len() / 2;
         let mut known = Vec::from_iter(members.flatten());
