@@ -1,4 +1,5 @@
 //! `Batch` applies commands. Each is fully checked before its first change, so none is rolled back.
+//! The caller runs `Batch::apply` for each command, and commits the rows that `finish` returns.
 
 mod access;
 mod dispatch;
@@ -111,7 +112,7 @@ impl<'a, R: Rows> Batch<'a, R> {
         self.next.sub += 1;
     }
 
-    /// Records the time of the next revision.
+    /// Stores the wall-clock time of the next revision, and of later ones until the next call.
     fn mark_time(&mut self, time_ms: i64) {
         let mark = TimeMark { revision: self.next.revision, time_ms };
         self.machine.index.write().times.push(mark, &mut self.time_rows);

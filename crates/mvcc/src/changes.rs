@@ -33,7 +33,7 @@ pub trait Observer: Send + Sync {
     /// Reports that the entire state was loaded or replaced.
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>);
 
-    /// Like `reset`, without a copy of all leases, for which a full member has no memory.
+    /// Like `reset`, but avoids copying all leases, for which a full member has no memory.
     #[doc(hidden)]
     fn reset_from(
         &mut self,

@@ -21,7 +21,7 @@ use crate::validation::{
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 /// An import's allowance beyond the largest key and value, for their revisions and some leases.
 const IMPORT_OVERHEAD_BYTES: usize = 256 << 10;
-/// The size limit of an import that is not oversized.
+/// The size limit of an import under the default request limits.
 pub const MAX_IMPORT_BYTES: usize = MAX_REQUEST_BYTES + IMPORT_OVERHEAD_BYTES;
 /// No import or skip goes beyond this revision, so that later increments cannot overflow.
 pub const MAX_REVISION: i64 = 1 << 61;
@@ -106,7 +106,7 @@ pub struct Lease {
     /// The granted TTL in seconds.
     #[prost(int64, tag = "2")]
     pub ttl: i64,
-    /// Identifies its latest grant or renewal; never reused.
+    /// A number that identifies the lease's latest grant or renewal, and is never reused.
     #[prost(uint64, tag = "3")]
     pub stamp: u64,
     /// The time left at the latest grant, renewal or checkpoint.
@@ -114,16 +114,16 @@ pub struct Lease {
     pub remaining_ms: u64,
 }
 
-/// Reports how much of a lease's TTL is left.
+/// A command that stores a lease's remaining time (a checkpoint), or expires the lease.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct CountDown {
-    /// The lease.
+    /// The ID of the lease to checkpoint or expire.
     #[prost(int64, tag = "1")]
     pub id: i64,
-    /// Nothing happens unless the lease still has this stamp.
+    /// The command is ignored unless this matches `Lease::stamp`, that is, no renewal came between.
     #[prost(uint64, tag = "2")]
     pub stamp: u64,
-    /// 0 revokes the lease.
+    /// The time that the lease has left. 0 revokes the lease.
     #[prost(uint64, tag = "3")]
     pub remaining_ms: u64,
 }
@@ -132,13 +132,13 @@ pub struct CountDown {
 /// compacts, so that watchers list again.
 #[derive(Clone, PartialEq, Message)]
 pub struct Import {
-    /// Granted unless they exist. Stamps are ignored; `remaining_ms` 0 means the full TTL.
+    /// Leases to grant unless they exist. Stamps are ignored; `remaining_ms` 0 means the full TTL.
     #[prost(message, repeated, tag = "1")]
     pub leases: Vec<Lease>,
-    /// A key whose lease does not exist is skipped.
+    /// The keys to write. A key whose lease does not exist is skipped.
     #[prost(message, repeated, tag = "2")]
     pub kvs: Vec<KeyValue>,
-    /// The revision rises to at least this.
+    /// The store's revision rises to at least this.
     #[prost(int64, tag = "3")]
     pub revision_floor: i64,
     /// Whether existing keys are replaced rather than kept.
@@ -289,7 +289,8 @@ impl Proposal {
         tagged.command().map(|_| tagged)
     }
 
-    /// Adds the principal, with no cryptography. Call it last; without it, a proposal is anonymous.
+    /// Adds the identity whose permissions apply, with no cryptography. Call it after `tagged`.
+    /// Without it, a proposal is anonymous.
     pub fn signed(&self, principal: &Principal) -> Self {
         let principal = principal.encode_length_delimited_to_vec();
         Proposal {
@@ -298,7 +299,7 @@ impl Proposal {
         }
     }
 
-    /// The encoded principal, and the rest.
+    /// Splits the encoding into the principal, which is empty if there is none, and the rest.
     fn split(&self) -> (&[u8], &[u8]) {
         let signed = self.encoded.strip_prefix(&[PRINCIPAL_KEY]).and_then(|mut rest| {
             let length = prost::decode_length_delimiter(&mut rest).ok()?;
@@ -332,25 +333,25 @@ impl Proposal {
         &self.split().1[self.tag().map_or(0, |tag| 1 + size_of_val(&tag))..]
     }
 
-    /// Whether it is a [`Command::Time`].
+    /// Whether the command stores the time of the following revisions ([`Command::Time`]).
     #[doc(hidden)]
     pub fn is_time(&self) -> bool {
         self.encoded.starts_with(&TIME_KEY)
     }
 
-    /// Whether it is a [`Command::Floor`].
+    /// Whether the command makes the next write skip revisions ([`Command::Floor`]).
     #[doc(hidden)]
     pub fn is_floor(&self) -> bool {
         self.encoded.starts_with(&FLOOR_KEY)
     }
 
-    /// Whether it is a [`Command::Renew`].
+    /// Whether the command renews a lease ([`Command::Renew`]).
     pub fn is_renewal(&self) -> bool {
         let Some(mut id) = self.split().1.strip_prefix(&[RENEW_KEY]) else { return false };
         prost::encoding::decode_varint(&mut id).is_ok() && id.is_empty()
     }
 
-    /// Its encoded size.
+    /// The size of the encoded proposal, including its principal and tag.
     pub fn size_bytes(&self) -> usize {
         self.encoded.len()
     }
@@ -370,7 +371,7 @@ impl Proposal {
         }
     }
 
-    /// Whether it may store values that it does not carry.
+    /// Whether a put has `ignore_value`, and so writes a value that the proposal does not contain.
     pub fn rewrites_value(&self) -> bool {
         self.rewrites_value
     }

@@ -63,7 +63,7 @@ impl Compactor {
 mod tests {
     use super::*;
 
-    /// The first compactions (minute, revision) if the revision starts at 100 and rises each minute.
+    /// The first compactions (minute, revision) if revisions start at 100 and rise each minute.
     fn schedule(mut compactor: Compactor) -> Vec<(i64, i64)> {
         let mut targets = Vec::from_iter((0..100).filter_map(|tick| {
             let now = compactor.interval() * tick;

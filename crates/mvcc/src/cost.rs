@@ -9,7 +9,7 @@ use crate::validation::requests;
 /// Returns the lease of a key, which is 0 if it has none. `None` if the key may not exist.
 pub type LeaseOf<'a> = &'a mut dyn FnMut(&[u8]) -> Option<i64>;
 
-/// Attaching a key to its first lease copies its name, so only other overwrites are cheap.
+/// A put's cost. An overwrite is cheap, unless it first attaches a lease, which copies the key.
 pub fn of_put(put: &PutRequest, lease_of: LeaseOf) -> Cost {
     match lease_of(&put.key) {
         Some(lease) if lease != 0 || put.lease == 0 => Cost::version(),
@@ -17,8 +17,8 @@ pub fn of_put(put: &PutRequest, lease_of: LeaseOf) -> Cost {
     }
 }
 
-/// Deleting a leased key frees its attachment, which pays for its tombstone. So the release of a
-/// lock costs nothing.
+/// A delete's cost. Deleting a leased key also frees its entry in the lease's key list, which pays
+/// for its tombstone. So the release of a lock costs nothing.
 pub fn of_delete(delete: &DeleteRangeRequest, lease_of: LeaseOf) -> Cost {
     if !delete.range_end.is_empty() {
         return Cost::range_deletion(delete.key.len() + delete.range_end.len());
@@ -29,7 +29,7 @@ pub fn of_delete(delete: &DeleteRangeRequest, lease_of: LeaseOf) -> Cost {
     }
 }
 
-/// Both branches count, because the comparisons are evaluated later.
+/// A transaction's cost. Both branches count, because the comparisons are evaluated later.
 pub fn of_txn(txn: &TxnRequest, lease_of: LeaseOf) -> Cost {
     let mut cost = Cost::default();
     for request in requests(&txn.success).chain(requests(&txn.failure)) {

@@ -28,9 +28,9 @@ type Bound = SmallVec<[u8; 24]>;
 pub struct Counts {
     first: Bound,
     live: usize,
-    /// Its latest changes, oldest first, each with `live` as it was before.
+    /// The node's latest changes, oldest first, each with the value of `live` before it.
     changes: VecDeque<(Position, usize)>,
-    /// No change that is missing from `changes` is later than this.
+    /// The node knows all of its changes after this position, but not necessarily earlier ones.
     forgotten: Position,
     children: Vec<Counts>,
 }
@@ -44,7 +44,7 @@ pub struct Transition<'a> {
     pub nth_live: &'a dyn Fn(&[u8], usize) -> Bound,
 }
 
-/// The live keys of a span.
+/// A partial count of the live keys in a range, and the subranges that remain to be scanned.
 #[derive(Default)]
 pub struct Tally {
     /// The number of live keys outside the `uncounted` spans.

@@ -43,7 +43,7 @@ impl RangeCursor {
         Ok(RangeCursor { rest: range, began_at: None, count: 0 })
     }
 
-    /// The keys that are left. Only the first part can need a linearizable read.
+    /// The request for the remaining keys. Only the first part can need a linearizable read.
     pub fn request(&self) -> &RangeRequest {
         &self.rest
     }

@@ -22,7 +22,7 @@ pub struct Export<'a> {
 }
 
 impl Reader {
-    /// Exports exactly the state of its rows, which may be newer than [`Reader::revision`].
+    /// Exports the live keys and leases. Their revision may be newer than [`Reader::revision`].
     pub fn export(&self) -> Result<Export<'_>, Error> {
         let query = self.query();
         let (revision, leases) = (Meta::load(query.rows)?.revision, load_leases(query.rows)?);

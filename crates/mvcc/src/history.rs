@@ -20,7 +20,7 @@ use crate::validation::require;
 use crate::versions::Versions;
 use crate::work;
 
-/// The bytes of rows that one turn scans, which takes about as long as one chunk of the index.
+/// The bytes of rows scanned before the index search gets its turn. Both turns take about as long.
 const TURN_BYTES: usize = 8 * CHUNK_KEYS;
 
 /// A page of events.
@@ -42,7 +42,7 @@ pub struct Found {
     pub revisions: Range<i64>,
     /// The size of the events, without their previous versions.
     bytes: usize,
-    /// Whether the search took more than one turn, so that its result is worth sharing.
+    /// Whether the search needed several rounds, so that other watchers should reuse its result.
     pub was_costly: bool,
 }
 
@@ -153,7 +153,7 @@ impl Collector {
         require(found.bytes <= self.budget_bytes, over_budget())
     }
 
-    /// Takes one turn at searching the rows. Returns whether the page is complete.
+    /// Scans the next rows, until `TURN_BYTES` had no match. Returns whether the page is complete.
     fn add_rows(
         &mut self,
         rows: &mut impl Iterator<Item = Result<HistoryRow, Error>>,
@@ -178,7 +178,7 @@ impl Collector {
                     }
                 }
             }
-            // A match is not wasted work.
+            // Only rows without a match count toward `TURN_BYTES`, since only they are wasted work.
             if self.found.changes.len() == count {
                 passed_bytes += stored.size_bytes();
             }
@@ -187,7 +187,7 @@ impl Collector {
     }
 }
 
-/// The next change of each key, as far as it may belong to the page.
+/// The state of the index search: each key's first change that may belong to the page.
 struct Heads {
     changes: Vec<(Position, Key)>,
     /// Changes from this position on do not belong to the page.

@@ -25,7 +25,7 @@ pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
 /// A copy of a key. A short one needs no allocation.
 pub type Key = SmallVec<[u8; 24]>;
 
-/// Up to `CHUNK_KEYS` keys that one range deletion removed. Only its last part has fewer.
+/// A chunk of the keys that one range deletion removed. All but its last have `CHUNK_KEYS` keys.
 pub struct Part {
     /// The keys in order. If `is_dense`, only the first and the last key are stored.
     pub keys: KeyList,
@@ -46,7 +46,7 @@ fn weight(key: &[u8]) -> u64 {
 
 #[derive(Default)]
 pub struct Index {
-    /// All keys, each with its [`Latest`].
+    /// All keys, each with its encoded latest version ([`Latest`]).
     pub keys: PrefixMap,
     pub older: OlderVersions,
     /// How many keys are and were live, by range.
@@ -55,7 +55,7 @@ pub struct Index {
     last_deletion: Position,
     /// The keys that each deletion of a range removed, in order. Its row does not list them.
     pub range_deletions: BTreeMap<Position, Arc<[Part]>>,
-    /// The sum of their [`deletion_bytes`].
+    /// The memory used by `range_deletions`, as the sum of [`deletion_bytes`].
     pub range_deletion_bytes: usize,
     /// The approximate size in bytes (see [`weight`]) of all keys, and of the live keys.
     pub key_weight: u64,
@@ -63,11 +63,11 @@ pub struct Index {
     pub leases: Leases,
     pub times: Times,
     pub version_count: u64,
-    /// The sum of [`Version::size_bytes`].
+    /// The approximate stored size of all versions, as the sum of [`Version::size_bytes`].
     pub size_bytes: u64,
     /// The part of `size_bytes` that belongs to the latest versions of live keys.
     pub live_bytes: u64,
-    /// Reads before this revision may miss versions.
+    /// Reads before this revision may miss versions, because compaction has begun to remove them.
     pub floor: i64,
 }
 
@@ -212,7 +212,7 @@ impl SharedIndex {
     }
 }
 
-/// A pass over the keys of a span.
+/// An iteration over the keys of a range, which locks the index for one chunk of keys at a time.
 pub struct Scan<'a> {
     index: &'a SharedIndex,
     span: Span<'a>,

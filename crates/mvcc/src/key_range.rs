@@ -25,12 +25,12 @@ impl KeyRange {
         KeyRange::new(OPEN.into(), OPEN.into())
     }
 
-    /// Whether it selects one key by name.
+    /// Whether the range is a single key, that is, `end` is empty.
     pub fn is_single(&self) -> bool {
         self.end.is_empty()
     }
 
-    /// Whether it includes a key.
+    /// Whether `key` lies within the range.
     pub fn contains(&self, key: &[u8]) -> bool {
         self.span().contains(key)
     }

@@ -4,10 +4,10 @@ use packed::{PrefixMap, Table};
 
 use crate::command::Lease;
 
-/// What a lease counts toward the quota, as in etcd.
+/// The bytes that each lease counts toward the quota, as in etcd.
 const LEASE_BYTES: u64 = 64;
 
-/// A lease ID as the key of a table, in the same order.
+/// Converts a signed lease ID to an unsigned table key that sorts in the same order.
 pub fn pack_id(id: i64) -> u64 {
     (id ^ i64::MIN) as u64
 }
@@ -41,7 +41,7 @@ impl Leases {
         self.count() * LEASE_BYTES
     }
 
-    /// The memory allocated for the leases, and for their attachments.
+    /// The memory allocated for the leases, and for the index of their keys.
     pub fn memory_bytes(&self) -> (usize, usize) {
         (self.table.memory_bytes(), self.attachments.memory_bytes())
     }

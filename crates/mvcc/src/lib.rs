@@ -12,8 +12,9 @@
 //! Applying a command yields only a small [`Output`]. The node that the client asked renders the
 //! response from history, so large responses neither occupy the writer nor travel between nodes.
 //!
-//! Compaction only raises a number. Each replica then removes obsolete rows in bounded steps
-//! ([`Machine::reclaim`]), once no moment from before the compaction is held.
+//! Compaction only raises the compacted revision. Each replica then *reclaims*, or removes,
+//! obsolete rows in bounded steps ([`Machine::reclaim`]), once no moment from before the compaction
+//! is held.
 
 mod alarms;
 mod auth;

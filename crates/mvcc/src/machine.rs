@@ -28,7 +28,7 @@ pub struct Status {
     pub compacted: i64,
     /// The revision up to which this replica has removed compacted versions.
     pub reclaimed: i64,
-    /// Live keys.
+    /// The number of keys that currently exist.
     pub keys: u64,
     /// Versions of all keys, including tombstones.
     pub versions: u64,
@@ -40,7 +40,7 @@ pub struct Status {
     /// How much deleting all live keys would add to `size_bytes`.
     #[doc(hidden)]
     pub tombstone_bytes: u64,
-    /// Leases.
+    /// The number of leases that currently exist.
     pub leases: u64,
     /// Applied puts, including those in transactions.
     pub puts: u64,
@@ -55,8 +55,9 @@ pub struct Status {
 }
 
 impl Status {
-    /// Lowers a revision that was found by counting back, to allow for the revisions that merges
-    /// have skipped. The result may be too low for as long as the count reaches back into a gap.
+    /// Corrects `revision`, computed as the current revision minus a number to keep, for the
+    /// revisions that `Command::Floor` skipped. The result may be too low while that span includes
+    /// such a gap.
     #[doc(hidden)]
     pub fn discount_skipped(&self, revision: i64) -> i64 {
         let pending = (self.floor - self.revision).max(0);
@@ -67,8 +68,8 @@ impl Status {
     }
 }
 
-/// The keyspace between two batches. While it is held, the revisions that were readable then,
-/// and all later ones, are not reclaimed.
+/// A point-in-time view of the keyspace between two batches. While it is held, compaction removes
+/// no revision that was readable then, nor any later one.
 #[derive(Clone)]
 pub struct Moment(Arc<Published>);
 
@@ -80,17 +81,17 @@ struct Published {
 }
 
 impl Moment {
-    /// Its revisions and counts.
+    /// The revisions and counts at the time of this view.
     pub fn status(&self) -> Status {
         self.0.status
     }
 
-    /// Its users and roles.
+    /// The users and roles at the time of this view.
     pub fn auth(&self) -> &Arc<Auth> {
         &self.0.controls.auth
     }
 
-    /// Its alarms.
+    /// The active alarms at the time of this view.
     pub fn alarms(&self) -> &Alarms {
         &self.0.controls.alarms
     }
@@ -119,7 +120,7 @@ pub struct Machine {
     pub(crate) controls: Controls,
     /// Only the counts of operations are kept here.
     pub(crate) counters: Status,
-    /// The compacted revisions that published moments still pin, oldest first.
+    /// The compacted revisions of the views that readers may still hold, oldest first.
     pins: VecDeque<Arc<i64>>,
     reclaimed: i64,
     /// No change before this position leaves anything to reclaim.
@@ -219,8 +220,8 @@ impl Machine {
         Moment(Arc::new(Published { index: self.index.clone(), status, controls, _pin }))
     }
 
-    /// Does one bounded step of physical compaction between batches, and returns the rows to
-    /// commit atomically. `None` if there is nothing to do, or moments still hold it back.
+    /// Does one bounded step of physical compaction between batches, and returns the rows to commit
+    /// atomically. `None` if there is nothing to do, or a reader's `Moment` still needs the rows.
     pub fn reclaim(&mut self, rows: &dyn Rows) -> Result<Option<Vec<RowWrite>>, Error> {
         self.reclaim_within(rows, true)
     }

@@ -19,7 +19,7 @@ pub enum Bug {
     RenewalKeepsDeadline,
     /// Leases are counted down while there is no quorum to renew them.
     OutagesCountAgainstLeases,
-    /// Every new leader spares all leases for a while, however overdue.
+    /// Every new leader delays the expiry of all leases for a while, however overdue they are.
     ElectionsKeepLeases,
     /// A page of a backlog has the newest revision in its header, as in etcd.
     HeaderOvertakesBacklog,

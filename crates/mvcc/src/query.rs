@@ -35,13 +35,13 @@ pub fn key_value(key: Bytes, attributes: Attributes, value: Bytes) -> KeyValue {
     KeyValue { key, create_revision, mod_revision, version, value, lease }
 }
 
-/// The reads of one request.
+/// Reads keys for one request, and charges their size and the work against a budget.
 pub struct Query<'a> {
     pub index: &'a SharedIndex,
     pub rows: &'a dyn Rows,
     /// The remaining budget. Work is counted in bytes too.
     pub budget_bytes: usize,
-    /// An extra budget that is charged first for work, which holds no memory.
+    /// An extra budget for scanning work, which holds no memory. It is used before `budget_bytes`.
     pub spare_work_bytes: usize,
 }
 
@@ -246,7 +246,7 @@ impl Query<'_> {
         Ok((found, count))
     }
 
-    /// Reads nothing unless all values fit the budget.
+    /// Reads the values of versions. It reads nothing unless all of them fit the budget.
     fn values(&mut self, found: &[(Key, Version)]) -> Result<Vec<Bytes>, Error> {
         self.charge(found.iter().map(|(_, version)| version.attributes.value_bytes).sum())?;
         rows::values(self.rows, found)

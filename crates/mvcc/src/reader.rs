@@ -19,7 +19,7 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// `rows` must not change, and must be no older than `moment`.
+    /// Creates a reader. `rows` must not change, and must be no older than `moment`.
     pub fn new(moment: Moment, rows: impl Rows + Send + Sync + 'static) -> Self {
         Reader { moment, rows: Box::new(rows), budget_bytes: MAX_BUDGET_BYTES, spare_work_bytes: 0 }
     }
@@ -80,7 +80,7 @@ impl Reader {
         self.moment.index().attached(id)
     }
 
-    /// The times of its revisions. A later compaction may have removed the oldest ones.
+    /// Returns the stored times of revisions. A later compaction may have removed the oldest ones.
     #[doc(hidden)]
     pub fn times(&self, request: TimesRequest) -> TimesResponse {
         self.moment.index().read().times.find(request, self.compacted(), self.revision())

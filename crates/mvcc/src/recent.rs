@@ -37,7 +37,8 @@ pub struct RecentQuery {
     pub listed_keys: usize,
     /// Listed values are truncated to this many bytes.
     pub value_bytes: usize,
-    /// A page ends with the revision that reaches this many listed keys. Each counts at least one.
+    /// A page ends with the revision that reaches this many listed keys. Each revision counts as at
+    /// least one key, even if it lists none.
     pub page_keys: usize,
     /// Finds only deletions of ranges and leases, without passing over the other changes.
     pub only_range_deletions: bool,
@@ -61,7 +62,7 @@ pub struct RecentCursor {
 }
 
 impl RecentCursor {
-    /// Begins with this revision.
+    /// A cursor that starts at `revision`, and goes back from there.
     pub fn at(revision: i64) -> Self {
         RecentCursor { revision, sub: 0, key: Vec::new(), listed: 0 }
     }
@@ -89,18 +90,18 @@ impl RecentCursor {
 /// The changes that one revision made to a range.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RevisionSummary {
-    /// The revision number.
+    /// The revision that made these changes.
     pub revision: i64,
-    /// How many keys it wrote.
+    /// How many keys of the range the revision wrote.
     pub puts: u64,
-    /// How many keys it deleted.
+    /// How many keys of the range the revision deleted.
     pub deletes: u64,
     /// The first of the changed keys. A deleted key has version 0.
     pub kvs: Vec<KeyValue>,
 }
 
 impl Reader {
-    /// A page of changes, which may be empty, and the cursor of the next page unless it is the last.
+    /// Returns a page of changes, possibly empty, and the next page's cursor unless it is the last.
     #[doc(hidden)]
     pub fn recent(
         &self,
@@ -151,7 +152,7 @@ struct Search<'a> {
     found: Vec<RevisionSummary>,
     page_keys: usize,
     work: usize,
-    /// Whether a row or a key has been passed. No call stops before that.
+    /// Whether a row or a key has been processed. No call stops earlier, so each one advances.
     has_stepped: bool,
 }
 
@@ -400,7 +401,8 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Adds a dense part. Many keys may lie between its tombstones, so each key counts as work.
+    /// Adds a chunk of deleted keys that is stored only as a range. Other keys may lie between its
+    /// tombstones, so each scanned key counts toward `MAX_WORK`.
     fn add_dense_part(&mut self, part: &Part, from: &[u8]) -> Result<(), Stop> {
         let (position, span) = (self.at.position(), self.query.range.span());
         let end = [&part.last()[..], b"\0"].concat();

@@ -26,7 +26,7 @@ const STEP_BYTES: usize = 256 << 10;
 /// One pass of physical compaction, which removes the obsolete rows before `revision`.
 pub struct Pass {
     pub revision: i64,
-    /// Whether the values that its own revision has deleted are left to a later pass.
+    /// Whether the values of keys deleted at `revision` are left for a later pass to remove.
     pub keeps_values: bool,
     /// Where the search for changed keys continues.
     next_change: Option<Position>,
@@ -53,7 +53,7 @@ struct Step {
 }
 
 impl Pass {
-    /// A pass for which no change before `from` leaves anything to do.
+    /// Creates a pass up to `revision`. The changes before `from` must need no further cleanup.
     pub fn new(from: Position, revision: i64, bug: Option<Bug>) -> Self {
         let from = Some(from.min(Position::start_of(revision)));
         Pass {
@@ -88,7 +88,7 @@ impl Step {
         self.writes.len() >= STEP_ROWS || self.examined >= STEP_KEYS || self.bytes >= STEP_BYTES
     }
 
-    /// Returns the position at which to continue, once the keys in `changed` are done.
+    /// Removes obsolete puts. Returns where to continue after `changed`, or `None` if done.
     fn remove_puts(
         &mut self,
         index: &SharedIndex,
@@ -162,7 +162,7 @@ impl Step {
         true
     }
 
-    /// Returns the position at which to continue.
+    /// Removes the deletion rows before `revision`. Returns where to continue, or `None` if done.
     fn remove_deletions(
         &mut self,
         index: &SharedIndex,
@@ -179,7 +179,7 @@ impl Step {
             self.bytes += stored.size_bytes();
             if matches!(stored.change()?, Change::Delete { .. }) {
                 self.writes.push((stored.row, None));
-                // Freed outside the lock.
+                // The deletion's key list is freed only after the lock is released.
                 let parts = index.write().remove_range_deletion(stored.position);
                 self.examined += parts.map_or(0, |parts| parts.len());
             }

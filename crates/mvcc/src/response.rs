@@ -96,7 +96,7 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// The revision rises with the first change.
+    /// An operation's response header. Its revision rises once the command has changed a key.
     fn header(&self) -> Option<ResponseHeader> {
         header(self.next.revision - i64::from(self.next.sub == 0))
     }
@@ -133,7 +133,7 @@ impl Replay<'_> {
             return Err(Error::new(Code::Unavailable, "this member has fallen behind"));
         }
         let result = read(&mut self.query);
-        // Checked afterwards, because the floor may rise during the read.
+        // Checked afterwards, because compaction may remove versions during the read.
         if before.revision <= self.query.index.read().floor {
             return Err(Error::Compacted);
         }

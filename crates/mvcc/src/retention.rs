@@ -1,4 +1,4 @@
-//! Finds the compaction that frees a given amount.
+//! Finds the revision to compact in order to free a given amount of memory, disk or quota.
 //!
 //! The search passes over the oldest changes, which the compaction will visit too. It keeps no
 //! state, so neither a restart nor skipped revisions change its result.

@@ -84,14 +84,14 @@ pub fn keys(rows: &dyn Rows, mut from: Vec<u8>, to: Vec<u8>) -> impl Iterator<It
     std::iter::from_fn(next_page).flatten()
 }
 
-/// The counters of the keyspace. The row is absent until they change.
+/// The keyspace's revision numbers and lease counter. Their row is absent until they change.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Meta {
     #[prost(int64, tag = "1")]
     pub revision: i64,
     #[prost(sint64, tag = "2")]
     pub compacted: i64,
-    /// The latest stamp of any lease.
+    /// The number given to the latest lease grant or renewal (`Lease::stamp`).
     #[prost(uint64, tag = "3")]
     pub stamp: u64,
     /// New revisions are above this.
@@ -127,7 +127,7 @@ pub fn write_lease(id: i64, lease: Option<Lease>) -> RowWrite {
     ([&[LEASE], &id.to_be_bytes()[..]].concat(), lease.map(|lease| lease.encode_to_vec().into()))
 }
 
-/// The place of a change in history.
+/// The place of a change in history: its revision, and its number (`sub`) within that revision.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     pub revision: i64,
@@ -167,7 +167,7 @@ impl Position {
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Attributes {
     pub create_revision: i64,
-    /// The revision of its position, unless it was imported.
+    /// The revision that wrote this version. An imported version keeps its original one.
     pub mod_revision: i64,
     pub version: i64,
     pub lease: i64,
@@ -203,7 +203,7 @@ impl Change<'_> {
     }
 }
 
-/// One state of a key.
+/// One state of a key: the result of a put, or the tombstone of a deletion.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Version {
     pub position: Position,
@@ -302,7 +302,7 @@ impl HistoryRow {
         postcard::from_bytes(encoded).map_err(|_| corrupt(&self.row))
     }
 
-    /// The bytes that were read for it.
+    /// The bytes that were read to load this change.
     pub fn size_bytes(&self) -> usize {
         self.row.len() + self.overflow.as_ref().map_or(0, Bytes::len)
     }

@@ -13,7 +13,8 @@ use crate::validation::RequestLimits;
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
 const MAX_RECORD_BYTES: usize = RequestLimits::HIGHEST.bytes;
-/// The last two members of a cluster stop within fewer revisions of each other.
+/// How many of the latest revisions get a digest. The last two members of an etcd cluster stop
+/// fewer revisions apart than this, so they have a revision in common to compare.
 const RECENT_REVISIONS: usize = 1000;
 
 /// The digests that members compare before they serve their converted data.
@@ -37,7 +38,7 @@ pub struct Seed {
 }
 
 impl Seed {
-    /// `compacted` is -1 if there has been no compaction.
+    /// Starts a conversion. `compacted` is etcd's compacted revision, or -1 if there is none.
     pub fn new(compacted: i64) -> Self {
         let meta = Meta { revision: compacted.max(1), compacted, ..Meta::INITIAL };
         let (live, recent) = Default::default();
@@ -104,8 +105,9 @@ impl Seed {
         }
     }
 
-    /// A deletion at the compacted revision stays watchable, but needs a key to delete. This one
-    /// is in revision 0, which has no changes and is not readable.
+    /// Returns a dummy put for a key deleted at the compacted revision: that deletion stays
+    /// watchable, but needs a key to delete. The put is in revision 0, which has no changes and is
+    /// not readable.
     fn placeholder(&mut self, key: &[u8]) -> RowWrite {
         self.placeholders += 1;
         let attributes = Attributes { version: 1, ..Attributes::default() };

@@ -21,8 +21,8 @@ impl Order {
         Order { target: range.sort_target(), descends: range.sort_order() == SortOrder::Descend }
     }
 
-    /// Keeps the keys that come first in a response, and leaves them ascending. Equals must be in
-    /// the order of their keys, and stay so.
+    /// Keeps the first `count` keys of the response's order, and leaves them ascending. Keys that
+    /// tie on the sort target must be passed in key order, and stay in it.
     pub fn keep_first(
         self,
         found: &mut Vec<(Key, Version)>,

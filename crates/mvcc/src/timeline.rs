@@ -21,15 +21,15 @@ const NEAR_ROWS: usize = 256;
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Record {
-    /// In a put, this is also the key's `mod_revision`.
+    /// The revision of the change. In a put, this is also the key's `mod_revision`.
     pub revision: i64,
     /// Orders the records of a revision.
     pub sub: u32,
-    /// A deletion has only the key.
+    /// The key's new version. For a deletion, only `key` is set.
     pub kv: KeyValue,
 }
 
-/// The state of a reader's rows, which may be newer than [`Reader::revision`].
+/// A reader's whole history, for export to etcd. It may be newer than [`Reader::revision`].
 pub struct Timeline<'a> {
     /// The current revision. It has no record if it is the compacted one.
     pub revision: i64,
@@ -41,7 +41,7 @@ pub struct Timeline<'a> {
 }
 
 impl Reader {
-    /// Its history, for export to etcd.
+    /// Returns the readable history, for export to etcd.
     pub fn timeline(&self) -> Result<Timeline<'_>, Error> {
         let rows = self.query().rows;
         let Meta { revision, compacted, .. } = Meta::load(rows)?;

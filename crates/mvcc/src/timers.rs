@@ -26,7 +26,7 @@ pub struct Timers {
     checkpoints: Queue,
 }
 
-/// Times and lease IDs.
+/// Pairs of a due time in nanoseconds and a lease ID, earliest first.
 type Queue = Table<2, 2>;
 
 /// Converts to nanoseconds. A `u64` covers twice the longest TTL.

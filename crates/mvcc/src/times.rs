@@ -1,7 +1,8 @@
-//! The times of revisions.
+//! The wall-clock times of revisions.
 //!
-//! A few times a second, the leader logs its time before a write. That adds a mark, which covers
-//! all revisions up to the next mark. Each mark is the key of a row, so loading them reads no value.
+//! A few times a second, the leader logs its time before a write. That stores a *mark*: a revision
+//! and a time, which applies to all revisions up to the next mark. Each mark is the key of a row,
+//! so loading them reads no value.
 
 use bytes::Bytes;
 use etcd_proto::Error;
@@ -13,7 +14,7 @@ use crate::rows::{RowWrite, Rows, TIMES, corrupt, keys};
 /// The most marks in one response, and the most that one command removes.
 const MAX_MARKS: usize = if cfg!(test) { 3 } else { 1024 };
 
-/// The marks, oldest first. The last may be for the revision that the next write will get.
+/// The stored times of revisions, oldest first. The last may be for a revision not yet written.
 #[derive(Default)]
 pub struct Times(Table<1, 2>);
 
@@ -38,13 +39,14 @@ impl Times {
         self.0.memory_bytes()
     }
 
-    /// Adds a mark for the next revision. It replaces one that no write has followed.
+    /// Stores the time of the next revision, replacing an earlier time that no write has followed.
     pub fn push(&mut self, mark: TimeMark, writes: &mut Vec<RowWrite>) {
         writes.extend(self.0.insert(pack(mark)).map(|unused| (row(unpack(unused)), None)));
         writes.push((row(mark), Some(Bytes::new())));
     }
 
-    /// Removes some of the marks that cover only compacted revisions.
+    /// Removes up to `MAX_MARKS` stored times that apply only to revisions before `compacted`, and
+    /// adds the deletions of their rows to `writes`.
     pub fn trim(&mut self, compacted: i64, writes: &mut Vec<RowWrite>) {
         let oldest = self.covering(compacted);
         let obsolete = self.since(0).take_while(|mark| mark.revision < oldest).take(MAX_MARKS);
@@ -54,11 +56,11 @@ impl Times {
         }
     }
 
-    /// Returns the requested marks, within the history from `compacted` to `revision`.
+    /// Returns the requested times of revisions, within the history from `compacted` to `revision`.
     pub fn find(&self, request: TimesRequest, compacted: i64, revision: i64) -> TimesResponse {
         let oldest = self.covering(compacted);
         let start = match request.time_ms {
-            // Leaders' clocks may differ. No revision is chosen that follows a later time.
+            // Leaders' clocks may differ, so times can go back. Stop at the first later time.
             Some(time) => {
                 let marks = self.since(oldest).take_while(|mark| mark.time_ms <= time);
                 marks.last().map_or(oldest, |mark| mark.revision)
@@ -71,12 +73,11 @@ impl Times {
         TimesResponse { revision, compacted, more: rest.next().is_some(), marks }
     }
 
-    /// The marks from a revision on.
     fn since(&self, revision: i64) -> impl Iterator<Item = TimeMark> {
         self.0.ascending([revision as u64]).map(unpack)
     }
 
-    /// The revision of the mark that covers a revision; 0 if none does.
+    /// The latest revision at or before `revision` that has a stored time; 0 if there is none.
     fn covering(&self, revision: i64) -> i64 {
         self.0.descending([revision.max(0) as u64]).next().map_or(0, |it| unpack(it).revision)
     }

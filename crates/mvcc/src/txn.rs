@@ -13,7 +13,7 @@ use crate::query::{Query, SCAN_BYTES, check_revision};
 use crate::rows::{Position, Version};
 use crate::validation::{requests, require};
 
-/// The most that the comparisons of one transaction examine: they occupy every replica's writer.
+/// The most bytes that one transaction's comparisons examine, as they run on every replica.
 const MAX_COMPARED_BYTES: usize = if cfg!(test) { 4 << 20 } else { 256 << 20 };
 /// The bytes charged against that limit for each live key, in addition to a compared value.
 const COMPARED_KEY_BYTES: usize = 32;

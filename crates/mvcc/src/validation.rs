@@ -19,20 +19,20 @@ const MAX_TXN_DEPTH: usize = 32;
 pub struct RequestLimits {
     /// The size of an encoded put, deletion or transaction.
     pub bytes: usize,
-    /// The longest list of a transaction. Nested transactions share it with their ancestors.
+    /// The most comparisons, or operations per branch. Nested transactions share it with ancestors.
     pub ops: usize,
 }
 
 impl RequestLimits {
-    /// etcd's defaults, and all that a replica below feature level 4 applies.
+    /// etcd's default limits. A replica below feature level 4 applies nothing larger.
     pub const DEFAULT: Self = RequestLimits { bytes: MAX_REQUEST_BYTES, ops: 128 };
-    /// The rows of such a request still fit into one commit.
+    /// The highest configurable limits. The rows of such a request still fit into one commit.
     pub const HIGHEST: Self = RequestLimits { bytes: 10 << 20, ops: 1 << 16 };
 
     /// Rejects a transaction that is malformed, is too long, or writes a key twice.
     pub fn check_txn(self, txn: &TxnRequest) -> Result<(), Error> {
-        // Comparisons and deletions of ranges pass over deleted keys too, on every replica's writer.
-        // The number of those keys differs between replicas, so it cannot be the limit.
+        // Limits the number of range scans, which occupy every replica's writer. It cannot limit
+        // the keys scanned: those include deleted keys, whose number differs between replicas.
         let max_scans = self.ops.max(Self::DEFAULT.ops);
         let max_total = (MAX_TXN_DEPTH * max_scans).min(3 * Self::HIGHEST.ops);
         require(check_nested(txn, self.ops, 1)? <= max_total, Error::TooManyOps)?;

@@ -13,7 +13,7 @@ pub const LATEST_BYTES: usize = 8 * 10;
 /// Identifies the older versions of one key on this replica. Zero stands for none.
 type HistoryId = u64;
 
-/// A history ID, a position and the attributes. Revisions are relative where that makes them alike.
+/// A packed version: history ID, position and attributes. `toggle_revisions` zeroes usual values.
 type Record = [u64; 8];
 
 /// The value that the index stores for each key.
@@ -24,7 +24,7 @@ pub struct Latest {
 }
 
 impl Latest {
-    /// Omits the last fields as far as they are zero.
+    /// Encodes the entry as varints into `buffer`, omitting trailing fields that are zero.
     pub fn encode(self, buffer: &mut [u8; LATEST_BYTES]) -> &[u8] {
         let record = pack(self.history, self.version);
         let mut length = 0;
@@ -56,8 +56,8 @@ fn pack(history: HistoryId, Version { position, attributes }: Version) -> Record
     [history, revision, sub, version as u64, value_bytes as u64, created, lease as u64, modified]
 }
 
-/// Turns the usual `create_revision` of a first version, and the usual `mod_revision`, into zero,
-/// or back.
+/// XORs `mod_revision`, and a first version's `create_revision`, with the position's revision. They
+/// are usually equal to it, so they become zero and pack small. A second call undoes that.
 fn toggle_revisions([created, modified]: [u64; 2], revision: u64, version: u64) -> [u64; 2] {
     match version {
         0 => [created, modified],
@@ -81,7 +81,7 @@ fn unpack([_, revision, sub, version, value_bytes, created, lease, modified]: Re
     }
 }
 
-/// All versions that have a successor.
+/// The versions of all keys except each key's latest.
 #[derive(Default)]
 pub struct OlderVersions {
     table: Table<3, 8>,

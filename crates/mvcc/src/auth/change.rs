@@ -48,7 +48,8 @@ pub enum AuthChange {
     /// Removes the permission for exactly this range.
     #[prost(message, tag = "11")]
     RevokePermission(AuthRoleRevokePermissionRequest),
-    /// Stages users and roles until a restore ends. The last chunk carries the auth revision.
+    /// Holds restored users and roles aside until the restore ends, when they become active. The
+    /// last chunk carries the auth revision.
     #[prost(message, tag = "12")]
     Stage(AuthData),
 }
@@ -56,7 +57,7 @@ pub enum AuthChange {
 /// An [`AuthChange`] as a message.
 #[derive(Clone, PartialEq, Message)]
 pub struct AuthCommand {
-    /// `None` is invalid.
+    /// The change to apply. A command without one is rejected as invalid.
     #[prost(oneof = "AuthChange", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     pub change: Option<AuthChange>,
 }

@@ -14,13 +14,13 @@ pub struct AuthData {
     /// Whether requests need a user.
     #[prost(bool, tag = "1")]
     pub enabled: bool,
-    /// The auth revision.
+    /// etcd's auth revision, which counts the changes of users and roles.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// The users, with bcrypt hashes of their passwords.
     #[prost(message, repeated, tag = "3")]
     pub users: Vec<User>,
-    /// The roles.
+    /// The roles, each with its permissions on key ranges.
     #[prost(message, repeated, tag = "4")]
     pub roles: Vec<Role>,
 }

@@ -10,7 +10,7 @@ pub enum End {
 }
 
 impl End {
-    /// In etcd's notation. A range that ends before it begins counts as its first key.
+    /// Converts etcd's `range_end`. A range that ends before it begins counts as its first key.
     fn of(key: &[u8], range_end: &[u8]) -> End {
         match range_end {
             b"\0" => End::Open,
@@ -50,7 +50,7 @@ impl Ranges {
     }
 }
 
-/// No key is empty, so a range from the empty key begins at the least one.
+/// Returns a range's first key. No key is empty, so an empty start becomes the lowest key, `\0`.
 fn first(key: &[u8]) -> &[u8] {
     if key.is_empty() { b"\0" } else { key }
 }

@@ -11,13 +11,13 @@ use crate::validation::{requests, require};
 /// The identity on whose behalf a request is made. The default is an anonymous client.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Principal {
-    /// The name of its user.
+    /// The user name, which is empty for an anonymous client.
     #[prost(string, tag = "1")]
     pub name: String,
     /// The [`Account::epoch`] of the password that it logged in with; 0 for a certificate.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// Whether it is a member itself, which may do everything.
+    /// Whether the request comes from a cluster member itself, which may do everything.
     #[prost(bool, tag = "3")]
     pub is_member: bool,
 }
@@ -73,7 +73,7 @@ impl<'a> Rights<'a> {
         self.check(|role| &role.writable, key, range_end)
     }
 
-    /// Checks the comparisons and both branches, and collects the leases that they put keys on.
+    /// Checks a transaction's comparisons and both branches. Adds its puts' leases to `leases`.
     pub fn check_txn(self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
         if self.is_root {
             return Ok(());

@@ -19,7 +19,7 @@ use crate::rows::{AUTH, RowWrite, Rows, corrupt, keys, read};
 const ROLE: u8 = b'r';
 const USER: u8 = b'u';
 
-/// Which of a replica's two states a row belongs to.
+/// Whether a row belongs to the active users and roles, or to those of an unfinished restore.
 #[derive(Clone, Copy)]
 pub enum Slot {
     Active = 0,

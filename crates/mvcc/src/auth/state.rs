@@ -43,24 +43,24 @@ pub(super) struct Header {
     pub(super) token_key: Bytes,
 }
 
-/// A user, and the epoch of its password.
+/// A user, and the version (*epoch*) of its password.
 #[derive(Clone, PartialEq, Message)]
 pub struct Account {
-    /// Its name, password hash and sorted roles.
+    /// The user's name, password hash and sorted roles.
     #[prost(message, required, tag = "1")]
     pub user: User,
-    /// The auth revision at which the password was set; never 0. A new epoch ends its logins.
+    /// The auth revision at which the password was set; never 0. A change invalidates tokens.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
 }
 
 impl Account {
-    /// Whether it has been granted a role.
+    /// Whether the user has been granted the named role.
     pub fn has_role(&self, name: &str) -> bool {
         self.user.roles.binary_search_by(|role| role.as_str().cmp(name)).is_ok()
     }
 
-    /// Whether it logs in only with a certificate.
+    /// Whether the user has no password, and so can log in only with a certificate.
     pub fn has_no_password(&self) -> bool {
         self.user.options.is_some_and(|options| options.no_password)
     }
@@ -131,7 +131,7 @@ impl Auth {
 
     pub(super) fn set_role(&mut self, role: Role) -> Result<(), Error> {
         let name = checked_name(&role.name, Error::RoleEmpty)?;
-        // Responses could not name any other type.
+        // Rejects an unknown permission type, which no response could represent.
         let is_known = role.key_permission.iter().all(|it| Type::is_valid(it.perm_type));
         is_known.then_some(()).ok_or(Error::InvalidAuthManagement)?;
         self.resize(self.roles.get(&name).map_or(0, |it| size(&it.role)), size(&role))?;

@@ -41,7 +41,7 @@ impl<R: Rows> Batch<'_, R> {
         self.authorize_leases(rights, leases)
     }
 
-    /// Requires write access to all keys of the leases: a lease's user decides when they expire.
+    /// Requires write access to all keys of the leases, since a lease controls their expiry.
     pub(super) fn authorize_leases(
         &self,
         rights: Rights,

@@ -7,7 +7,7 @@ use crate::command::{Import, MAX_REVISION};
 use crate::rows::{Attributes, Rows};
 
 impl<R: Rows> Batch<'_, R> {
-    /// Returns the number of keys written.
+    /// Adds imported leases and keys with their original revisions. Returns how many keys it wrote.
     pub(super) fn import(&mut self, import: &Import) -> u64 {
         for lease in &import.leases {
             if self.machine.index.lease(lease.id).is_none() {

@@ -17,7 +17,7 @@ const MAX_REWRITTEN_BYTES: usize = 3 << 20;
 
 impl<R: Rows> Batch<'_, R> {
     pub(super) fn txn(&mut self, txn: &TxnRequest, output: &mut Output) -> Result<(), Error> {
-        // No budget: the cost depends on what a replica has reclaimed, and the result must not.
+        // No read budget: the work differs between replicas, but the result must not.
         let plan = Plan::new(txn, &mut self.query(usize::MAX), output.base)?;
         let mut rewritten_bytes = 0;
         for operation in &plan.operations {

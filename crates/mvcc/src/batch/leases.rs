@@ -10,10 +10,10 @@ use crate::validation::require;
 
 /// Shorter TTLs are raised to this, as by etcd with its default election timeout.
 const MIN_TTL_SECONDS: i64 = 2;
-/// Up to this size, a revocation has a row per key. Beyond it, one row spans all of its keys,
-/// which bounds the commit.
+/// Up to this size, revoking a lease writes one deletion row per key. Beyond it, one row covers a
+/// range with all of the lease's keys, which bounds the size of the commit.
 const MAX_LISTED_BYTES: usize = if cfg!(test) { 80 } else { 32 << 10 };
-/// The longest bound of such a span.
+/// The longest start or end key of such a range deletion. A longer one widens the range instead.
 const MAX_BOUND_BYTES: usize = 400;
 
 impl<R: Rows> Batch<'_, R> {

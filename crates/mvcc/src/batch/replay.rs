@@ -21,7 +21,7 @@ use crate::validation::{requests, require};
 /// A request in etcd's log.
 #[derive(Clone)]
 pub struct Logged {
-    /// The command to apply.
+    /// The request, converted to this crate's command type.
     pub command: Command,
     /// The user who sent it; empty for an anonymous client.
     pub user: String,
@@ -57,7 +57,7 @@ impl Logged {
 pub struct Replay(Machine);
 
 impl Replay {
-    /// The `alarms` restrict the requests, but are not stored.
+    /// Loads the converted keyspace. etcd's `alarms` restrict the requests, but are not stored.
     pub fn new(rows: &dyn Rows, alarms: Vec<AlarmMember>) -> Result<Self, Error> {
         let mut machine = Machine::default();
         machine.load(rows)?;
@@ -102,7 +102,7 @@ impl<R: Rows> Batch<'_, R> {
         let Controls { auth, alarms, .. } = &self.machine.controls;
         let rights = || auth.rights(&Principal { name: user.clone(), ..Principal::default() });
         let current_rights = || {
-            // In older releases, an alarm replaces this check.
+            // In older etcd releases, a NOSPACE alarm skips the check of the auth revision.
             let is_exempt = !auth.is_enabled() || !is_strict && alarms.has(AlarmType::Nospace);
             let is_current = is_exempt || *auth_revision >= auth.revision();
             require(is_current, Error::PermissionDenied).and_then(|()| rights())

@@ -12,8 +12,8 @@ use super::selector::Selector;
 
 /// Bounds the total size of the watched ranges.
 const MAX_SELECTOR_BYTES: usize = 64 << 20;
-/// An event is compared with each selector of a prefix in turn, so their number is bounded. Only
-/// ranges that are neither a key nor a prefix can reach this.
+/// An event is compared with every selector (range and filters) under its prefix, so their number
+/// is bounded. Only ranges that are neither a key nor a prefix can reach this.
 const MAX_SELECTORS_PER_PREFIX: usize = 4096;
 
 /// Hubs that are given clones of one value share their [`Limits`](super::Limits).
@@ -28,7 +28,7 @@ struct Totals {
     watchers: AtomicUsize,
     selector_bytes: AtomicUsize,
     retained_bytes: AtomicUsize,
-    /// The hubs that retain events.
+    /// The number of hubs that currently buffer recent events.
     retainers: AtomicUsize,
     selectors: Mutex<Selectors>,
 }

@@ -32,7 +32,7 @@ pub(super) struct PartStart {
     pub key: Key,
 }
 
-/// The result of a [`Fetch`].
+/// The result of a [`Fetch`]: a batch of past events, or the reason why they cannot be read.
 #[derive(Debug)]
 pub struct Page(pub(super) Contents);
 

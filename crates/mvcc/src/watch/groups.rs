@@ -121,7 +121,7 @@ impl Groups {
             self.by_prefix.remove(&group.selector.prefix);
         }
         self.by_id.remove(&id);
-        // A hub without watchers may get no more changes, so it must not keep a share.
+        // A hub without watchers may get no more changes, so it releases its event memory now.
         if self.by_id.is_empty() {
             (self.retained, self.retained_bytes) = (VecDeque::new(), 0);
             self.report_retained();
@@ -178,7 +178,7 @@ impl Groups {
         }
     }
 
-    /// Restarts all groups after `revision`, and wakes all idle watchers.
+    /// Discards all buffered events, so groups cover only later revisions, and wakes idle watchers.
     pub fn restart(&mut self, revision: i64, mut wake: impl FnMut((StreamId, WatchId))) {
         self.evict(0, None);
         self.report_retained();

@@ -14,7 +14,7 @@ use super::stream::{Delivery, Shared, Stream};
 use crate::Changes;
 use crate::planted::{Bug, is_planted};
 
-/// The watchers of a replica or of one of its threads. Calls on a closed stream have no effect.
+/// Serves the watch streams of a replica or of one thread. Calls on a closed stream have no effect.
 pub struct Hub {
     shared: Shared,
     streams: Streams,
@@ -72,7 +72,7 @@ impl Hub {
         self
     }
 
-    /// Opens a stream, without demand.
+    /// Opens a stream. It gets no responses until `demand` is called.
     pub fn open(&mut self, id: StreamId) {
         self.streams.by_id.entry(id).or_insert_with(|| Stream::new(id));
     }
@@ -109,12 +109,12 @@ impl Hub {
         self.streams.update(id, |stream| stream.has_demand = true);
     }
 
-    /// Completes the fetch of a stream.
+    /// Passes the page that a stream's `Fetch` has read to the watcher that was waiting for it.
     pub fn fetched(&mut self, id: StreamId, page: Page) {
         self.streams.update(id, |stream| stream.fetched(page, &mut self.shared));
     }
 
-    /// Takes the next changes of the store.
+    /// Passes the store's next batch of changes to the watchers that select them.
     pub fn publish(&mut self, changes: &Changes) {
         let is_complete = changes.has_previous || !self.needs_previous();
         let Some(events) = changes.events.as_ref().filter(|_| is_complete) else {

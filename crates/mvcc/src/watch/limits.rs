@@ -1,4 +1,4 @@
-//! The bounds of a hub.
+//! The limits on a replica's watchers, buffered events and response sizes.
 
 /// The bounds of a replica's hubs. Tests shrink them to reach the rare paths.
 #[derive(Clone, Copy, Debug)]

@@ -2,7 +2,7 @@
 //!
 //! A watcher is a cursor: the next revision that it needs. It has no buffer, so a slow client
 //! cannot overflow one. Watchers that select the same events form a *group*, which keeps its recent
-//! events in wire format, within a budget shared by all groups. A watcher is in one of three states:
+//! events in wire format, within a budget shared by all groups. A watcher has three states:
 //!
 //! | State | Meaning |
 //! |---|---|

@@ -1,8 +1,8 @@
 //! Reads a page that would exceed the memory budget. A single deletion may have more events than
 //! the memory holds.
 //!
-//! This search passes over all rows and is not shared between watchers, but it holds only the encoded
-//! events that the watcher wants. It stops within a revision if the watcher accepts fragments.
+//! This search passes over all rows and is not shared between watchers, but it holds only the
+//! encoded events that the watcher wants. It can stop mid-revision if the watcher takes fragments.
 
 use super::fetch::{Contents, Fetch, PartStart};
 use super::response::{Encoded, encode};

@@ -23,7 +23,7 @@ pub struct Response {
 }
 
 impl Response {
-    /// Without events or flags, this is a progress notification.
+    /// Creates a response without events or flags, which as it stands is a progress notification.
     pub(super) fn new(watch_id: WatchId, revision: i64) -> Self {
         let header = Some(ResponseHeader { revision, ..ResponseHeader::default() });
         let head = WatchResponse { header, watch_id, ..WatchResponse::default() };

@@ -23,7 +23,7 @@ type Results = VecDeque<(KeyRange, Arc<Found>)>;
 pub(super) struct Searches(Arc<Mutex<Results>>);
 
 impl Searches {
-    /// The changes of a page that covers `from`.
+    /// Returns the changes of a page that includes revision `from`, reusing a cached search if any.
     pub fn find(
         &self,
         reader: &Reader,

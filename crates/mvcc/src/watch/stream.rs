@@ -21,9 +21,9 @@ const TOO_MANY_WATCHERS: &str =
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Delivery {
-    /// The stream.
+    /// The stream to which the responses and the read belong.
     pub stream: StreamId,
-    /// The responses to send, in order. If there are any, they use up the stream's demand.
+    /// The responses to send, in order. If there are any, the next need another `Hub::demand` call.
     pub responses: Vec<Response>,
     /// A read to start. A stream has at most one in flight.
     pub fetch: Option<Fetch>,
@@ -64,7 +64,7 @@ pub(super) struct Stream {
     id: StreamId,
     watchers: BTreeMap<WatchId, Watcher>,
     next_id: WatchId,
-    /// Both sets are ordered by cursor, so that a busy watcher cannot starve the others.
+    /// The pending and the lagging watchers, by next revision, so a busy one cannot starve others.
     pending: BTreeSet<(i64, WatchId)>,
     lagging: BTreeSet<(i64, WatchId)>,
     fetching: Fetching,
@@ -247,7 +247,8 @@ impl Stream {
         self.serve_pending(shared);
         if self.owes_progress && (self.is_idle() || is_planted(shared.bug, Bug::EarlyProgress)) {
             self.owes_progress = false;
-            // Progress waits for these watchers: reconnecting at its revision would move them back.
+            // Sends no progress while a watcher starts beyond the next revision: a client that
+            // reconnected at the reported revision would move that watcher back.
             self.ahead.retain(|_, start| *start > shared.revision + 1);
             if self.ahead.is_empty() {
                 self.outbox.push(Response::new(WHOLE_STREAM, shared.revision));
