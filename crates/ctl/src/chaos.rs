@@ -98,7 +98,7 @@ impl ChaosControl {
         self.newest_in(&self.open().await?).await
     }
 
-    /// Each operation has its own handle, because nodes are killed and revived in between.
+    /// Opens a handle for one operation. It is not reused, because nodes are killed and revived.
     async fn open(&self) -> Result<ClusterHandle, ControlError> {
         let names = self.nodes.iter().map(|node| node.name.clone());
         ClusterHandle::of(names.zip(self.admins.iter().cloned())).checked().await
@@ -235,7 +235,7 @@ impl ChaosControl {
         let revive =
             async |admin: &Node| admin.post("/chaos/revive", &nothing, Self::TIMEOUT).await;
         let revived = cluster.ask_all(revive).await;
-        // Checked only here, so that a dead node does not keep the others from being revived.
+        // Return this error only after the revival, which a dead node must not prevent.
         let done = healed?;
         revived.into_iter().try_for_each(|answer| answer.map(drop).map_err(refused))?;
         Ok(done)

@@ -39,7 +39,7 @@ pub fn sort_clients(clients: &mut [Value]) {
     clients.sort_by_cached_key(|client| std::cmp::Reverse((weight(client) * 1000.0) as u64));
 }
 
-/// Adds up the reports of nodes, or lists why one is missing.
+/// Merges the nodes' client reports into one, and lists the nodes that failed with their errors.
 pub fn merge_clients(reports: Vec<(String, Result<Value, String>)>) -> Value {
     let (mut each, mut failures, mut omitted) = (Vec::new(), Vec::new(), 0);
     for (node, report) in reports {
@@ -80,7 +80,7 @@ fn add(sum: &mut Value, client: &Value) {
     }
 }
 
-/// The given nodes and the other members that they name, each with its own report.
+/// Gets the client report of each given node, and of the other members that they list.
 async fn ask_all(cluster: &ClusterHandle) -> Vec<(String, Operator, Result<Value, String>)> {
     let named = |name: &str, node: &Operator, report: Result<Value, OperatorError>| {
         let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(name);

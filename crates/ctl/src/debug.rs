@@ -10,7 +10,7 @@ use client::OperatorError;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The response of the first node that responds, or with `merges` the fields of all responses.
+/// Gets `path` from the first node that responds. With `merges`, combines all nodes' JSON fields.
 pub async fn debug(cluster: &ClusterHandle, path: &str, merges: bool) -> Result<Value, KeyError> {
     cluster.check().await.map_err(|why| KeyError::Silent(format!("refused: {why}")))?;
     let get = async |node: &Node| node.get(path, TIMEOUT).await;

@@ -12,7 +12,7 @@ pub fn is_denied(error: &OperatorError) -> bool {
     matches!(error, OperatorError::Refused { status: 401 | 403, .. })
 }
 
-/// Like [`is_denied`], for gRPC.
+/// Whether a gRPC call failed because the credentials are missing or insufficient.
 pub fn is_denied_call(status: &Status) -> bool {
     lacks_login(status) || status.code() == Code::PermissionDenied
 }
@@ -29,7 +29,7 @@ pub fn explain(mut error: OperatorError) -> OperatorError {
     error
 }
 
-/// Like [`explain`], for the v2 API.
+/// Adds advice on logging in to a 401 error of the v2 API. Other errors are unchanged.
 pub fn explain_v2(mut error: ClientError) -> ClientError {
     if let ErrorKind::Status { status: 401, message, .. } = &mut error.kind {
         *message = describe(&error.endpoint, message);
@@ -43,7 +43,7 @@ pub fn explain_call(url: &str, status: &Status) -> String {
 }
 
 fn describe(url: &str, reason: &str) -> String {
-    // The later sentences advise other clients which header to send.
+    // Keep only the first sentence. The rest names a header to send, which this tool sets itself.
     let reason = reason.split(". ").next().unwrap_or_default();
     match Security::sends_token_to(url) {
         true => format!("the login is wrong ({reason}); check the name and password, or the token"),

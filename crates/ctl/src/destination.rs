@@ -51,7 +51,7 @@ impl FileKind {
         )))
     }
 
-    /// Opens the destination, after [`FileKind::check`].
+    /// Opens the destination for writing. Fails if it holds a file of another kind.
     pub fn create(self, path: &Path) -> Result<Box<dyn Write>, ControlError> {
         self.check(path)?;
         if is_stream(path) {
@@ -135,7 +135,7 @@ impl FileKind {
     }
 }
 
-/// Ignores whitespace.
+/// Whether `text`, with all whitespace removed, starts with one of the prefixes.
 fn starts_with_any(text: &[u8], prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| {
         let text = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace());

@@ -33,7 +33,7 @@ impl ControlError {
     }
 }
 
-/// Converts the error of a request that is retried after [`ControlError::NotNow`].
+/// Converts a request's error, and makes a denied login or permission final so it is not retried.
 pub(super) fn final_if_denied(error: OperatorError) -> ControlError {
     if is_denied(&error) { ControlError::Refused(error.to_string()) } else { error.into() }
 }

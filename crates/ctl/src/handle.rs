@@ -50,7 +50,7 @@ impl Timeouts {
     }
 }
 
-/// The nodes of one command. Clones share what is known about them.
+/// The nodes to which one command sends requests. Clones share what is known about them.
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct ClusterHandle {
@@ -63,16 +63,16 @@ pub struct ClusterHandle {
 
 #[derive(Default)]
 struct Identity {
-    /// The expected cluster ID for HTTP API clients, which require it in every node's responses.
+    /// The cluster ID that the first responding node reported. HTTP clients reject any other.
     pin: ClusterPin,
-    /// Like `pin`, but also set for an etcd that reports its ID only over gRPC.
+    /// The expected cluster ID, including an ID that etcd reports only over gRPC.
     any_pin: ClusterPin,
     id: OnceCell<String>,
     is_checked: Cell<bool>,
 }
 
-/// Fails if the nodes that respond report different cluster IDs. Give the pin to every
-/// client, so that nodes that respond only later are checked too.
+/// Fails if the nodes that respond report different cluster IDs. Returns the expected ID (a *pin*).
+/// Give it to every client, so that nodes that respond only later are checked too.
 pub async fn require_one_cluster(
     urls: impl IntoIterator<Item = impl AsRef<str>>,
 ) -> Result<ClusterPin, ControlError> {
@@ -90,13 +90,13 @@ impl ClusterHandle {
         ClusterHandle { timeouts, ..self }
     }
 
-    /// The nodes at these URLs.
+    /// Creates a handle for the nodes at these URLs, without sending a request.
     pub fn at(urls: impl IntoIterator<Item = impl AsRef<str>>) -> ClusterHandle {
         let node = |url: &str| (url.to_owned(), Operator::new(url));
         ClusterHandle::of(urls.into_iter().map(|url| node(url.as_ref()))).with_new_pin()
     }
 
-    /// Named nodes that have credentials or a pin of their own.
+    /// Creates a handle for named nodes, which keep their own credentials and expected cluster ID.
     pub(crate) fn of(nodes: impl Iterator<Item = (String, Operator)>) -> ClusterHandle {
         ClusterHandle {
             nodes: nodes.map(|(name, operator)| Node::new(name, operator)).collect(),
@@ -123,7 +123,7 @@ impl ClusterHandle {
         ClusterHandle { nodes, identity, ..self.clone() }
     }
 
-    /// Only the nodes with these indices.
+    /// Returns a handle for only the nodes with these indices.
     pub(crate) fn only(&self, indices: &[usize]) -> ClusterHandle {
         let nodes = indices.iter().map(|index| self.nodes[*index].clone()).collect();
         ClusterHandle { nodes, current: Rc::default(), ..self.clone() }
@@ -319,7 +319,7 @@ impl ClusterHandle {
         response.map_err(|error| unknown.unwrap_or(error))
     }
 
-    /// Like [`Self::request`], but treats a conflict (409) as a permanent error.
+    /// Sends a request with [`Self::request`], and treats a conflict (409) as a permanent error.
     pub(crate) async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value, ControlError> {
         self.request(path, body).await.map_err(|error| match error {
             OperatorError::Refused { status: 409, message, .. } => ControlError::Refused(message),

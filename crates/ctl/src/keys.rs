@@ -77,11 +77,11 @@ pub enum KeyCommand {
     Get(String),
     /// Writes the value of a key to a file.
     Save(String, PathBuf),
-    /// Sets a key.
+    /// Sets the key to the value, whether or not it exists.
     Put(String, Bytes),
     /// Sets a key to the second value if it has the first.
     Swap(String, Bytes, Bytes),
-    /// Deletes a key.
+    /// Deletes the key, and fails if it does not exist.
     Delete(String),
     /// Deletes the keys in a directory, recursively.
     DeleteAll {
@@ -132,7 +132,7 @@ impl Keys {
         Keys::of(&ClusterHandle::new(endpoints, Timeouts::within(timeout)), format)
     }
 
-    /// Like [`Keys::new`], with the nodes and the timeout of a handle.
+    /// Creates a client that uses the nodes and the request timeout of `cluster`.
     #[doc(hidden)]
     pub fn of(cluster: &ClusterHandle, format: KeyFormat) -> Keys {
         let deadline = Instant::now() + cluster.timeouts().request;
@@ -187,7 +187,7 @@ impl Keys {
             match attempt(self).await {
                 Err(Trial::Again(why)) => {
                     tokio::time::sleep(Self::RETRY_AFTER.min(self.time_left())).await;
-                    // An attempt without time to finish would replace the reason with a timeout.
+                    // Do not start an attempt that cannot finish: its timeout would hide `why`.
                     if self.time_left() < Self::RETRY_AFTER {
                         return Err(KeyError::Failed(why));
                     }
@@ -262,7 +262,7 @@ impl Keys {
                     self.connection.compare_and_swap(key, read, &next.to_string()).await?
                 }
             };
-            // Otherwise another client changed the key first, and the loop retries.
+            // If the write failed, another client changed the key first, and the loop retries.
             if let Written::Done { after: node, .. } = written {
                 self.show(key, &node, true);
                 return Ok(());

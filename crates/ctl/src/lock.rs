@@ -71,7 +71,7 @@ pub fn hold_lock(
     contend(lock, key, wait, command)
 }
 
-/// [`hold_lock`] for any kind of lock.
+/// Acquires a v2 or v3 lock, runs `command` and releases the lock, as [`hold_lock`] describes.
 pub(crate) fn contend(
     lock: impl Future<Output = Result<impl Contender, KeyError>>,
     key: &str,
@@ -136,7 +136,8 @@ async fn hold(
     }
     let plan = launcher::plan(&signals.blocked_here, command);
     let guard = Guard::spawn(&plan, key, lease, lock.variables()).map_err(failed)?;
-    // Start the witness last, so any signal that it sees also reached the guard or the command.
+    // The witness process detects signals for the whole process group. Start it last, so any signal
+    // that it sees also reached the guard or the command.
     let mut witness = Witness::spawn();
     let exit = supervise(lock.tenure(), guard, signals, &mut witness).await;
     witness.stop().await;
@@ -166,7 +167,7 @@ async fn supervise(
         stream::unfold((signals, witness), |(signals, witness)| async move {
             let signal = signals.next().await.ok()?;
             sleep(SIGNAL_SPREAD).await;
-            // The witness cannot count signals, so repeats within `SIGNAL_SPREAD` count as one.
+            // The witness process cannot count signals, so merge repeats within `SIGNAL_SPREAD`.
             signals.take(signal);
             let has_reached_group = witness.has_seen(signal).await;
             Some(((signal, has_reached_group), (signals, witness)))
@@ -192,7 +193,7 @@ async fn supervise(
     }
 }
 
-/// Fails if the lock was not held to the end. Returns the signal that interrupted the release.
+/// Releases the lock, and fails if it was lost earlier. Returns any signal that interrupted this.
 async fn release(
     mut lock: impl Contender,
     signals: &mut Signals,

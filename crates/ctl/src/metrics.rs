@@ -60,7 +60,7 @@ impl Sample {
         Some(Sample { name: name.to_owned(), labels, value: value.parse().ok()? })
     }
 
-    /// A missing label is empty, as in Prometheus.
+    /// Returns the value of a label. A missing label is empty, as in Prometheus.
     pub fn label(&self, name: &str) -> &str {
         self.labels.iter().find(|label| label.0 == name).map_or("", |label| &label.1)
     }

@@ -34,7 +34,7 @@ impl std::str::FromStr for At {
     }
 }
 
-/// The rate limit of a rescan.
+/// The rate limit of a rescan, which rewrites every key after a change of acceptors.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Pace {
     /// The maximum rate; `None` means unlimited.
@@ -88,7 +88,7 @@ impl AcceptorControl {
     }
 
     /// Runs an operation to completion, deriving each step from the active configuration. `pace`
-    /// limits its rescans.
+    /// limits how fast all keys are rewritten between steps.
     pub async fn operate(&self, operation: &Operation, pace: Pace) -> Result<(), ControlError> {
         self.check_names(operation).await?;
         let mut told_down = Vec::new();
@@ -175,7 +175,7 @@ impl AcceptorControl {
             At::Proposer(name) => self.layout.proposer(name)?,
             At::All => &self.proposers()[survey.up().next().expect("one answered").0],
         };
-        // A proposer chosen by name may have missed the survey.
+        // Check the proposer's cluster ID: if it was chosen by name, it may not have replied above.
         proposer.admin.cluster_id(Self::STATUS_TIMEOUT).await?;
         match single.apply(lists, &id, quorum) {
             None => {
@@ -242,7 +242,7 @@ impl AcceptorControl {
         }
     }
 
-    /// Takes a step at one proposer, and waits until all responding proposers have adopted it.
+    /// Installs new acceptor lists at one proposer, and waits until all responding ones have them.
     pub(super) async fn make(
         &self,
         proposer: &ProposerAt,

@@ -88,7 +88,7 @@ pub(crate) async fn explain_no_match(
     format!("no v3 key matches{}", found.await.unwrap_or_default())
 }
 
-/// Returns `None` if the lookup fails.
+/// Whether a v2 key has this name, or with `is_prefix` starts with it. `None` on failure.
 async fn has_v2_key(connection: &mut Connection, name: &str, is_prefix: bool) -> Option<bool> {
     if !name.is_empty() && connection.entry(name).await.ok()?.is_some() {
         return Some(true);

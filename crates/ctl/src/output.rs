@@ -67,7 +67,7 @@ pub fn warn(line: impl std::fmt::Display) {
     write_error_line(if line.starts_with("warning:") { Level::Warn } else { Level::Info }, &line);
 }
 
-/// Like [`warn`], for the reason why a process fails.
+/// Prints why the process fails on standard error, with error priority in systemd's journal.
 pub fn report_error(line: impl std::fmt::Display) {
     write_error_line(Level::Error, &line.to_string());
 }
@@ -92,12 +92,12 @@ fn for_terminal(text: &str) -> Cow<'_, str> {
     escape_where(text, |c| is_control(c) && !matches!(c, '\n' | '\t'))
 }
 
-/// Includes Unicode's line separators and bidirectional overrides, which rearrange a line.
+/// Whether `c` is a control character, a Unicode line separator or a bidirectional override.
 fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Uses JSON's escapes, so that JSON output keeps its meaning.
+/// Escapes the chosen characters as JSON does, so that JSON output keeps its meaning.
 fn escape_where(text: &str, needs_escape: fn(char) -> bool) -> Cow<'_, str> {
     if !text.contains(needs_escape) {
         return text.into();

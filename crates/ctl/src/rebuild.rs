@@ -71,7 +71,7 @@ pub async fn replace_member(
     RebuildPlan::new(cluster, former, known).await?.execute(cluster, remove_data).await
 }
 
-/// [`replace_member`] in two steps, so that a caller can check the successor in between.
+/// The two phases of [`replace_member`], so that a caller can check the new member in between.
 #[doc(hidden)]
 pub struct RebuildPlan {
     former: ReplicaId,
@@ -102,12 +102,12 @@ impl RebuildPlan {
         Ok(RebuildPlan { former, url, members })
     }
 
-    /// The successor, if an earlier run has added it.
+    /// The ID of the replacement member, if an earlier run has already added it.
     pub fn added(&self) -> Option<ReplicaId> {
         self.members.iter().find_map(|(id, at)| (*at == self.url).then_some(*id))
     }
 
-    /// The successor gets the first of these ids that was never used.
+    /// The candidate IDs for the replacement member, which gets the first one that was never used.
     pub fn ids(&self) -> RangeInclusive<ReplicaId> {
         let next = self.members.keys().copied().fold(self.former, ReplicaId::max).saturating_add(1);
         self.added().map_or(next..=next.saturating_add(MAX_IDS), |id| id..=id)

@@ -42,7 +42,8 @@ pub fn found_anew(deployment: &Deployment) -> Result<(ClusterId, Vec<String>), B
     recover(deployment, DEFAULT_INDEX_BUMP)
 }
 
-/// As [`found_anew`]. Indices continue `bump` above the highest that the node knows.
+/// Bootstraps a new cluster from a stopped node, as [`found_anew`] does. The cluster's indices
+/// continue `bump` above the highest that the node knows.
 pub fn recover(
     deployment: &Deployment,
     bump: u64,
@@ -107,7 +108,7 @@ fn verify(deployment: &Deployment, directory: &Path) -> Result<(), Box<dyn Error
         true => owners(&StoppedStore::open(directory)?),
         false => Ok(Vec::new()),
     };
-    // The usual advice, to replace the member, needs a quorum.
+    // Replace the error's usual advice, because replacing the member needs a quorum.
     if let Err(OpenError::Failed { why, .. }) = &held {
         return Err(format!("{why}; recover from another node or restore a backup").into());
     }

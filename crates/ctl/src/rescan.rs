@@ -1,4 +1,6 @@
-//! Rescans every key, page by page.
+//! Runs a *rescan* of a CASPaxos cluster: a proposer rewrites every key, page by page, under the
+//! active configuration. Every value is then on a quorum of the current acceptors, so that a later
+//! change of acceptors cannot lose it.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +30,9 @@ impl AcceptorControl {
     /// How long a failing page is retried, at each proposer in turn.
     const PAGE_RETRIES: Duration = Duration::from_secs(10);
 
-    /// Rescans every key, and records that in the configuration. Each call starts from scratch.
+    /// Rewrites every key under the active configuration, so that a quorum of the current acceptors
+    /// has each value. Then it clears the configuration's `rescan_needed` flag, if that is set. An
+    /// interrupted call does not resume: the next one starts at the first key.
     pub async fn rescan(&self, pace: Pace) -> Result<(), ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
         self.tell_down(&survey, &mut Vec::new());
@@ -36,8 +40,8 @@ impl AcceptorControl {
         self.rescan_and_settle(survey.newest().expect("one answered"), &up, pace).await
     }
 
-    /// Rescans every key through the proposers `up`. If `lists` needed the rescan, it then takes
-    /// the step that records it.
+    /// Rewrites every key through the proposers whose indices are in `up`. If `lists` has
+    /// `rescan_needed` set, it then installs a configuration without that flag.
     pub(super) async fn rescan_and_settle(
         &self,
         lists: &Lists,
@@ -131,7 +135,6 @@ impl AcceptorControl {
     }
 }
 
-/// Whether the error says that the configuration has changed.
 fn is_changed(error: &OperatorError) -> bool {
     matches!(error, OperatorError::Refused { code, .. } if code == "ConfigVersionMismatch")
 }

@@ -1,7 +1,8 @@
 //! Plans the next step of a Helm install, scale or upgrade, without I/O or a clock.
 //!
-//! A hook reads [`Facts`], asks [`next_step`], executes that step, and repeats. It stores nothing, so
-//! another hook resumes where one was killed. Members are identified by their pod's ordinal.
+//! A Helm hook (a job that Helm runs) reads [`Facts`], asks [`next_step`], executes that step, and
+//! repeats. It stores nothing, so another hook resumes where one was killed. Members are identified
+//! by their pod's ordinal. A pod is *outdated* if it runs an earlier pod template.
 //!
 //! Members are removed last, because everything before that can still fail. Until then the
 //! StatefulSet keeps their pods.
@@ -57,7 +58,7 @@ pub struct Pod {
     pub is_ready: bool,
     /// Whether it has the label that the clients' Service selects.
     pub is_serving: bool,
-    /// Whether it has just passed `/readyz`.
+    /// Whether the pod has just passed `/readyz`, which is more current than `is_ready`.
     pub is_healthy: bool,
     /// For how long this hook has seen the same container with the same health.
     pub since: Duration,
@@ -65,7 +66,7 @@ pub struct Pod {
     pub version: Option<(String, u64)>,
     /// The ID of its cluster, if it has reported one.
     pub cluster: Option<String>,
-    /// The size that its volume claim requests.
+    /// The size that the pod's PersistentVolumeClaim requests.
     pub claim_bytes: u64,
 }
 
@@ -76,6 +77,7 @@ pub struct Members {
     pub all: BTreeSet<Ordinal>,
     /// The members that are being added or removed.
     pub unsettled: BTreeSet<Ordinal>,
+    /// Whether CASPaxos must rewrite every key (a *rescan*) to complete a change of acceptors.
     pub needs_rescan: bool,
 }
 
@@ -101,13 +103,14 @@ pub enum Step {
     Serve(Ordinal, bool),
     /// Deletes a pod, and waits until its successor exists.
     Replace(Ordinal, Reason),
-    /// Gives a pod's claim the size of another pod's.
+    /// Enlarges the first pod's PersistentVolumeClaim to the size of the second pod's.
     Enlarge(Ordinal, Ordinal),
     ApplyUsers,
     /// Waits until a CASPaxos pod has loaded the users that the Helm values define.
     ConfirmUsers(Ordinal),
     Add(Ordinal),
     Remove(Ordinal),
+    /// Rewrites every CASPaxos key, so that a quorum of the current acceptors has each value.
     Rescan,
     FinishUpgrade,
     Done,
@@ -116,15 +119,15 @@ pub enum Step {
 /// Why a pod is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// It is outdated and does not run, typically after a bad image.
+    /// The pod is outdated and does not run, typically after a bad image.
     IsDown,
-    /// It is outdated and no pod is ready, so no client can lose anything.
+    /// The pod is outdated and no pod is ready, so the restart cannot disrupt any client.
     NoneIsReady,
-    /// It is not a member, and may run on stale data that only a restart sets aside.
+    /// The pod is not a member, and may run on stale data that only a restart sets aside.
     HasLeftovers,
     /// The restart moves its clients to other pods. A stopping server closes connections cleanly.
     MovesClients,
-    /// It is outdated. With `evicts`, it is evicted rather than deleted. That respects the
+    /// The pod is outdated. With `evicts`, it is evicted rather than deleted. That respects the
     /// disruption budget, so it never coincides with the drain of a Kubernetes node.
     Update { evicts: bool },
 }
@@ -137,7 +140,7 @@ impl Facts {
         &self.pods[n as usize]
     }
 
-    /// How many replicas give each member a pod.
+    /// The smallest replica count at which the StatefulSet has a pod for every member.
     pub fn needed_replicas(&self) -> Ordinal {
         self.members.all.last().map_or(0, |n| n + 1)
     }
@@ -222,7 +225,8 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
     })
 }
 
-/// Each CASPaxos pod has its own copy of the users. An outdated pod may not be able to confirm it.
+/// Returns the next check that a CASPaxos pod has loaded the users: each has its own copy. This
+/// runs after the updates, because an outdated pod may be unable to confirm them.
 fn confirm_users(wanted: &Wanted, tried: &Tried) -> Option<Step> {
     let pending = (0..wanted.replicas).map(Step::ConfirmUsers).find(|it| !has_done(tried, it));
     pending.filter(|_| wanted.kind.has_users && !wanted.kind.is_raft)
@@ -235,6 +239,9 @@ fn finish_removal(wanted: &Wanted, Facts { members, .. }: &Facts) -> Option<Step
     unwanted.map(|n| Step::Remove(*n)).or(needs_rescan.then_some(Step::Rescan))
 }
 
+/// Returns the next step in making the wanted pods members, one pod at a time. It finishes or
+/// awaits the previous addition, restarts any new pod that may have stale data, and then adds the
+/// lowest missing pod. `None` if no pod is missing, or if the members must be updated first.
 fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let (members, is_raft) = (&facts.members, wanted.kind.is_raft);
     let wait = |n, why| Some(Step::Wait(format!("{}-{n} {why}", wanted.name)));
@@ -267,7 +274,8 @@ fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     if !is_raft && has_other_release && !facts.outdated(wanted).is_empty() {
         return None;
     }
-    // The claim template cannot change, so a new claim lacks any enlargement. Match the largest.
+    // A StatefulSet's volume template cannot change, so a new pod's volume lacks any later
+    // enlargement. Give it the size of the largest member's volume.
     let largest = members.all.iter().copied().max_by_key(|it| facts.pod(*it).claim_bytes);
     let enlarge = largest.filter(|it| facts.pod(*it).claim_bytes > pod.claim_bytes);
     let enlarge = enlarge.map(|like| Step::Enlarge(n, like)).filter(|it| !tried.contains_key(it));
@@ -280,6 +288,8 @@ fn is_updated(tried: &Tried, n: Ordinal) -> bool {
         .any(|&evicts| has_done(tried, &Step::Replace(n, Reason::Update { evicts })))
 }
 
+/// Returns the next step in replacing the outdated members' pods, one at a time. It waits until the
+/// updated pods are stable and the other members are healthy. `None` if nothing is left.
 fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let (name, members, outdated) = (&wanted.name, &facts.members.all, facts.outdated(wanted));
     for &n in members.range(..wanted.replicas) {

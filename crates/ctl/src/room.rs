@@ -38,7 +38,8 @@ impl Members {
         Members(members)
     }
 
-    /// Describes the first member that lacks space, if any. See [`Member::shortage`].
+    /// Describes the first member that lacks space for `growth`, if any. `frees_history` means that
+    /// the writes also discard the history, whose space then counts as free.
     pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         self.find(|member| member.shortage(growth, frees_history))
     }

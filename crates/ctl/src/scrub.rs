@@ -20,10 +20,10 @@ const NO_STORE: &str = "no store of its own";
 const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
-/// A comparison may take this long, plus twice the duration of the scrub.
+/// How long the members may take to compare states, on top of twice the scrub's duration.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Waits for the result of each node. Fails unless all are intact.
+/// Makes every node verify its store, and prints the results. Fails unless all are intact.
 pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let (nodes, body) = (cluster.nodes(), json!({}));
     let started = cluster.ask_all(async |node| node.post(PATH, &body, TIMEOUT).await).await;

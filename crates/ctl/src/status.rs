@@ -68,7 +68,7 @@ pub struct StatusOptions {
     pub timeout: Duration,
 }
 
-/// Like [`show_status`], for a loaded cluster file.
+/// Prints the status of each node in a loaded cluster file, as [`show_status`] describes.
 pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result<(), ControlError> {
     let nodes: Vec<&Deployment> = cluster.in_order().collect();
     let survey = async || {
@@ -80,7 +80,7 @@ pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result
     show(survey, options).await
 }
 
-/// Like [`show_status`], for client addresses.
+/// Prints the status of the nodes at these client addresses, as [`show_status`] describes.
 pub async fn show_status_at(
     endpoints: &[Endpoint],
     options: StatusOptions,
@@ -212,7 +212,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout:
             _ => "",
         };
         let shown = &mut statuses[index];
-        // This is more precise than what the node says about its own acceptor.
+        // The proposers' finding is more precise than what the node says about its own acceptor.
         if !trouble.is_empty() && (shown.ready != Some(false) || shown.has_store_problem) {
             shown.reason = format!("acceptor {id} {trouble}").into();
         }
@@ -259,7 +259,8 @@ async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
     shown
 }
 
-/// Builds a report from the client listener's responses and from `told`, in the format of `/debug`.
+/// Builds a node's report from its client listener's responses and from `told`, a future that
+/// yields the node's status in the format of `/debug`.
 async fn complete(
     mut shown: Value,
     client: &Operator,
@@ -330,7 +331,7 @@ async fn complete(
     shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let mut troubles = Vec::from_iter(refused);
-    // The other faults have lines with more details.
+    // Show only these causes here. The others get more detailed lines elsewhere.
     let is_shown = |cause| match cause {
         Cause::DiskLow => !status.is_disk_full(),
         _ => {

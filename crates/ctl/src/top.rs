@@ -42,7 +42,7 @@ pub async fn show_top(
     show_top_of(&ClusterHandle::at(urls).checked().await?, every, count).await
 }
 
-/// Like [`show_top`], for admin addresses.
+/// Prints the lines of [`show_top`], with all nodes' metrics from one of these admin listeners.
 pub async fn show_top_of(
     admins: &ClusterHandle,
     every: Duration,
@@ -56,7 +56,7 @@ pub async fn show_top_of(
     show(async || ask(admins).await, every, count).await
 }
 
-/// Like [`show_top`], for client addresses.
+/// Prints the lines of [`show_top`], with the metrics from each of these client listeners.
 pub async fn show_top_at(
     cluster: &ClusterHandle,
     every: Duration,
@@ -99,7 +99,7 @@ async fn show(
 
 type Told = BTreeMap<String, Result<Figures, String>>;
 
-/// Fails if no node responds.
+/// Reads the metrics of each node from the node itself. Fails if no node responds.
 async fn ask_each(cluster: &ClusterHandle) -> Result<Told, ControlError> {
     let each = cluster.ask_all(async |node| Ok(Figures::of(&Metrics::read(node, TIMEOUT).await?)));
     let each = each.await.into_iter().map(|it| it.map_err(|error| error.to_string()));

@@ -38,7 +38,7 @@ pub struct State {
     /// 0 if the cluster had no v3 data.
     pub revision: i64,
     pub keys: Sorter,
-    /// Whether the archive may end before the time that was asked for.
+    /// Whether the archive may end before the requested time, so that `keys` may lack writes.
     pub may_be_early: bool,
     /// The TTL of each lease, by ID. It may include leases that had ended by `revision`.
     leases: HashMap<i64, i64>,
@@ -57,7 +57,7 @@ impl Archive {
         Ok(Archive { chains: Chain::split(&files), files, directory })
     }
 
-    /// Returns, in order, the parts of the segments that may have changes since `since`.
+    /// Reads, in order, the chunks of the segments that may have changes since `since`.
     pub fn segments_since(
         &self,
         since: Option<When>,
@@ -125,7 +125,7 @@ impl Archive {
         Ok(state)
     }
 
-    /// Applies the changes up to a revision.
+    /// Applies the chain's changes of the selected keys to `state`, up to and including `revision`.
     fn advance(
         &self,
         state: &mut State,

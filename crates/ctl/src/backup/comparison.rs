@@ -12,7 +12,7 @@ use crate::v3_data::pager::Pager;
 use crate::v3_data::selection::Selection;
 use crate::v3_data::sorter::{Keys, Sorter};
 
-/// Receives the backup's version of a key, and the cluster's.
+/// A callback that receives a key as the backup has it and as the cluster has it (`None`: absent).
 type Visit<'a> = &'a mut dyn FnMut(Option<&KeyValue>, Option<&KeyValue>);
 
 /// Visits each selected key that the backup has, or that the cluster had at a revision.

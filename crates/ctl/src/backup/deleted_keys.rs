@@ -81,7 +81,8 @@ impl DeletedKeys {
                         sorter.push(pair).map_err(unspooled)?;
                     }
                 }
-                // The cluster has compacted its history meanwhile. The rest is still worth saving.
+                // A compaction has discarded some changes. The later deletions are still worth
+                // saving.
                 Err(WatchEnd::Compacted(oldest)) => {
                     (self.watch, self.revision, is_split) = (None, oldest, false);
                 }

@@ -40,7 +40,7 @@ const WRITERS_TIMEOUT: Duration = Duration::from_secs(30);
 /// The IDs of the leases seen so far, and whether each still existed.
 type Leases = HashMap<i64, bool>;
 
-/// The keys of one revision.
+/// All keys of the source as of `revision`.
 #[derive(Default)]
 struct Keys {
     cluster_id: u64,
@@ -91,7 +91,7 @@ impl Keys {
     }
 }
 
-/// What a copy contains.
+/// The revision and leases of a finished copy, against which later writes are detected.
 struct Copied {
     revision: i64,
     leases: Leases,
@@ -271,7 +271,8 @@ impl EtcdSource {
         }
     }
 
-    /// Keys, preceded by their new leases. A key whose lease has ended meanwhile is left out.
+    /// Returns the entries for `pairs`, preceded by their leases that are not yet in `leases`. A
+    /// key whose lease has ended meanwhile is left out.
     async fn with_leases(
         &self,
         pairs: Vec<KeyValue>,

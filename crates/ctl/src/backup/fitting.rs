@@ -14,7 +14,7 @@ use crate::room::{Growth, Members};
 #[derive(Clone, Copy, PartialEq)]
 pub enum Extent {
     Whole,
-    /// The `fit` retention policy may discard any part of the history.
+    /// The retention policy `fit` may compact any part of the history to make room.
     AsFarAsItFits,
 }
 

@@ -66,8 +66,8 @@ struct Follower<'a> {
     directory: Directory,
     retention: Retention,
     health: &'a ArchiveHealth,
-    /// When the last full backup began or failed; `None` if it succeeded. Kept across sessions,
-    /// because that backup may have ended its session by filling the disk.
+    /// When the last full backup began or failed; `None` if it succeeded. It outlives a connection
+    /// to a node, because that backup may have caused the reconnect by filling the disk.
     attempted: Cell<Option<Instant>>,
     /// When writes to the disk began to fail; `None` while they succeed.
     stuck: Cell<Option<Instant>>,

@@ -24,11 +24,13 @@ use identity::RestoreMark;
 pub enum History {
     /// The v3 keys are ordinary writes, and get new revisions.
     Stays,
-    /// The v3 keys, if there are any, retain their revisions. That compacts, and ends all watches.
+    /// The backup's v3 keys, if any, keep their revisions. That compacts the cluster's history, and
+    /// ends all watches.
     Goes,
 }
 
-/// The two hold IDs that the restore of one backup uses in turn.
+/// The two IDs under which the restore of one backup blocks clients: first `checking`, then
+/// `writing`. The ID shows a resumed restore how far the interrupted one got.
 #[derive(Clone, Copy)]
 pub struct Ids {
     /// Used until the cluster is known to be empty. Any key that is found comes from a client.
@@ -47,7 +49,7 @@ impl Ids {
         })
     }
 
-    /// The IDs of releases up to 0.7.0, which say nothing about the history.
+    /// Derives the IDs as releases up to 0.7.0 did, without encoding whether the history is kept.
     pub fn unrecorded(digest: u64) -> Ids {
         let checking = NonZeroU32::new((digest as u32).saturating_sub(1));
         let checking = checking.unwrap_or(NonZeroU32::MIN);
@@ -61,16 +63,16 @@ impl Ids {
 
 #[derive(Deserialize)]
 pub struct Status {
-    /// The hold ID of the unfinished restore, if there is one.
+    /// The ID of the unfinished restore for which the cluster rejects clients, if there is one.
     pub unfinished: Option<NonZeroU32>,
     /// Whether the cluster rejects clients until a restore begins (`--await-restore`).
     #[serde(default)]
     pub awaited: bool,
     /// The cluster's authentication mode; `None` if it cannot restore users.
     pub authentication: Option<Authentication>,
-    /// Identifies the current run. `None` if the server's release does not identify runs.
+    /// The restore state, which is also the ID of any current run. Old releases lack it.
     mark: Option<RestoreMark>,
-    /// `None` if the server has no v3 keys, or its release would compact them in a merge.
+    /// The cluster's v3 revisions. `None` without a v3 keyspace, or if a merge would compact it.
     pub merges: Option<Merges>,
     /// Whether a node takes the `preserve` parameter with a batch.
     #[serde(default, rename = "canPreserve")]
@@ -99,7 +101,7 @@ impl Merges {
 }
 
 impl Status {
-    /// Creates the next run, without starting it.
+    /// Prepares a new restore, merge or import that follows this status, without starting it.
     pub fn run(&self, target: &ClusterHandle) -> Run {
         Run::new(target, self.mark, self.unfinished)
     }
@@ -150,8 +152,8 @@ impl Status {
     }
 }
 
-/// Reads the target's restore status. The inner error means that this user can use neither a hold
-/// nor batches. It carries the server's reason, or `None` if the server does not know the route.
+/// Reads the target's restore status. The inner error means that this user can neither block
+/// clients nor send batches. It has the server's reason, or `None` if the route is unknown.
 pub async fn status(
     target: &ClusterHandle,
 ) -> Result<Result<Status, Option<String>>, ControlError> {
@@ -170,8 +172,8 @@ pub async fn status(
     }
 }
 
-/// Begins the hold, then checks that no client wrote before it. An interrupted run leaves the
-/// ID [`Ids::checking`] in place, so the next run repeats the check.
+/// Makes the cluster reject clients, then checks that it is still empty. An interrupted run leaves
+/// the ID [`Ids::checking`] in place, so the next run repeats the check.
 pub async fn begin(
     target: &ClusterHandle,
     mut run: Run,
@@ -182,7 +184,7 @@ pub async fn begin(
     let status = Status::parse(target.ask(ROUTE, None).await?)?;
     let checked = match (status.finds_no_key(target).await?, deleted.zip(status.merges)) {
         (false, _) => Err(ControlError::Refused("the cluster is no longer empty".into())),
-        // A client may have written and deleted a key since the others were saved.
+        // A client may have written and deleted a key since the deleted keys were last saved.
         (true, Some((mut deleted, now))) => deleted.save_up_to(now.revision).await,
         (true, None) => Ok(()),
     };

@@ -19,7 +19,7 @@ use crate::v3_data::selection::Selection;
 use crate::v3_data::spool::explain;
 use crate::v3_data::when::{Time, When};
 
-/// The file for one selection of one revision, which need not exist.
+/// The file in which a revert saves the selected keys of its target revision. It need not exist.
 pub struct KeptSource {
     /// The file name. A revert to a time appends that time, because compaction discards times too.
     name: String,

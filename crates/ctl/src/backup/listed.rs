@@ -43,7 +43,7 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
         is_gryadka,
     };
     let first = listing.next().await?.unwrap_or_default();
-    // The format precedes the keys, so it must allow for any later page.
+    // The header names the format before later pages are read, so it must allow for any key.
     let least = if listing.pages.is_finished() { Format::Plain } else { Format::Extended };
     let format = first.iter().map(Item::format).fold(least, Format::max);
     let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
@@ -80,7 +80,7 @@ impl Listing {
                      returns in place of invalid UTF-8"
                 ));
             } else if std::mem::take(&mut item.is_lossy) && item.value.is_some() {
-                // Our nodes list U+FFFD too, but return the bytes of a single value.
+                // gryadka also lists invalid UTF-8 as U+FFFD, but a single read returns the bytes.
                 item.value = self.connection.get_value(name).await.map_err(failed)?;
                 if item.value.is_none() {
                     continue;

@@ -10,13 +10,13 @@ use crate::handle::ClusterHandle;
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Method {
-    /// Batches into an empty cluster, which rejects client requests until the restore ends.
+    /// Writes batches into an empty cluster, which rejects client requests until the restore ends.
     Hold,
     /// Resumes a `Hold` that was interrupted before the cluster was known to be empty.
     ResumeCheck,
     /// Resumes a `Hold` that was interrupted after that check.
     Resume,
-    /// Batches into a cluster that keeps serving the keys it has.
+    /// Writes batches into a cluster that keeps serving clients.
     Online,
     /// One request per key, for a target that does not accept batches.
     OneByOne,
@@ -103,8 +103,8 @@ impl Method {
             return Ok((Method::Hold, History::Goes));
         }
         let hold_compacts = has_v3 && !status.can_preserve;
-        // If a hold would compact the history, a merge goes without one and omits the leases. A
-        // backup with authentication enabled always needs the hold.
+        // If blocking clients would compact the history, a merge leaves them unblocked and omits
+        // the leases. A backup with authentication enabled must always block them.
         let needs_hold =
             if hold_compacts && is_merge { plan.users.is_enabled() } else { plan.needs_hold() };
         if !needs_hold && (is_merge || hold_compacts) {

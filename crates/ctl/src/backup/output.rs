@@ -32,12 +32,12 @@ impl Unfinished {
         self.file.write_all(lines).map_err(unwritten(&self.path))
     }
 
-    /// As [`Unfinished::finish`], without blocking other work while the file is read back.
+    /// Runs [`Unfinished::finish`] on another thread, because reading the file back blocks.
     pub async fn finish_in_background(self) -> Result<u64, ControlError> {
         tokio::task::spawn_blocking(|| self.finish()).await.expect("finishing does not panic")
     }
 
-    /// Returns the number of keys.
+    /// Checks that the backup is complete, moves it into place, and returns its number of keys.
     pub fn finish(self) -> Result<u64, ControlError> {
         let finish = || {
             let (file, mut trailer) = (self.file.finish()?, Trailer::default());

@@ -11,11 +11,11 @@ use crate::v3_data::when::When;
 
 pub struct PastKeys {
     pub revision: i64,
-    /// Sorted by key.
+    /// The selected keys as of `revision`, sorted by key.
     pub keys: Keys,
-    /// Whether the archive may end before the time that was asked for.
+    /// Whether the archive may end before the requested time, so that `keys` may lack writes.
     pub may_be_early: bool,
-    /// `None` for an etcd snapshot.
+    /// The ID of the cluster that the keys come from; `None` for an etcd snapshot.
     pub cluster_id: Option<u64>,
 }
 

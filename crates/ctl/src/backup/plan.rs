@@ -20,7 +20,7 @@ const MAX_TTL: Duration = Duration::from_secs(MAX_TTL_SECONDS as u64);
 /// Directories by name, with their TTLs. Parents precede their children.
 pub type Directories = BTreeMap<String, Option<Duration>>;
 
-/// The result of reading a whole backup.
+/// What a restore will write, from a first pass over the whole backup. It holds no values.
 #[derive(Default)]
 pub struct Plan {
     pub keys: u64,
@@ -38,9 +38,9 @@ pub struct Plan {
     pub users: Users,
     /// The space that the keys need if they are all new.
     pub growth: Growth,
-    /// Like `growth`, without the v3 keys that have a lease.
+    /// The space that the keys need if they are all new and the leased v3 keys are left out.
     unleased_growth: Growth,
-    /// If there are any, only the keys that start with one of them are restored.
+    /// Only keys that start with one of these prefixes are restored. Empty selects all keys.
     prefixes: Vec<String>,
     pub v3_keys: u64,
     leased_keys: u64,
@@ -112,7 +112,8 @@ impl Plan {
         }
     }
 
-    /// Whether the backup has users or leases, which a cluster accepts only during a hold.
+    /// Whether the backup has users or leases, which a cluster accepts only while it blocks
+    /// clients.
     pub fn needs_hold(&self) -> bool {
         !self.leases.is_empty() || self.users.entries().next().is_some()
     }
@@ -229,7 +230,7 @@ impl Plan {
         self.without_v3()
     }
 
-    /// The TTL to restore an item with.
+    /// Returns the shortest TTL of `item` and of its parent directories that are not restored.
     pub fn ttl_of(&self, item: &Item) -> Option<Duration> {
         let inherited = parents(item.key.as_str()).filter_map(|name| *self.flattened.get(name)?);
         inherited.chain(item.ttl).min().map(|ttl| ttl.min(MAX_TTL))

@@ -19,7 +19,7 @@ pub enum Present {
     Permanent {
         has_same_value: bool,
     },
-    /// It has a TTL or a lease, so it may be a lock.
+    /// The key has a TTL or a lease, so it may be a lock.
     Expiring,
 }
 

@@ -10,7 +10,7 @@ use ::backup::{Batch, Entry};
 
 #[derive(Default)]
 pub struct Preview {
-    /// `None` if the cluster is known to be empty.
+    /// Reads the cluster's current keys; `None` if the cluster is known to be empty.
     lookup: Option<Lookup>,
     keeps_all: bool,
     keeps_expiring: bool,

@@ -1,4 +1,8 @@
-//! The steps of a restore. Every check comes before the first write.
+//! Runs a restore: reads the backup into a `Plan`, chooses a `Method`, checks that the keys fit,
+//! and writes them. Every check comes before the first write. Start at `restore_input`.
+//!
+//! A restore into an empty cluster normally takes a *hold*: the cluster rejects client requests
+//! until the restore ends. A *merge* writes into a cluster that keeps serving clients.
 
 use std::path::Path;
 
@@ -30,7 +34,7 @@ use kv::DEFAULT_INDEX_BUMP;
 pub struct RestoreOptions {
     pub merge: Option<Merge>,
     pub bump: Option<u64>,
-    /// If there are any, a merge takes only the keys that start with one of them.
+    /// A merge takes only the keys that start with one of these prefixes. Empty selects all keys.
     pub prefixes: Vec<String>,
     /// Whether a merge also replaces keys that have a TTL or a lease now.
     pub replaces_expiring: bool,
@@ -58,7 +62,8 @@ pub async fn restore(
     restore_at(path, are_lines, None, &target, RestoreOptions::new(merge, None)).await
 }
 
-/// As [`restore`]. Indices continue `bump` above the highest of the backup; 0 leaves them alone.
+/// Restores a backup as [`restore`] does. The cluster's v2 indices and v3 revisions then continue
+/// `bump` above the backup's highest, so that clients do not see them go back. 0 adds nothing.
 pub async fn restore_with_bump(
     path: &Path,
     are_lines: bool,
@@ -70,7 +75,8 @@ pub async fn restore_with_bump(
     restore_at(path, are_lines, None, &target, RestoreOptions::new(merge, Some(bump))).await
 }
 
-/// As [`restore_with_bump`]. An archive is restored as of `at`, by default as of its end.
+/// Restores a backup file as [`restore_with_bump`] does, or an archive directory as of `at`
+/// (default: the archive's end).
 pub async fn restore_at(
     path: &Path,
     are_lines: bool,
@@ -128,7 +134,7 @@ pub async fn restore_input(
 /// A restore whose method is chosen.
 struct Restore<'a> {
     target: &'a ClusterHandle,
-    /// `None` if the target takes no batches.
+    /// The target's restore status; `None` if the target takes no batches.
     status: Option<Status>,
     method: Method,
     history: History,
@@ -187,7 +193,7 @@ impl Restore<'_> {
         let authentication = status.as_ref().and_then(|status| status.authentication);
         plan.users.fit(authentication, options.merge.is_some() && !method.holds_clients())?;
         plan.fit(target).await?;
-        // A cluster under a hold serves no reads, and was empty when the hold began.
+        // A cluster that blocks clients for a restore serves no reads, and was empty before it.
         if !status.as_ref().is_some_and(Status::holds_clients) {
             directories::check(&mut connect(target, 0), plan).await?;
         }
@@ -216,7 +222,8 @@ impl Restore<'_> {
         Ok(fitting.extent())
     }
 
-    /// Saves the deleted keys. A failure ends the restore, unless the whole history stays.
+    /// Saves the last values of deleted v3 keys to a file, because only the history has them. A
+    /// failure ends the restore, unless the whole history stays.
     async fn save_deleted(&self, extent: Extent) -> Result<Option<DeletedKeys>, ControlError> {
         let digest = self.plan.origin.digest;
         let compacts = self.history == History::Goes && self.plan.revision > 0;
@@ -275,7 +282,7 @@ impl Restore<'_> {
             return Ok(0);
         }
         let bump = bump.unwrap_or(DEFAULT_INDEX_BUMP);
-        // The same cluster needs the bump too: its data directories may have been rolled back.
+        // Raise the index even in the backup's own cluster: its disks may have been rolled back.
         if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
             let floor = origin.highest_index.saturating_add(bump);
             raise_index_floor(self.target, floor, is_same).await?;

@@ -1,5 +1,8 @@
 //! Sends the requests of one *run*: a single execution of a restore, merge or import. The cluster
-//! identifies the current run by a *mark*, so that it can reject late batches of earlier runs.
+//! stores a *mark*, a value that identifies the current run, and rejects batches with any other.
+//!
+//! A restore into an empty cluster also takes a *hold*: the cluster rejects client requests until
+//! the restore is finished or aborted. The hold's ID identifies the backup that is being restored.
 
 use std::num::NonZeroU32;
 
@@ -22,13 +25,13 @@ const STILL_HELD: &str = "another restore has begun and still holds clients off;
 /// One run. Its batches have no effect once it has finished or another run has started.
 pub struct Run {
     target: ClusterHandle,
-    /// Identifies the run. `None` if the server's release knows only the ID of a hold.
+    /// The run's ID. `None` if the server's release does not identify runs, but only backups.
     mark: Option<RestoreMark>,
     /// The ID of the hold, if the cluster rejects client requests during this run.
     backup: Option<NonZeroU32>,
     /// Whether the next step ends the run and enables authentication, so that a retry is denied.
     pub ends_own_access: bool,
-    /// Whether it merges v3 data, for which earlier releases would compact.
+    /// Whether the run merges v3 data into the history. Earlier releases would compact it instead.
     pub merges_v3: bool,
     pub preserve: Option<Preserve>,
 }
@@ -43,7 +46,8 @@ pub enum Preserve {
 }
 
 impl Run {
-    /// Creates a run without starting it. `mark` and the hold ID `backup` come from the cluster.
+    /// Creates a run without starting it. `mark` is the cluster's present restore state, and
+    /// `backup` is the ID of its unfinished restore, if any.
     pub fn new(
         target: &ClusterHandle,
         mark: Option<RestoreMark>,
@@ -59,7 +63,8 @@ impl Run {
         }
     }
 
-    /// Starts the run, which ends all earlier runs. With `backup`, it begins a hold with that ID.
+    /// Starts the run, which ends all earlier runs. If `backup` is given, the cluster records that
+    /// ID and rejects client requests until the restore ends.
     pub async fn start(&mut self, backup: Option<NonZeroU32>) -> Result<(), ControlError> {
         match self.mark {
             Some(after) => self.advance(RestoreStep::Start { after, backup }).await?,
@@ -70,7 +75,8 @@ impl Run {
         Ok(())
     }
 
-    /// Continues the hold under a greater ID.
+    /// Changes the ID of the unfinished restore to `backup`, which is greater. Clients stay
+    /// blocked.
     pub async fn rename(&mut self, backup: NonZeroU32) -> Result<(), ControlError> {
         match self.mark {
             Some(run) => self.advance(RestoreStep::Rename { run, backup }).await?,
@@ -177,7 +183,7 @@ impl Run {
         Ok(())
     }
 
-    /// Returns the cluster's mark after the step.
+    /// Asks the cluster to apply `step`, and returns the cluster's restore state afterwards.
     async fn make(&mut self, step: RestoreStep) -> Result<RestoreMark, ControlError> {
         let mut response = self.post_step(json!({ "run": step })).await?;
         serde_json::from_value(response["mark"].take())

@@ -20,7 +20,7 @@ pub fn list(start: &str) -> BTreeMap<String, PathBuf> {
     files(start).filter(|(_, path)| *path != partial(path)).collect()
 }
 
-/// Removes the files whose names begin with `start`. A leftover only takes space.
+/// Removes the files whose names begin with `start`. Errors are ignored: a leftover is harmless.
 pub fn remove(start: &str) {
     files(start).for_each(|(_, path)| drop(fs::remove_file(path)));
 }
@@ -32,7 +32,7 @@ fn files(start: &str) -> impl Iterator<Item = (String, PathBuf)> {
     })
 }
 
-/// A file's contents, in a temporary file without a name.
+/// A file of saved keys that is still being written. It has no name until `save` is called.
 pub struct Draft {
     file: zstd::Encoder<'static, File>,
     writer: Writer,

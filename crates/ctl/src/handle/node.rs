@@ -21,7 +21,7 @@ const RECHECK_TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Node {
     name: String,
     operator: Operator,
-    /// When it last responded as a member of the cluster, unless it has failed since.
+    /// When the node last responded as a member of the cluster; `None` if it has failed since.
     confirmed: Rc<Cell<Option<Instant>>>,
     contact: Rc<RefCell<Contact>>,
 }

@@ -52,7 +52,8 @@ impl Keys {
         is_confirmed: bool,
     ) -> Result<(), KeyError> {
         let name = directory.trim_matches('/');
-        // Nodes normalize such parts away, which would select a different directory.
+        // Nodes normalize empty, `.` and `..` path components, which would select another
+        // directory.
         if !name.is_empty() && name.split('/').any(|part| matches!(part, "" | "." | "..")) {
             let why = format!("{directory:?} has a part that is empty, \".\" or \"..\"");
             return Err(KeyError::Arguments(why));
@@ -77,7 +78,7 @@ impl Keys {
         })
     }
 
-    /// The number of keys inside; `None` if nothing has this name.
+    /// Counts the keys in the directory `name`, recursively. `None` if it does not exist.
     async fn count(&mut self, name: &str) -> Result<Option<usize>, KeyError> {
         let (mut pages, mut exists, mut count) = (names(name), name.is_empty(), 0);
         while let Some(entries) = self.next_page(&mut pages).await? {
@@ -87,7 +88,8 @@ impl Keys {
         Ok(exists.then_some(count))
     }
 
-    /// Fails with the name at which it stopped, once no other delete is in flight.
+    /// Deletes the keys in a directory concurrently. After a failure, it waits for the deletes in
+    /// flight, and returns the name that failed with its error.
     async fn delete_keys(
         &mut self,
         name: &str,
@@ -107,7 +109,7 @@ impl Keys {
                     match deleter.until_done(async |it| Ok(it.connection.delete(key).await?)).await
                     {
                         Ok(Written::Done { .. }) => deleted.set(deleted.get() + 1),
-                        // Another client was faster.
+                        // Another client has deleted or changed the key since it was listed.
                         Ok(Written::NotFound { .. } | Written::Conflict(_)) => {}
                         Err(error) => drop(failure.set((key.to_owned(), error))),
                     }

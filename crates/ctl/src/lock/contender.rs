@@ -5,7 +5,7 @@ use crate::watch::tolerate_outage;
 use client::{Lease, Lock, Tenure};
 
 pub(crate) trait Contender {
-    /// Returns `None` if another contender holds the lock.
+    /// Tries once to acquire the lock. Returns `None` if another client holds it.
     async fn try_acquire(&mut self) -> Result<Option<Lease>, KeyError>;
 
     /// Waits until the lock is acquired, through any outage.
@@ -18,7 +18,7 @@ pub(crate) trait Contender {
         Vec::new()
     }
 
-    /// Returns whether it held the lock, or `None` if the release was not confirmed.
+    /// Releases the lock. Returns whether it was still held, or `None` if that is unconfirmed.
     async fn release(self) -> Option<bool>;
 }
 

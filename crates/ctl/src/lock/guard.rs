@@ -93,7 +93,7 @@ impl Guard {
     }
 
     pub fn extend(&mut self, lease: Lease) {
-        // In this order, a pause between the two readings only makes the deadlines earlier.
+        // Read the clock before the lease's remaining time, so a pause makes the deadlines earlier.
         let boot = since_boot();
         let (terminate, kill) = (boot + lease.time_to_stop(), boot + lease.time_valid());
         self.send(&Message::Extend(Deadlines { terminate, kill }));
@@ -152,7 +152,7 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
     let mut launcher = Launcher::spawn(plan)?;
     let mut exits = catch_exits()?;
     let mut job = Job { command: Some(launcher.pid), group: getpgrp(), deadlines, code: None };
-    // Only a session leader cannot do this, and the guard is never one.
+    // Leave the caller's process group. That fails only for a session leader, which this is not.
     let _ = setpgid(None, None);
     // Forward pending signals, which may have reached the group before the launcher existed. The
     // launcher still blocks them, so they cannot arrive twice.
@@ -194,7 +194,7 @@ async fn receive(messages: &mut Lines<BufReader<pipe::Receiver>>) -> Option<Mess
 
 /// The command and its descendants.
 struct Job {
-    /// `None` once it is reaped and its PID may be reused.
+    /// The command's PID; `None` once it is reaped, because the PID may then be reused.
     command: Option<Pid>,
     /// The caller's process group, which the command may leave.
     group: Pid,

@@ -26,7 +26,7 @@ pub struct Launcher {
 }
 
 impl Launcher {
-    /// `plan` is the result of [`plan`].
+    /// Starts a launcher with the arguments from [`plan`]. It waits for `start_command`.
     pub fn spawn(plan: &[OsString]) -> io::Result<Launcher> {
         let (reader, pipe) = io::pipe()?;
         let pid = Pid::from_child(&this_program(NAME).arg(path_of(&reader)).args(plan).spawn()?);
@@ -44,7 +44,7 @@ pub fn plan(signals: &[Signal], command: &[OsString]) -> Vec<OsString> {
     [&[names.join(",").into()], command].concat()
 }
 
-/// Returns only if the command cannot be run.
+/// Waits for the guard's go-ahead, then executes the command. Returns only if that fails.
 pub fn run(pipe: &OsStr, plan: &[OsString]) -> io::Result<Infallible> {
     let [signals, program, arguments @ ..] = plan else {
         return Err(io::Error::other("no command"));

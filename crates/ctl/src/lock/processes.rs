@@ -74,7 +74,7 @@ pub fn signal_descendants(signal: Signal) {
     let mut parents = vec![getpid()];
     while let Some(parent) = parents.pop() {
         for child in children.remove(&parent.as_raw_pid()).unwrap_or_default() {
-            // It may have exited. Callers wait until no child is left.
+            // Ignore errors: the child may have exited. Callers wait until no child is left.
             let _ = kill_process(child, signal);
             parents.push(child);
         }

@@ -41,13 +41,13 @@ pub struct Signals {
     queue: SignalFd,
     /// The signals that the caller had not blocked already.
     pub blocked_here: Vec<Signal>,
-    /// Read from the queue, but not yet taken.
+    /// The signals that were read from `queue`, but not yet returned to the caller.
     pending: SigSet,
     received: SigSet,
 }
 
 impl Signals {
-    /// Must be called before any thread is started.
+    /// Blocks the forwarded signals and starts queueing them. Call it before starting any thread.
     pub fn block() -> io::Result<Signals> {
         let caught: SigSet = FORWARDED.into_iter().filter(|signal| is_forwarded(*signal)).collect();
         let inherited = SigSet::thread_get_mask()?;

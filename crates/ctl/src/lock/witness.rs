@@ -46,7 +46,7 @@ impl Witness {
 
     pub async fn stop(&mut self) {
         if let Some(mut child) = self.0.take() {
-            // It fails only if the process is gone.
+            // Killing fails only if the process has already exited.
             let _ = child.kill().await;
         }
     }

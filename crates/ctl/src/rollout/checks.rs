@@ -9,7 +9,7 @@ const HAS_USERS: &str = "the cluster has users, so auth.existingSecret must stay
 /// What an upgrade is about to do, compared with the installed release.
 #[derive(Clone, Debug, Default)]
 pub struct Change {
-    /// The protocol and whether it has TLS, in words, before and after.
+    /// Descriptions of the protocol and the use of TLS, before and after the upgrade.
     pub identity: (String, String),
     pub changes_storage: bool,
     pub had_users: bool,
@@ -28,7 +28,7 @@ pub enum Verdict {
     /// The manifest is about to delete the pods of members, so these must leave first.
     RemoveFirst,
     Reject(String),
-    /// Like `Reject`, unless the problem clears within the time of a pod restart.
+    /// Rejects the change, unless the problem clears within the time that a pod restart takes.
     RejectUnlessMended(String),
 }
 
@@ -45,7 +45,7 @@ pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict 
     } else if !wanted.kind.has_users && change.requires_login == Some(true) {
         Reject(HAS_USERS.into())
     } else if !wanted.kind.has_users && change.had_users && change.requires_login.is_none() {
-        // Users that never took effect may be rolled back.
+        // The users may never have taken effect, and then removing them is allowed.
         let why = "the cluster may have users and no pod is ready to tell, so auth.existingSecret \
                    must stay set";
         RejectUnlessMended(why.into())
@@ -76,7 +76,8 @@ pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict 
     }
 }
 
-/// Like `check_change`, but from the running pods, for a tool that applies manifests unchecked.
+/// Fails the rollout if the pods serve different clusters, or if it would change their protocol or
+/// TLS, or remove their users. Some tools apply manifests without running `check_change`.
 pub(super) fn check_pods(wanted: &Wanted, facts: &Facts) -> Option<Step> {
     let identity = |kind: Kind| {
         let protocol = if kind.is_raft { "raft" } else { "caspaxos" };

@@ -5,7 +5,7 @@ use etcd_proto::KeyValue;
 
 /// The size of a version or a tombstone besides its key and value, in the quota and on disk.
 const STORED_OVERHEAD_BYTES: i64 = 64;
-/// The memory of a key besides two copies of its name. The next constant is per further version.
+/// The memory per key besides two copies of its name, and the memory per further version.
 const KEY_MEMORY_BYTES: i64 = 128;
 const VERSION_MEMORY_BYTES: i64 = 40;
 

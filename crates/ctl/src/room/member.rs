@@ -1,4 +1,5 @@
-//! Decides from one member's metrics whether it has room for writes. The module does no I/O.
+//! Decides from one member's metrics whether it has room for writes. The module does no I/O. In the
+//! retention mode `fit`, a member discards its oldest history to stay within its limits.
 
 use ::room::{Limit, Resource, kept_bytes};
 use indicatif::HumanBytes;
@@ -126,7 +127,8 @@ impl Member {
         }
     }
 
-    /// The size of the history in a cluster that has no keys.
+    /// The size of the whole history. Valid only if the cluster has no keys, so all data is
+    /// history.
     fn all_history(&self, resource: Resource) -> u64 {
         let stored = self.get("etcd_mvcc_db_total_size_in_use_in_bytes");
         let stored = stored.filter(|_| resource != Resource::Memory);

@@ -20,7 +20,7 @@ pub async fn describe(node: &Operator, timeout: Duration) -> Result<NodeStatus, 
     let members = members.unwrap_or_default();
     let role = stats["state"].as_str().and_then(|state| state.strip_prefix("State"));
     let mut status = from_metrics(&metrics?, role);
-    // Only Raft has these.
+    // Only a Raft member has a role and a leader.
     if role.is_some() {
         let mut members = members["members"].as_array().into_iter().flatten();
         let leader = members.find(|member| member["id"] == stats["leaderInfo"]["leader"]);

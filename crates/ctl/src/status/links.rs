@@ -7,7 +7,8 @@ use node_status::NodeStatus;
 use super::summary::{SILENCE, about};
 use kv::SILENT;
 
-/// A line for each problem.
+/// Returns a line for each peer that is unresponsive or blocks writes, and for an election timeout
+/// that is too short.
 pub fn troubles(status: &NodeStatus) -> Vec<String> {
     let name = |who: &str| status.member_name(who.trim_start_matches("replica "));
     let silent = status.silent_seconds.iter().filter(|it| *it.1 >= SILENT.as_secs_f64());

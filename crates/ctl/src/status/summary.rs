@@ -172,7 +172,7 @@ fn redundancy(statuses: &[Report]) -> Option<Vec<String>> {
         |(member, name, problem): (String, _, _)| about(&member, name, &format!(": {problem}"));
     let mut lines = Vec::from_iter(problems(statuses).into_iter().map(line));
     let spare = view.fault_tolerance?;
-    // A view can count a quorum of members that respond but do not serve, as when disks stall.
+    // A node may count members that respond but do not serve, as when their disks stall.
     let counted = members.iter().filter(|(_, member)| spare >= 0 && member.problem.is_none());
     let idle = counted.filter(|(id, _)| reports_no_quorum(statuses, id)).count();
     let verdict = match spare - idle as i64 {
@@ -193,8 +193,8 @@ fn reports_no_quorum(statuses: &[Report], id: &str) -> bool {
     own.and_then(|it| it.status.health()).is_some_and(|health| health.has(Cause::NoQuorum))
 }
 
-/// The most cautious view among the nodes that have a quorum. A partitioned node knows little
-/// about the rest, so its view is the last resort.
+/// Returns the member health according to the most pessimistic node that has a quorum. A
+/// partitioned node knows little about the rest, so its report is the last resort.
 fn cluster_view(statuses: &[Report]) -> Option<&Redundancy> {
     let views = statuses.iter().flat_map(|it| &it.status.redundancy);
     let rated = views.filter_map(|view| Some((view.fault_tolerance?, view)));

@@ -25,7 +25,7 @@ pub(super) fn prepare_watch(
     let fragment = true;
     let create =
         WatchCreateRequest { key, range_end, start_revision, prev_kv, fragment, ..<_>::default() };
-    // A partitioned node then ends the stream instead of stalling it.
+    // With `hasleader`, a partitioned node ends the stream instead of stalling it.
     (client.clone().with_metadata("hasleader", "true"), create)
 }
 
@@ -78,7 +78,7 @@ impl Changes {
         Ok(Changes { stream: client.watch(create).await?, fragments: Vec::new() })
     }
 
-    /// Waits without a timeout. Cancel-safe.
+    /// Waits, without a timeout, for the next response, and joins its fragments. Cancel-safe.
     pub async fn next(&mut self) -> Result<WatchResponse, WatchEnd> {
         let mut response = self.stream.next().await?;
         while response.fragment {
@@ -106,7 +106,7 @@ pub fn state_after(event: Event) -> Result<KeyValue, Status> {
     Ok(KeyValue { version: if is_put { pair.version } else { 0 }, ..pair })
 }
 
-/// The inverse of [`state_after`].
+/// Builds the event that left a key in this state: a deletion if its version is 0, or else a put.
 pub fn event_of(pair: KeyValue) -> Event {
     let kind = if pair.version == 0 { EventType::Delete } else { EventType::Put };
     Event { r#type: kind.into(), kv: Some(pair), prev_kv: None }

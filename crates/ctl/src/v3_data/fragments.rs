@@ -56,7 +56,7 @@ impl Fragments {
         Fragments::create(client, start_revision, false).await
     }
 
-    /// Like `open`, but events also carry the previous state of their keys.
+    /// Watches all keys from `start_revision` on, with each key's previous state in its events.
     pub async fn with_previous(client: &Client, start_revision: i64) -> Result<Fragments, Status> {
         Fragments::create(client, start_revision, true).await
     }

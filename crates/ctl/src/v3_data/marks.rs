@@ -11,7 +11,7 @@ use super::when::{CLOCK_SKEW, Time};
 
 /// Clocks that differ by no more than this are both right.
 const TOLERANCE_MS: i64 = 1000;
-/// Far from the target time, one mark per period of this length is enough while times rise.
+/// Away from the target time, rising timestamps are thinned to about one per this period.
 const SAMPLE_MS: i64 = 10_000;
 const MAX_CANDIDATES: usize = 8;
 
@@ -20,10 +20,10 @@ pub struct Search {
     marks: Vec<TimeMark>,
 }
 
-/// The position of a time among the marks.
+/// The revision that was current at a time, and the stored timestamps on both sides of it.
 pub struct Place {
     pub revision: i64,
-    /// The last mark up to the time.
+    /// The last stored timestamp at or before the time.
     pub before: Option<TimeMark>,
     pub after: Option<TimeMark>,
 }
@@ -46,7 +46,7 @@ impl Search {
         Search { time, marks: Vec::new() }
     }
 
-    /// Takes marks in the order of their revisions, and ignores repeated ones.
+    /// Adds a revision's timestamp. Call it in revision order; a repeated revision is ignored.
     pub fn push(&mut self, mark: TimeMark) {
         if self.marks.last().is_some_and(|last| last.revision >= mark.revision) {
             return;
@@ -61,7 +61,8 @@ impl Search {
         self.marks.push(mark);
     }
 
-    /// The last mark covers the revisions up to `last`.
+    /// Returns the revision that was current at the time, or the candidates if a wrong clock makes
+    /// it ambiguous. `last` is the newest revision, which the last timestamp covers.
     pub fn finish(self, last: i64, now: Time) -> Result<Place, Ambiguous> {
         let low = self.count_certainly_before(now);
         let high = self.first_certainly_after(now).max(low);

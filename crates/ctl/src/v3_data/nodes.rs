@@ -83,7 +83,7 @@ impl Nodes {
         self.try_write(key, request).await?.map_err(|status| self.failure(&status))
     }
 
-    /// Like [`Self::write`], but leaves the node's rejection to the caller.
+    /// Sends a write once, like [`Self::write`]. The inner error is the node's definite rejection.
     pub async fn try_write<Q: Unary>(
         &mut self,
         key: &Bytes,

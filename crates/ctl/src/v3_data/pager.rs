@@ -9,7 +9,7 @@ use etcd_proto::{RangeRequest, RangeResponse};
 
 /// etcd limits a range by count only, so each page's count follows from the size of the last.
 const PAGE_BYTES: usize = 4 << 20;
-/// Even this many of the largest values fit into one gRPC message.
+/// The most keys per page. Even this many of the largest values fit into one gRPC message.
 const MAX_PAGE_KEYS: i64 = 1000;
 const FIRST_PAGE_KEYS: i64 = 16;
 /// A block should hold `FEW_KEYS` to `MANY_KEYS`. Counting a key costs far less than reading it.
@@ -21,7 +21,7 @@ const GROWTH_BITS: usize = 4;
 const OPEN: &[u8] = b"\0";
 
 pub struct Pager {
-    /// `None` after the last page.
+    /// The first key of the next page; `None` after the last page.
     start: Option<Bytes>,
     end: Bytes,
     limit: i64,
@@ -45,7 +45,7 @@ impl Pager {
         Some(RangeRequest { key, range_end, revision, limit: self.limit, ..Default::default() })
     }
 
-    /// Takes the response to [`Pager::request`].
+    /// Moves past `page`, the response to [`Pager::request`], and adapts the next request's size.
     pub fn advance(&mut self, page: &RangeResponse) {
         let count = page.kvs.len();
         self.block_keys += count as i64;

@@ -11,7 +11,7 @@ use super::when::Time;
 use crate::output::warn;
 use client::v3::Client;
 
-/// A compacted revision may have no event to wait for.
+/// How long to wait for a revision's first event. A compacted revision may have none.
 const EVENT_WAIT: Duration = Duration::from_secs(2);
 
 /// Describes `revision`, which is the `selected` one or the next, by one of its changes.

@@ -9,7 +9,7 @@ use client::v3::prefix_range;
 #[doc(hidden)]
 pub struct Selection {
     pub prefixes: Vec<Bytes>,
-    /// As in Redis: `*` stands for any bytes, including slashes.
+    /// Glob patterns, as in Redis: `*` stands for any bytes, including slashes.
     pub patterns: Vec<Bytes>,
 }
 
@@ -23,7 +23,7 @@ impl Selection {
             || self.patterns.iter().any(|pattern| resp::glob::matches(pattern, key))
     }
 
-    /// Ranges that hold all of its keys. They are in order, and do not overlap.
+    /// Returns sorted, disjoint key ranges that together contain all selected keys.
     pub(crate) fn ranges(&self) -> Vec<(Bytes, Bytes)> {
         let literal_start = |pattern: &Bytes| {
             let special = pattern.iter().position(|byte| b"*?[\\".contains(byte));

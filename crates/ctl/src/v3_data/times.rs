@@ -1,4 +1,5 @@
-//! Converts between times and revisions, using the time marks that a cluster keeps.
+//! Converts between times and revisions. A cluster stores *time marks*: each is the timestamp of
+//! one revision, and also applies to the later revisions up to the next mark.
 
 use bytes::Bytes;
 use etcd_proto::times::{TimeMark, TimesRequest, TimesResponse};
@@ -21,14 +22,14 @@ pub async fn ask(client: &Client, request: TimesRequest) -> Result<Option<TimesR
     }
 }
 
-/// Where the times of a cluster begin.
+/// The cluster's oldest stored timestamp, for a requested time that precedes it.
 pub struct Start {
     first: TimeMark,
     /// Whether earlier revisions can be read, which have no times.
     has_earlier: bool,
 }
 
-/// The revision that was current at a time. The inner error is for a time before the first mark.
+/// Finds the revision that was current at `time`. The inner error: no stored time is that old.
 pub async fn find(
     nodes: &mut Nodes,
     key: &Bytes,
@@ -36,14 +37,14 @@ pub async fn find(
 ) -> Result<Result<i64, Start>, KeyError> {
     let no_times = || KeyError::Arguments(NO_TIMES.into());
     let mut search = Search::new(time);
-    // Any mark may show that another one is wrong, so all are read.
+    // Read all timestamps, because any of them may show that another came from a wrong clock.
     let mut request = TimesRequest { revision: 0, time_ms: Some(i64::MIN) };
     let times = loop {
         let page =
             nodes.attempt(async |client| header(client, key).await.and(ask(client, request).await));
         let page = page.await.map_err(|status| nodes.failure(&status))?.ok_or_else(no_times)?;
         if page.marks.first().is_some_and(|first| first.revision > request.revision) {
-            // A compaction has removed the marks that were read so far.
+            // A compaction has removed the timestamps that were read so far, so start again.
             search = Search::new(time);
         }
         page.marks.iter().for_each(|mark| search.push(*mark));
@@ -108,12 +109,12 @@ pub async fn describe_start(nodes: &mut Nodes) -> Option<String> {
     Some(format!("; the oldest revision is {}{earliest}", times.compacted))
 }
 
-/// Looks up the times of rising revisions, a page of marks at a time.
+/// Looks up the stored times of ascending revisions, and fetches them a page at a time.
 #[derive(Default)]
 pub struct TimeCursor(TimesResponse);
 
 impl TimeCursor {
-    /// The mark that covers a revision that this node has sent.
+    /// Returns the stored time that applies to `revision`, which the node must already have sent.
     pub async fn mark_of(
         &mut self,
         client: &Client,

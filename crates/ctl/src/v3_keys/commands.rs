@@ -33,7 +33,7 @@ pub struct V3Keys {
 }
 
 impl V3Keys {
-    /// The handle's timeout applies to each request, including its retries.
+    /// Creates the client. The timeout of `cluster` applies to each request, including its retries.
     pub async fn new(cluster: &ClusterHandle, format: KeyFormat) -> Result<V3Keys, KeyError> {
         Ok(V3Keys { nodes: Nodes::new(cluster, cluster.timeouts().request).await?, format })
     }

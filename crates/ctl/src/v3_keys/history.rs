@@ -45,7 +45,7 @@ struct Cursor {
     /// Whether the nodes keep times. Such nodes also report a watch's progress reliably.
     has_times: bool,
     has_printed: bool,
-    /// Whether it watches all keys, so that the event of the last revision shows the end.
+    /// Whether the watch covers all keys, so that an event of revision `last` shows the end.
     sees_all: bool,
 }
 
@@ -170,7 +170,7 @@ impl HistoryQuery {
         Ok(Cursor { next: next.max(2), last, has_times, has_printed: false, sees_all })
     }
 
-    /// Returns once it has listed the last revision.
+    /// Prints the changes from `cursor` on through one watch, until the query is complete.
     async fn watch(
         &mut self,
         nodes: &mut Nodes,

@@ -44,7 +44,7 @@ pub struct V3Contender {
 }
 
 impl V3Contender {
-    /// Like [`hold_lock`](crate::hold_lock).
+    /// Acquires the v3 lock and runs `command`, as [`hold_lock`](crate::hold_lock) does in v2.
     pub fn hold(
         &self,
         cluster: impl Future<Output = ClusterHandle>,
@@ -61,7 +61,7 @@ impl V3Contender {
     }
 }
 
-/// A contender's place in the queue.
+/// A contender's lease and key, which are its place in the queue for the lock.
 #[derive(Clone)]
 struct Claim {
     lease_id: i64,
@@ -107,7 +107,7 @@ impl Claim {
         Ok(key.filter(|it| it.lease == self.lease_id).map(|it| it.create_revision))
     }
 
-    /// Returns `None` if its lease or key has ended.
+    /// Renews the lease, and checks that the key still exists. `None` if either has ended.
     async fn renew(&self, client: &Client) -> Result<Option<Lease>, Status> {
         let sent = Moment::now();
         let mut stream = client.open(LeaseKeepAliveRequest { id: self.lease_id }).await?;
@@ -151,7 +151,7 @@ impl V3Lock<'_> {
                 claim.token = self.nodes.attempt(async |it| claim.create(it, value).await).await?;
             }
             if let Some(token) = claim.token {
-                // The key must still exist after the last older one has gone.
+                // Look for older keys first: the own key must still exist after the last has gone.
                 let older = self.nodes.try_read(&first_key(name, Some(token))).await?;
                 if let Some(lease) = self.nodes.attempt(async |it| claim.renew(it).await).await? {
                     return Ok(match older.kvs.first() {
@@ -242,7 +242,7 @@ pub(super) async fn observe(nodes: &mut Nodes, name: &str) -> Result<(), KeyErro
     Ok(())
 }
 
-/// Reads the key of the holder, or the one that is just `before` a token.
+/// Builds the read of the lock's oldest key, or of the newest key created before `before`.
 fn first_key(name: &str, before: Option<i64>) -> RangeRequest {
     let (key, range_end) = prefix_range(format!("{name}/"));
     let order = if before.is_some() { SortOrder::Descend } else { SortOrder::Ascend };

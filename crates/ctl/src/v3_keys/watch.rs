@@ -9,7 +9,7 @@ use crate::{KeyError, KeyFormat};
 use client::v3::Status;
 
 pub(super) struct Watch {
-    /// Starts at the first revision that has not been printed.
+    /// The watch request. Its start revision is the first that has not been printed.
     request: WatchCreateRequest,
     events_left: usize,
     format: KeyFormat,
@@ -42,7 +42,7 @@ impl Watch {
     }
 
     async fn follow(&mut self, nodes: &mut Nodes) -> Result<(), Status> {
-        // A partitioned node then ends the stream instead of stalling it.
+        // With `hasleader`, a partitioned node ends the stream instead of stalling it.
         let client = nodes.client().await?.with_metadata("hasleader", "true");
         let mut stream = client.watch(self.request.clone()).await?;
         let next = &mut self.request.start_revision;

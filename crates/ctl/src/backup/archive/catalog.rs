@@ -89,7 +89,7 @@ impl Chain {
         self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
     }
 
-    /// The link that the next file continues.
+    /// The IDs of the chain's last file and newest full backup, from which the next file's derive.
     pub fn link(&self) -> Link {
         let full = self.files().map(|file| file.link().full).max().unwrap_or(0);
         Link { full, ..self.tip().link() }
@@ -146,7 +146,7 @@ impl Chain {
         self.idle.iter().chain(self.segments.iter().rev()).filter(is_after).copied().collect()
     }
 
-    /// The full backups whose successors are missing.
+    /// The full backups after which the next full backup is missing, as a gap in the numbers shows.
     pub fn before_missing_fulls(&self) -> impl Iterator<Item = &FileName> {
         let numbers = self.fulls.iter().skip(1).map(|it| it.link().fulls());
         let pairs = self.fulls.iter().zip(numbers.chain([self.link().fulls() + 1]));

@@ -18,7 +18,7 @@ use crate::v3_data::when::{Time, When};
 /// The longest expected delay of a change while a follower is connected.
 const MAX_LAG: Duration = Duration::from_secs(2);
 
-/// The times in a segment.
+/// The timestamps of the revisions in one segment file.
 #[derive(Default)]
 pub struct SegmentTimes {
     pub marks: Vec<TimeMark>,
@@ -38,7 +38,7 @@ pub struct Choice<'a> {
     pub revision: i64,
     /// Full backups. The last is the base, and each earlier one can replace a corrupt successor.
     pub bases: &'a [FileName],
-    /// Whether the archive may end before the time that was asked for.
+    /// Whether the archive may end before the requested time, so that `revision` may be too old.
     pub may_be_early: bool,
     /// Whether the base might not be the last full backup before the requested time. This does not
     /// affect the v3 keys.

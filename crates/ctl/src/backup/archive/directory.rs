@@ -12,7 +12,7 @@ use crate::ControlError;
 use crate::backup::output::unwritten;
 use ::backup::{ARCHIVE_FORMAT, Segment};
 
-/// The file that names the format.
+/// The file that identifies a directory as an archive, and contains its format version.
 const MARKER: &str = "archive.json";
 /// The name prefix of files that are still being written.
 const TEMPORARY: &str = ".tmp";
@@ -135,7 +135,7 @@ impl Directory {
         Ok(file.map_err(unwritten(&self.0))?.into_temp_path())
     }
 
-    /// Gives a complete and synced file its name.
+    /// Durably renames a complete, synced temporary file to `name`, which adds it to the archive.
     pub fn add(&self, staged: tempfile::TempPath, name: &FileName) -> Result<(), ControlError> {
         let renamed = staged.persist(self.path(name)).map_err(io::Error::from);
         renamed.and_then(|()| File::open(&self.0)?.sync_all()).map_err(unwritten(&self.0))

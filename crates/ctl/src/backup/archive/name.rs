@@ -32,7 +32,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// The start of a timeline.
+    /// Creates the link with which a new timeline starts. Its ID is taken from `random`.
     pub fn start(history: u64, random: u64) -> Link {
         Link {
             history: history & ID_MASK,
@@ -42,7 +42,7 @@ impl Link {
         }
     }
 
-    /// The link of the next file.
+    /// Returns the link of the file that follows this one. Any new ID is taken from `random`.
     pub fn next(self, kind: Kind, random: u64) -> Link {
         let next = Link { previous: self.id, ..self };
         let full = ((self.fulls() + 1) << RANDOM_BITS) | (random % (1 << RANDOM_BITS));
@@ -88,7 +88,8 @@ impl FileName {
         self.kind == Kind::Full
     }
 
-    /// In format 1, the time of a file stands in for its ID.
+    /// Returns the file's link. Format 1 has no links, so the file's time then stands in for its
+    /// ID.
     pub fn link(&self) -> Link {
         self.link.unwrap_or(Link::start(0, self.time.0 as u64))
     }

@@ -43,7 +43,7 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
                 intact.push(*name);
                 clusters.extend(cluster_id.map(|id| (*name, id)));
             }
-            // A follower has removed it meanwhile.
+            // A running `backup --follow` has deleted the file since the directory was listed.
             Err(_) if !archive.directory.path(name).exists() => {}
             Err(error) => report(error.to_string()),
         }
@@ -96,7 +96,7 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
 }
 
 impl Archive {
-    /// Returns the ID of the file's cluster.
+    /// Reads a file to verify it, and returns its cluster ID, or `None` for an idle file.
     fn check_file(&self, name: &FileName) -> Result<Option<u64>, ControlError> {
         let nothing = Selection { prefixes: Vec::new(), ..Selection::all() };
         match name.kind {

@@ -40,7 +40,7 @@ struct Reading {
 }
 
 impl Clock {
-    /// A forward jump of the clock lets files expire only after `delay`.
+    /// Creates the clock. A forward jump of the time lets files expire only after `delay`.
     pub fn new(cluster: &ClusterHandle, delay: Duration) -> Clock {
         let cautious = CautiousClock::new(delay);
         Clock {

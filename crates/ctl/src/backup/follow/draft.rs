@@ -19,7 +19,7 @@ use ::backup::Segment;
 use client::v3::{Client, Status};
 
 const PART_BYTES: usize = 1 << 20;
-/// Changes that arrive within this time share a mark, if the cluster keeps no times.
+/// Changes that arrive within this time share one timestamp, if the cluster stores no times.
 const MARK_MS: u64 = 250;
 const CONCURRENT_LEASE_READS: usize = 32;
 
@@ -28,7 +28,7 @@ pub struct Draft<'a> {
     client: &'a Client,
     file: Option<(TempPath, zstd::Encoder<'static, File>)>,
     times: TimeCursor,
-    /// The fields that all parts start with.
+    /// The header fields that every chunk of the segment repeats.
     template: Segment,
     part: Segment,
     part_bytes: usize,
@@ -114,8 +114,8 @@ impl<'a> Draft<'a> {
             marks.extend(mark.filter(|mark| marks.last() != Some(mark)));
         }
         let Some(first) = marks.first_mut() else { return Ok(()) };
-        // After a compaction or an upgrade, the first revisions may have no time marks. They get
-        // the time of the first mark, which is later than their true time.
+        // After a compaction or an upgrade, the cluster may have no time for the first revisions.
+        // They get the first stored time, which is later than their true time.
         let revision = self.part.changes[0].mod_revision;
         self.part.late_since_ms.take_if(|_| first.revision <= revision);
         first.revision = if self.part.part == 0 { self.part.after + 1 } else { revision };

@@ -27,7 +27,7 @@ use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::v3_data::when::Time;
 
-/// The pause after a failed full backup, if nothing else protects recent writes.
+/// The pause after a failed full backup, if the timeline has none yet or there is no v3 data.
 const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
 /// How long changes that do not fit on the disk are retried before a full backup replaces them.
 const BACKLOG_PATIENCE: Duration = Duration::from_secs(30);
@@ -163,7 +163,7 @@ impl Follower<'_> {
         self.add_full(staged, Head::after(Some(&chain), revision), time)
     }
 
-    /// Takes a full backup if one is due, or waits a while.
+    /// Runs one round for a cluster without v3 data: takes a full backup if one is due, or waits.
     pub(super) async fn without_v3(&self, cluster: &ClusterHandle) -> Result<(), Stop> {
         self.clock.refresh().await;
         let newest = self.prune()?;

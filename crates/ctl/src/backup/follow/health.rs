@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use crate::v3_data::when::Time;
 
-/// Shared by clones. Times are milliseconds since `origin`, so wall clock jumps do not move them.
+/// The lag of an archive and of its next full backup. Clones share the values, which are
+/// milliseconds since `origin`, so that wall clock jumps do not move them.
 #[derive(Clone)]
 #[doc(hidden)]
 pub struct ArchiveHealth {

@@ -36,7 +36,7 @@ impl Head {
         Head { timeline: chain.map_or(1, |it| it.timeline().saturating_add(1)), link, revision }
     }
 
-    /// The name of the next file, which takes its ID from `random`.
+    /// Returns the name of the next file of the timeline. Any new ID is taken from `random`.
     pub fn name(self, kind: Kind, last: i64, time: Time, random: u64) -> FileName {
         let after = if kind == Kind::Segment { self.revision } else { last };
         FileName {
@@ -90,7 +90,8 @@ impl Position {
         Ok(position)
     }
 
-    /// Fails if the cluster contradicts `time` or `digest`. Only a watch can check `witness`.
+    /// Fails if the cluster's timestamp or keys at the last archived revision differ from `time` or
+    /// `digest`. The archived change `witness` is checked later, by the watch.
     pub async fn compare(&self, client: &Client) -> Result<(), Stop> {
         let revision = self.head.revision;
         if let Some(time) = self.time
@@ -105,7 +106,7 @@ impl Position {
         let mut pager = Pager::new(prefix_range(""));
         while let Some(request) = pager.request(revision) {
             let page = match read_page(client, request).await {
-                // The watch reports the compaction.
+                // Ignore the compaction here: the watch that follows fails on it and reports it.
                 Err(status) if etcd_error(&status) == Error::Compacted => return Ok(()),
                 page => page?,
             };
@@ -115,8 +116,8 @@ impl Position {
         if difference == 0 { Ok(()) } else { Err(self.contradicted()) }
     }
 
-    /// Whether a watch gets all events of the last revision. After a compaction at that revision it
-    /// may not, so this checks the state of the witness's key instead.
+    /// Whether a watch gets all events of the last archived revision. After a compaction at that
+    /// revision it may not, so this compares the archived change `witness` with its key instead.
     pub async fn has_events(&self, client: &Client) -> Result<bool, Stop> {
         let Some(witness) = &self.witness else { return Ok(false) };
         let read = async |revision, count_only| {
@@ -131,7 +132,7 @@ impl Position {
             return Ok(true);
         }
         match read(self.head.revision, false).await? {
-            // The watch reports the compaction.
+            // Ignore the compaction here: the watch that follows fails on it and reports it.
             None => Ok(true),
             Some(found) if found.first() == Some(witness).filter(|it| it.version > 0) => Ok(false),
             Some(_) => Err(self.contradicted()),

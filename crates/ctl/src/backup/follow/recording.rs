@@ -1,4 +1,5 @@
-//! Writes the changes that one node sends into segments.
+//! Watches all v3 keys at one node, and writes the changes into the archive's segment files.
+//! Nothing is appended until the cluster is confirmed to have the last archived revision.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -44,7 +45,7 @@ pub struct Recording<'a> {
     head: Cell<Head>,
     /// Whether the timeline has a full backup.
     is_restorable: Cell<bool>,
-    /// Whether the cluster has shown that it has the timeline's history.
+    /// Whether the cluster's last archived revision was checked to match the archive's.
     is_confirmed: Cell<bool>,
     /// When the last archived revision was still current. `None` if a file already records that.
     idle_at: Cell<Option<Time>>,

@@ -17,7 +17,7 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// Returns the revision of the backup, and when it ended.
+    /// Saves a full backup to `path`. Returns its revision, and the time when the download ended.
     pub async fn save(
         &self,
         recording: &Recording<'_>,

@@ -10,9 +10,9 @@ use ::backup::Entry;
 #[derive(Default)]
 pub struct Summary {
     pub cluster_id: u64,
-    /// 0 if it has no v3 data.
+    /// The backup's v3 revision; 0 if it has no v3 data.
     pub revision: i64,
-    /// The combined fingerprints of its v3 keys.
+    /// The XOR of the hashes of the backup's v3 keys.
     pub digest: u64,
 }
 

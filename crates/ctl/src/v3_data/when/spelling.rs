@@ -8,7 +8,7 @@ const DATES: [&str; 7] =
     ["%Y-%m-%d", "%Y/%m/%d", "%a %Y-%m-%d", "%a %b %d %Y", "%a %d %b %Y", "%b %d %Y", "%d %b %Y"];
 const CLOCKS: [&str; 4] = ["%H:%M", "%H:%M:%S%.f", "%I:%M%p", "%I:%M:%S%p"];
 
-/// In milliseconds since the Unix epoch. `None` if the text is not a time.
+/// Parses a time into milliseconds since the Unix epoch. `None` if the text is not a time.
 pub fn parse_time(text: &str, now: &ZonedDateTime) -> Result<Option<i64>, String> {
     if let Some(age) = text.strip_suffix("ago") {
         let now_ms = now.timestamp().as_millisecond().max(0) as u128;
@@ -102,7 +102,7 @@ impl Words {
         };
         let clock =
             CLOCKS.iter().find_map(|it| strtime::parse(it, &self.clock).ok()?.to_time().ok())?;
-        // A year of two digits would select the state before all writes.
+        // Reject a two-digit year, which would select the state before all writes.
         (date.year() >= 1970).then(|| date.to_datetime(clock))
     }
 }

@@ -47,7 +47,7 @@ impl Revert {
             }
             spool.push(pair)
         };
-        // The history comes first, because a rebuilt cluster may have the same ID and revision.
+        // Prefer the history to a saved file, which may be from another cluster with the same ID.
         match self.read(nodes, revision, ADVICE, take).await {
             Ok(()) => {
                 let keys = Box::new(spool.into_keys().map_err(unspooled)?);

@@ -16,12 +16,12 @@ pub struct Source {
 pub enum Origin {
     History {
         kept: KeptSource,
-        /// A second copy of the keys, if they are to be kept.
+        /// The unsaved file of the past keys, if they must outlast an interruption.
         copy: Option<Box<io::Result<Draft>>>,
         /// Whether an earlier run has begun to write.
         has_begun: bool,
     },
-    /// Only the file of an earlier run has the keys.
+    /// The revision is compacted, and the keys come from the file that an earlier run saved.
     Resumed(KeptSource),
     /// A file or an archive, with the ID of its cluster if it names one.
     File(Option<u64>),

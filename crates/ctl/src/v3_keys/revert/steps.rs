@@ -37,7 +37,8 @@ enum Decision {
     Delete,
 }
 
-/// A key with a lease is a lock or a registration. Only its owner may create or remove it.
+/// Decides how to revert one key. A leased key is a lock or a registration, so it is left alone:
+/// only its owner may create or remove it.
 fn decide(past: Option<&KeyValue>, present: Option<&KeyValue>, is_deleted_only: bool) -> Decision {
     match (past, present) {
         (Some(past), Some(now)) if (&past.value, past.lease) == (&now.value, now.lease) => {
@@ -56,7 +57,8 @@ fn decide(past: Option<&KeyValue>, present: Option<&KeyValue>, is_deleted_only: 
 pub struct Plan {
     past: Peekable<Keys>,
     is_deleted_only: bool,
-    /// Each key is preceded by its create revision, which is 0 for a deletion.
+    /// The planned writes. Each key is prefixed with its create revision (0 for a deletion) to sort
+    /// by.
     steps: Sorter,
     counts: Counts,
 }
@@ -67,7 +69,7 @@ impl Plan {
         Plan { past, is_deleted_only, steps, counts: Counts::default() }
     }
 
-    /// Takes the present keys in order.
+    /// Plans the writes up to and including the key `present`. Call it in key order.
     pub fn compare(&mut self, present: KeyValue) -> io::Result<()> {
         let is_due =
             |past: &io::Result<KeyValue>| !past.as_ref().is_ok_and(|it| it.key > present.key);

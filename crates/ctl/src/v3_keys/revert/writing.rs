@@ -94,7 +94,7 @@ async fn write_page(
         if steps.len() < before {
             deadline = Instant::now() + nodes.timeout();
         }
-        // In the mode `fit`, a member may not have reclaimed the room for a write yet.
+        // Retry NOSPACE too: a member that discards history to make room may not have done so yet.
         let may_pass = nodes.may_retry(&status) || etcd_error(&status) == Error::NoSpace;
         if !may_pass || Instant::now() >= deadline {
             let why = tally.stopped(&nodes.describe(&status));
@@ -110,7 +110,7 @@ impl Tally {
         let (count, problem) = match client.call(transaction(step)).await {
             Ok(response) if has_state_of(&response, step) => (&self.written, None),
             Ok(_) => (&self.conflicts, Some("conflict")),
-            // The server may add its limit to the text.
+            // Match only the start of the message, because the server may append its limit.
             Err(status) if status.message().starts_with(&Error::RequestTooLarge.to_string()) => {
                 (&self.too_large, Some("too large"))
             }
