@@ -12,9 +12,9 @@ pub enum Error {
     /// An I/O operation failed. After a failed write or sync, the disk's contents are unknown, so
     /// all later operations fail.
     Failed {
-        /// The file.
+        /// The file or directory on which the operation failed.
         path: PathBuf,
-        /// The operation.
+        /// The operation that failed, in words for the error message.
         what: &'static str,
         /// The kind of I/O error.
         kind: io::ErrorKind,
@@ -34,7 +34,7 @@ pub enum Error {
 /// The location of corrupt data in the log.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Damage {
-    /// The file.
+    /// The file that is corrupt or missing.
     pub path: PathBuf,
     /// Where in the file, in bytes.
     pub offset: u64,

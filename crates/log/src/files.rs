@@ -66,7 +66,7 @@ pub trait File: Send + Sync + 'static {
     /// Fills a buffer from the bytes at an offset.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
 
-    /// As [`File::read_at`], but returns false rather than wait for the disk, where that is known.
+    /// Fills a buffer from an offset, but returns false if it can tell that it would have to wait.
     #[doc(hidden)]
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<bool> {
         self.read_at(buffer, offset).map(|()| true)
@@ -238,7 +238,7 @@ impl File for fs::File {
     }
 
     fn sync(&self) -> io::Result<()> {
-        // The length of a segment never changes, so its data is all there is to wait for.
+        // Skip the metadata: the length of a segment never changes.
         self.sync_data()
     }
 }

@@ -24,7 +24,7 @@ pub const PHYSICAL_SECTOR: usize = 4096;
 /// The bytes of a frame before its body.
 pub const HEADER_BYTES: usize = 44;
 
-/// No real counter gets this far. Rejecting higher ones rules out overflow.
+/// The highest valid sequence number. No real log gets this far; the limit rules out overflow.
 pub const MAX_SEQUENCE: u64 = u64::MAX / 2;
 
 const MAGIC: &[u8; 4] = b"GLF1";
@@ -32,15 +32,16 @@ const MAGIC: &[u8; 4] = b"GLF1";
 /// A frame's header.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Header {
-    /// The log that it belongs to.
+    /// The ID of the log that the frame belongs to.
     pub log_id: u64,
     /// The frame's sequence number, starting at 1.
     pub sequence: u64,
     /// The segment that it was written to.
     pub segment: u32,
-    /// The bytes of its body.
+    /// The length of the frame's body, without padding.
     pub body_bytes: u32,
-    /// How many of its sectors hold zeros alone.
+    /// How many of the frame's sectors were written as all zeros. More than that shows a torn
+    /// write.
     pub zero_sectors: u32,
     /// The header checksum of the previous frame.
     pub previous: u32,

@@ -1,9 +1,9 @@
 //! The in-memory `Index`, which maps each key to its newest record. Start reading in this file.
 //!
-//! A view sees the store as it was at one moment. It copies nothing: while it is open, the index
-//! saves the previous place of each key that changes. Views that begin between the same two commits
-//! share a token, and the next commit checks whether anybody still holds it. So beginning and
-//! ending a view do not change the index.
+//! A *place* is the position of a record in the log. A *view* is a read snapshot of the store. It
+//! copies nothing: while it is open, the index saves the previous place of each key that changes.
+//! Views that begin between the same two commits share a token, and the next commit checks whether
+//! anybody still holds it. So beginning and ending a view do not change the index.
 
 mod builder;
 mod packed_key;
@@ -33,14 +33,14 @@ pub type Put = (u32, IndexKey, Place);
 pub type ViewId = u64;
 
 const ALL_KEYS: Bounds<'static> = (Bound::Unbounded, Bound::Unbounded);
-/// How many references to names are released under one lock.
+/// How many references to interned key names are released under one lock.
 const RELEASED_NAMES: usize = 1024;
 
 /// The places of all live records.
 #[derive(Default)]
 pub struct Index {
     spaces: BTreeMap<u32, Places>,
-    /// The names in the packed keys of all spaces and views.
+    /// The user keys (*names*) inside packed keys, stored once for all spaces and views.
     names: Interner,
     /// The size of the live records, by segment.
     live_bytes: BTreeMap<u32, u64>,
@@ -55,11 +55,11 @@ pub struct Index {
 /// The memory that the index has allocated, in total and for one space.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct IndexMemory {
-    /// For all spaces, names and views.
+    /// The total for all spaces, interned key names and views.
     pub total_bytes: u64,
-    /// For the names that packed keys refer to.
+    /// The memory of the interned key names, which packed keys refer to.
     pub name_bytes: u64,
-    /// For the keys of the space, without those names.
+    /// The memory of the one space's keys, without the interned names.
     pub space_bytes: u64,
     /// The part of `space_bytes` that is used by packed keys.
     pub packed_bytes: u64,
@@ -117,7 +117,7 @@ impl Garbage {
 /// The earlier state that a view sees, where the index has changed since.
 struct Before {
     token: Arc<ViewId>,
-    /// The places that keys had, or [`Place::ABSENT`].
+    /// The previous position of each changed key, by space; [`Place::ABSENT`] if it is new.
     places: BTreeMap<u32, Places>,
     /// Spaces that were dropped or created, as they were just before that.
     dropped: BTreeMap<u32, Arc<Places>>,
@@ -171,7 +171,7 @@ impl Index {
         None
     }
 
-    /// Completes a commit that had garbage.
+    /// Subtracts entries that were removed in bulk from the totals, and releases their names.
     pub fn subtract(&mut self, removed: Removed) {
         self.key_bytes -= removed.key_bytes;
         removed.names.into_iter().for_each(|id| self.names.release(id));
@@ -361,7 +361,7 @@ impl Index {
         noted.or_else(|| now?.get(key, &self.names)).filter(Place::is_present)
     }
 
-    /// Like `get`, for several keys. A key that closely follows the previous one needs no search.
+    /// Finds the records of several keys for a view. Nearby ascending keys need no new search.
     pub fn get_many(
         &self,
         view: ViewId,
@@ -406,7 +406,7 @@ impl Index {
         )
     }
 
-    /// The places in a space, and those that a view sees instead.
+    /// Returns a space's index, and the saved positions that override it for the view.
     fn seen_by(&self, view: Option<ViewId>, space: u32) -> (Option<&Places>, Option<&Places>) {
         let before = view.and_then(|view| self.views.get(&view));
         let dropped = before.and_then(|before| before.dropped.get(&space)).map(|places| &**places);

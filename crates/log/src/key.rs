@@ -8,14 +8,14 @@ use std::ops::Deref;
 /// each heap allocation would cost a cache miss.
 #[derive(Clone)]
 pub enum IndexKey {
-    /// Zeros follow the bytes.
+    /// An inline key. The bytes after `length` are zero.
     Short { length: u8, bytes: [u8; IndexKey::SHORT_BYTES] },
-    /// `head` repeats the first bytes, which decide most comparisons.
+    /// A key on the heap. `head` repeats its first bytes, which decide most comparisons.
     Long { head: [u8; IndexKey::HEAD_BYTES], bytes: Box<[u8]> },
 }
 
 impl IndexKey {
-    /// With the tag, it fills two words.
+    /// The length of the inline prefix. With the enum's tag, it fills two machine words.
     const HEAD_BYTES: usize = 15;
     /// The longest inline key that takes no more space than the `Long` variant.
     const SHORT_BYTES: usize = 30;

@@ -33,7 +33,7 @@ use crate::worker::Worker;
 const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
 
 /// Writers count as quiet if they commit at most `segment_bytes / QUIET_SHARE` between two periodic
-/// updates of the manifest.
+/// updates of the manifest. The log is cleaned more thoroughly while they are.
 const QUIET_SHARE: u64 = 1024;
 
 /// A log that is open. Clones share it; any thread may read and write.
@@ -120,14 +120,16 @@ impl Log {
         Ok((Log { shared, upkeep: Arc::new(Mutex::new(upkeep)), worker: None, was_torn }, torn))
     }
 
-    /// Makes [`Log::was_torn`] stay true across later openings until this is called again. If the
-    /// disk has no space for that, it is true only for the opening that finds the torn tail.
+    /// Arms a record on disk for the next torn tail (an incomplete last write) that opening
+    /// removes. [`Log::was_torn`] is then true after every opening, until this call clears the
+    /// record. If the disk has no space to arm it, only the opening that removes the tail reports
+    /// it.
     #[doc(hidden)]
     pub fn guard_tail(&self) {
         let _ = tail_guard::arm(&*self.shared.directory);
     }
 
-    /// Whether opening the log removed an incomplete write.
+    /// Whether opening the log removed an incomplete write, now or as recorded by `guard_tail`.
     #[doc(hidden)]
     pub fn was_torn(&self) -> bool {
         self.was_torn
@@ -176,9 +178,9 @@ impl Log {
         self.commit_sharing(changes, &[], durability)
     }
 
-    /// As [`Log::commit`]. `parts` are slices of the values' memory that are expected again soon.
-    /// In an upgraded log, a later value that repeats most of one may be stored as a reference
-    /// to it. Readers see no difference.
+    /// Commits the changes as [`Log::commit`] does. `parts` are slices of these values that the
+    /// caller expects to write again soon. In an upgraded log, a later value that repeats most of a
+    /// part may be stored as a reference to it. Readers see no difference.
     pub fn commit_sharing(
         &self,
         changes: &[Change<'_>],
@@ -350,7 +352,7 @@ impl Log {
         !is_short
     }
 
-    /// The value of a key.
+    /// Reads the current value of a key, or `None` if the key does not exist.
     pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         self.shared.note_read();
         self.shared.get(None, space, key)
@@ -368,7 +370,7 @@ impl Log {
         }
     }
 
-    /// Whether a key is there.
+    /// Whether a key exists. Reads nothing from the disk.
     pub fn contains(&self, space: u32, key: &[u8]) -> bool {
         self.shared.readable().index.get(None, space, key).is_some()
     }
@@ -412,7 +414,7 @@ impl Log {
         let _ = self.shared.observer.set(Box::new(observer));
     }
 
-    /// A view of the current contents, which sees no later changes.
+    /// Returns a read-only snapshot of the current contents, which sees no later changes.
     pub fn view(&self) -> View {
         View::begin(&self.shared)
     }

@@ -23,7 +23,7 @@ const LOCKED_KEYS: usize = 128;
 type Guard<'a> = RwLockReadGuard<'a, Readable>;
 
 impl Shared {
-    /// The value of a key.
+    /// Reads a key's value, currently or as `view` sees it.
     pub fn get(
         &self,
         view: Option<ViewId>,
@@ -36,7 +36,7 @@ impl Shared {
         place.map(|place| self.value(readable, place)).transpose()
     }
 
-    /// The values of keys. Small ones share their memory.
+    /// Reads the values of several keys as `view` sees them. Small values share an allocation.
     pub fn get_many(
         &self,
         view: ViewId,
@@ -117,7 +117,7 @@ impl Shared {
         self.reader(&source, &|| ()).value(place).map_err(|error| self.fail_read(error))
     }
 
-    /// Like `value`, for numbered puts. `take` gets their values in any order.
+    /// Releases the lock and reads several puts. `take` gets each number and value, in any order.
     fn values(
         &self,
         readable: Guard<'_>,

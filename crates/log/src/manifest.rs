@@ -1,7 +1,7 @@
 //! The manifest, which records the segments that must exist and a frame that was durable.
 //!
 //! Without it, a lost segment would look like one that never existed. It has two slots, which are
-//! written alternately. Turn numbers that are not consecutive reveal a lost write.
+//! written alternately. Each has a write counter (*turn*); a gap between them reveals a lost write.
 //!
 //! In the original layout the slots have 512 bytes and both must be valid. In an upgraded log
 //! each has a 4 KiB physical sector of its own, which a power cut may destroy, and one valid

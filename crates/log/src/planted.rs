@@ -18,7 +18,7 @@ pub enum Bug {
     DirectoryNotSynced,
     /// A frame that lacks sectors is treated as corrupt, and a corrupt frame as a torn write.
     TornRuleInverted,
-    /// A start trusts the last frame that it reads, though its sync may have failed.
+    /// Startup does not rewrite the last frame, although that frame's sync may have failed.
     LastFrameNotWrittenAgain,
     /// A frame may follow any other one.
     ChainNotChecked,
@@ -26,7 +26,7 @@ pub enum Bug {
     DeletesDropped,
     /// A segment is removed before the name of its deletes file is durable.
     DeletesNotSynced,
-    /// A start rewrites the only intact slot of the manifest.
+    /// Startup rewrites the only intact slot of the manifest.
     IntactSlotRewritten,
     /// The bytes that a record refers to are not verified.
     ReferenceNotChecked,

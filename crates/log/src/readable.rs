@@ -20,7 +20,8 @@ pub struct Readable {
 }
 
 impl Readable {
-    /// The segment of a record, up to and including that record.
+    /// Returns a readable source for the segment's bytes, up to and including the record at
+    /// `place`.
     pub fn source(&self, place: Place) -> Source {
         let frames = self.unwritten.iter().filter(|frame| frame.segment == place.segment);
         let unwritten = frames.filter(|frame| frame.offset <= place.offset).cloned().collect();

@@ -22,7 +22,7 @@ const MAX_RUN_BYTES: u32 = 64 << 10;
 pub struct SegmentReader<'a> {
     pub directory: &'a dyn Directory,
     pub source: &'a Source,
-    /// Called before it waits for the disk.
+    /// Called before a read has to wait for the disk.
     pub on_miss: &'a dyn Fn(),
 }
 

@@ -90,7 +90,7 @@ impl<'a> Change<'a> {
         Self::write_parts((REFERRING, space, key, &reference.encode()), to, segment, offset);
     }
 
-    /// Writes a removal for an index file, with a note in place of a value. Readers ignore it.
+    /// Writes a removal for an index file, with `note` as its value. `Change::read` skips the note.
     pub(crate) fn write_noted(&self, note: &[u8], to: &mut Vec<u8>) {
         let (kind, space, key, _) = self.parts();
         Self::write_parts((kind, space, key, note), to, 0, 0);

@@ -26,13 +26,13 @@ use crate::segment::{self, Expected, FrameLink, Scan};
 use crate::segment_index::{self, Sizes, Unindexed};
 use crate::upkeep::{SPARE, TEMPORARY};
 
-/// A log as it was found.
+/// The state of a log as recovery has read it, before `mend` repairs anything on disk.
 pub struct Recovered {
     /// The manifest's newer slot.
     pub manifest: Manifest,
-    /// Its file.
+    /// The open manifest file, for later updates.
     pub manifest_file: Arc<dyn File>,
-    /// Whether both of its slots are valid.
+    /// Whether both of the manifest's slots are valid.
     has_both_slots: bool,
     /// The sizes of the deletes files, by segment.
     pub deletes: BTreeMap<u32, u64>,
@@ -52,7 +52,7 @@ pub struct Recovered {
 
 /// A segment that recovery has found.
 pub struct Segment {
-    /// Its file.
+    /// The segment's open file.
     pub file: Arc<dyn File>,
     /// The result of scanning its frames.
     pub scan: Scan,
@@ -63,13 +63,13 @@ pub struct Segment {
 /// A write that a power cut left incomplete. It was never acknowledged, and is discarded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TornTail {
-    /// The file.
+    /// The segment file that had the incomplete write.
     pub path: PathBuf,
-    /// Where in it the write began.
+    /// The offset in that file at which the write began, in bytes.
     pub offset: u64,
     /// How many bytes the incomplete write spans.
     pub bytes: u64,
-    /// The sequence number that it had.
+    /// The sequence number of the incomplete frame.
     pub sequence: u64,
 }
 
@@ -166,7 +166,7 @@ impl Recovered {
             file.sync()
         });
         written.map_err(|error| failed(&name, error))?;
-        // For the same reason, rewrite the manifest's current slot before the other slot changes.
+        // The manifest's last sync may have failed too, so rewrite its newer slot before the other.
         if self.has_both_slots || directory.bug() == Some(Bug::IntactSlotRewritten) {
             let written = self.manifest.write(&*self.manifest_file);
             written.map_err(|error| failed(manifest::FILE, error))?;

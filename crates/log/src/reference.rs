@@ -24,7 +24,7 @@ pub struct Reference {
 }
 
 impl Reference {
-    /// For a value whose `part` is already stored at `offset`.
+    /// Creates a reference for `value`, whose range `part` is already in the segment at `offset`.
     pub fn new(value: &[u8], part: Range<usize>, offset: u32) -> Reference {
         Reference {
             target: offset..offset + part.len() as u32,
@@ -52,7 +52,7 @@ impl Reference {
         self.target.len() + self.rest.len()
     }
 
-    /// The whole value.
+    /// Rebuilds the whole value from `target`, the bytes that the reference points to.
     pub fn resolve(&self, target: Vec<u8>) -> Vec<u8> {
         let (before, after) = self.rest.split_at(self.position as usize);
         if self.rest.is_empty() { target } else { [before, &target, after].concat() }

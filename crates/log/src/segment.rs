@@ -30,9 +30,9 @@ pub struct FrameLink {
 /// The result of scanning a segment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Scan {
-    /// The frame before its first one.
+    /// The frame that precedes the segment's first frame.
     pub before: FrameLink,
-    /// Its last frame.
+    /// The segment's last intact frame.
     pub last: FrameLink,
     /// The offset of its last frame; 0 if the segment was read from its index file.
     pub last_begin: u32,
@@ -55,9 +55,9 @@ pub type Flaw = (u32, String);
 /// The values that a segment's frames must match.
 #[derive(Clone, Copy, Debug)]
 pub struct Expected {
-    /// The log that it belongs to.
+    /// The ID of the log that the segment belongs to.
     pub log_id: u64,
-    /// Its number.
+    /// The segment's number, which each frame header repeats.
     pub segment: u32,
     /// The frame before the next one that is read, if that is known.
     pub before: Option<FrameLink>,
@@ -176,7 +176,6 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// The size of one read.
     const PIECE_BYTES: usize = 1 << 20;
 
     fn get(&mut self, offset: usize, length: usize) -> Result<&[u8], Flaw> {

@@ -54,9 +54,9 @@ pub fn number(name: &str) -> Option<u32> {
 /// The in-memory summary of a segment, for writing its index file and for cleaning it.
 #[derive(Clone)]
 pub struct Unindexed {
-    /// Its frames so far.
+    /// The chain links and the end offset of the segment's frames so far.
     pub scan: Scan,
-    /// Its puts, live or not, while they are few. Otherwise the whole index is searched for them.
+    /// The segment's puts, live or not. `None` if too many to keep; the index is then searched.
     pub puts: Option<Vec<Put>>,
     put_bytes: usize,
     max_put_bytes: usize,
@@ -66,7 +66,7 @@ pub struct Unindexed {
 }
 
 impl Unindexed {
-    /// For an empty segment of this size.
+    /// Creates the summary of an empty segment of this size.
     pub fn new(segment_bytes: u32) -> Unindexed {
         Unindexed {
             scan: Scan::default(),
@@ -113,11 +113,11 @@ impl Unindexed {
 /// A segment's disk usage.
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Sizes {
-    /// Its frames.
+    /// The size of the segment's frames.
     pub used_bytes: u64,
-    /// Its deletes, as a deletes file would hold them.
+    /// The size of the segment's deletes, as a deletes file would hold them.
     pub delete_bytes: u64,
-    /// Its index file.
+    /// The size of the segment's index file; 0 if it has none.
     pub index_bytes: u64,
 }
 
@@ -202,7 +202,7 @@ impl Writer {
         Writer::with_magic(MAGIC, log_id, segment, content)
     }
 
-    /// Like `new`, for another kind of file in this format.
+    /// Starts a file in the format of an index file, but with another magic number.
     pub fn with_magic(magic: &[u8; 4], log_id: u64, segment: u32, content: Unindexed) -> Writer {
         let Unindexed { scan, removals, .. } = content;
         let fields = [

@@ -49,7 +49,7 @@ pub struct Shared {
     pub log_id: u64,
     pub segment_bytes: u32,
     pub state: Mutex<State>,
-    /// Locked after the state, and changed only by the holder of the state.
+    /// The data that readers need. Lock it after `state`; only the holder of `state` may change it.
     pub readable: RwLock<Readable>,
     /// The error after which nothing is served.
     pub failure: OnceLock<Error>,
@@ -68,11 +68,11 @@ pub struct Shared {
     /// Whether the layout is to be upgraded, and whether that is durable.
     pub wants_upgrade: AtomicBool,
     pub is_upgraded: AtomicBool,
-    /// How many writers wait for the upkeep lock.
+    /// How many writers wait for the lock of background maintenance, to get more space.
     pub blocked_writers: AtomicUsize,
     /// Whether anybody has read since the worker last looked.
     pub has_readers: AtomicBool,
-    /// Locked before the state.
+    /// Recently written bytes that later values may refer to. Lock it before `state`.
     pub offers: Mutex<Offers>,
     /// Called by the worker once the log has failed.
     pub on_failure: OnceLock<Box<dyn Fn(Error) + Send + Sync>>,
@@ -274,12 +274,12 @@ impl State {
         self.frames.iter().map(|frame| frame.size_bytes).sum()
     }
 
-    /// Whether nothing was committed between two periodic marks, or since.
+    /// Whether nothing was committed between the last two periodic manifest updates, or since.
     pub fn is_idle(&self) -> bool {
         self.idle_marks >= 2
     }
 
-    /// Whether little was committed for several periodic marks.
+    /// Whether little was committed during the last four periodic manifest updates.
     pub fn is_resting(&self) -> bool {
         self.quiet_marks >= 4
     }

@@ -24,7 +24,7 @@ const MAX_COMPARISONS: usize = 16;
 
 /// A put that can be stored as a reference if it lands in `segment`.
 pub struct Match {
-    /// Its position in the commit.
+    /// The put's index among the changes of its commit.
     pub change: usize,
     pub segment: u32,
     pub reference: Reference,

@@ -68,7 +68,7 @@ pub struct Upkeep {
     spare: Option<Spare>,
     /// The sizes of the deletes files, by segment.
     deletes: BTreeMap<u32, u64>,
-    /// Whether the segment that was cleaned last was the oldest.
+    /// Whether the segment that was cleaned last was the oldest. If so, the next choice is by cost.
     has_cleaned_oldest: bool,
     /// Whether the disk is running out or cleaning is behind.
     is_urgent: bool,
@@ -344,7 +344,8 @@ impl Upkeep {
         self.shared.observer.get().iter().for_each(|observer| observer(Work::Upkeep, took));
     }
 
-    /// Like [`Upkeep::mark`]. These calls also serve as the clock for detecting an idle log.
+    /// Records in the manifest how far the log is durable, and counts the call as one clock tick
+    /// for detecting an idle log.
     pub fn mark_periodically(&mut self) -> Result<(), Error> {
         let mut state = self.shared.lock();
         state.idle_marks = state.idle_marks.saturating_add(1);

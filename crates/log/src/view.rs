@@ -10,8 +10,8 @@ use crate::index::ViewId;
 use crate::record::RECORD_BYTES;
 use crate::shared::{Pair, Shared};
 
-/// A [`Log`](crate::Log) as it was at one moment. Segments are not removed while one is open that may
-/// see them: drop it soon.
+/// A read-only snapshot of a [`Log`](crate::Log). Drop it soon: while it is open, cleaning cannot
+/// remove the segments that it may read.
 pub struct View {
     shared: Arc<Shared>,
     id: Arc<ViewId>,
@@ -29,12 +29,12 @@ impl View {
         self.shared.readable().index.noted_bytes(*self.id)
     }
 
-    /// Whether a key is there.
+    /// Whether a key existed when the view began. Reads nothing from the disk.
     pub fn contains(&self, space: u32, key: &[u8]) -> bool {
         self.shared.readable().index.get(Some(*self.id), space, key).is_some()
     }
 
-    /// The value of a key.
+    /// Reads the value that a key had when the view began.
     pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         self.shared.get(Some(*self.id), space, key)
     }

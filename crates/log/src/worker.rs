@@ -12,7 +12,7 @@ use crate::upkeep::{Done, Upkeep, lock};
 /// How often the manifest records the durable end of the log.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
-/// How often it checks whether the views that block cleaning have ended.
+/// How often the thread checks whether the read snapshots that block cleaning have ended.
 const POLL_VIEWS_EVERY: Duration = Duration::from_millis(10);
 
 /// A handle to the thread, which stops when this is dropped.
@@ -22,7 +22,6 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts the thread.
     pub fn start(shared: Arc<Shared>, upkeep: Arc<Mutex<Upkeep>>) -> std::io::Result<Worker> {
         let is_ending = Arc::new(AtomicBool::new(false));
         let ends = is_ending.clone();

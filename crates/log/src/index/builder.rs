@@ -12,7 +12,7 @@ use crate::record::Change;
 /// directly, since they mostly arrive in order.
 #[derive(Default)]
 pub struct Builder {
-    /// Its live bytes are counted at the end.
+    /// The index so far. Its totals of live bytes are computed only in `finish`.
     index: Index,
     /// The changes that are not in the index yet, by space and in log order; `None` removes.
     pending: BTreeMap<u32, Vec<(IndexKey, Option<Place>)>>,

@@ -9,7 +9,7 @@ use packed::{Interner, read_varints, write_varint};
 
 use super::place::Place;
 
-/// The head, the name's number, the key's length, the tail, and the place.
+/// A packed index entry: the key's head, its name's ID, its length, its tail, and its position.
 pub type Record = [u64; FIELDS];
 /// The first bytes of a key, padded with zeros. Different heads sort like their keys.
 pub type Head = [u64; HEAD_FIELDS];
@@ -23,7 +23,7 @@ pub const SEGMENT: usize = 10;
 const OFFSET: usize = 11;
 const SINCE_AND_BYTES: usize = 12;
 
-/// In a history row these are integers of variable length, and in other keys single bytes.
+/// The numbers at the end of a key: varints in a history row, and single bytes in other keys.
 type Tail = [u64; TAIL_FIELDS];
 const TAIL_FIELDS: usize = SEGMENT - TAIL;
 

@@ -14,7 +14,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// The former place of a key that did not exist. No record is empty.
+    /// Stands for a key that did not exist when a view began. No real record has length 0.
     pub(super) const ABSENT: Place = Place { segment: 0, offset: 0, bytes: 0, since: 0 };
 
     pub fn new(segment: u32, offset: u32, bytes: u32) -> Place {

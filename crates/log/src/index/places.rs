@@ -29,7 +29,7 @@ pub type Entry<'a> = (Cow<'a, [u8]>, Place);
 #[derive(Default)]
 pub struct Places {
     whole: BTreeMap<IndexKey, Place>,
-    /// The sum of [`whole_bytes`].
+    /// The memory of the unpacked keys: the sum of [`whole_bytes`] over them.
     whole_bytes: usize,
     /// How many unpacked keys are in full B-tree nodes, and so take half the memory. After a bulk
     /// load, all are. An insertion may split one such node, and a removal leaves a gap in one.
@@ -100,7 +100,7 @@ impl Places {
         }
     }
 
-    /// Sets the place that `change` derives from the present one, and returns the present one.
+    /// Sets a key's position to what `change` derives from the old one. Returns the old position.
     pub fn update(
         &mut self,
         key: &[u8],
@@ -221,7 +221,7 @@ impl Places {
         packed.chain(self.whole.iter().map(|(key, place)| (key.len(), *place)))
     }
 
-    /// The references to names that it holds.
+    /// The IDs of the interned names that the packed keys refer to, once per reference.
     pub fn name_ids(&self) -> impl Iterator<Item = u32> {
         self.packed.iter().filter_map(|record| name_id(&record))
     }

@@ -32,7 +32,7 @@ const SEGMENT_BYTES_PER_FOUND: u32 = 4 << 10;
 const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
 
 impl Upkeep {
-    /// The facts that decide what to clean.
+    /// Collects the segment sizes and disk space from which the policy decides what to clean.
     pub(super) fn census(&self) -> Census {
         let (free_bytes, segment_bytes) = (self.free_bytes(), u64::from(self.shared.segment_bytes));
         let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
@@ -134,7 +134,8 @@ impl Upkeep {
             }
             Stage::Moving(search, _) if !search.is_over() => self.search(search, Vec::new()),
             Stage::Moving(..) => {
-                // The changes that replaced its other records must be durable too.
+                // Sync before removing the segment: the copies, and the changes that replaced its
+                // other records, must be durable.
                 if self.shared.directory.bug() != Some(Bug::RemovedTooEarly) {
                     self.shared.sync(None)?;
                 }
@@ -166,7 +167,7 @@ impl Upkeep {
 
     /// Ends the active segment early if it is to be cleaned.
     fn seal_if_due(&mut self, census: Census) -> Result<Done, Error> {
-        // The room in the active segment is lost, and the next one needs its own.
+        // Count only free disk space: sealing gives up the active segment's preallocated room.
         let Some(available_bytes) = self.free_bytes().checked_sub(RESERVE_BYTES / 4) else {
             return Ok(Done::Nothing);
         };

@@ -16,7 +16,8 @@ impl Upkeep {
         self.index_segment_with(0)
     }
 
-    /// Like `make_index_file`, but skips segments that urgent cleaning is likely to remove soon.
+    /// Continues or begins an index file, but begins none for a segment that is less than a quarter
+    /// live, because urgent cleaning is likely to remove it soon.
     pub fn index_lasting_segment(&mut self) -> Result<Done, Error> {
         self.index_segment_with(u64::from(self.shared.segment_bytes) / 4)
     }

@@ -2,8 +2,8 @@
 //!
 //! The segment that is cheapest to copy goes first, so cold data stays where it is (the greedy
 //! policy of Rosenblum and Ousterhout, *The Design and Implementation of a Log-Structured File
-//! System*). Deletes can only be dropped from the oldest segment, which therefore gets every
-//! second turn once deletes files pile up.
+//! System*). Deletes can only be dropped from the oldest segment. So once deletes files pile up,
+//! every second segment that is cleaned is the oldest.
 //!
 //! Under load, garbage may reach half the live data. While the log rests, or on request, it is
 //! cleaned *thoroughly*: every segment that is at least one eighth garbage is cleaned.
@@ -104,7 +104,8 @@ impl Census {
         let Census { active, .. } = self;
         let is_needed = self.pressure == Pressure::Full
             && active.garbage_bytes() >= self.min_gain_bytes().max(active.live_bytes / 8);
-        // A trickle of writes must not have the same records copied again and again.
+        // Unless cleaning was requested, require much garbage, or a trickle of writes would have
+        // the same records copied again and again.
         let is_worthwhile = self.is_upgraded
             && self.is_wasteful(&active)
             && (self.thorough_upto < Some(u32::MAX)

@@ -20,7 +20,8 @@ impl Upkeep {
         segment: u32,
         mut content: Unindexed,
     ) -> Result<DeletesFile, Error> {
-        // A loss of the frames that replace the segment's puts must be detected.
+        // Record the durable end first, so that losing the frames that replace its puts is
+        // detected.
         self.mark()?;
         let directory = &*self.shared.directory;
         // A segment leaves this list only once its removal is durable.

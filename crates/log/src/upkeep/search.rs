@@ -21,12 +21,12 @@ pub struct Search {
 enum Rest {
     /// The index from this space and position on.
     Index((u32, SearchPosition)),
-    /// These puts.
+    /// The segment's known puts that remain to be checked for liveness.
     Puts(std::vec::IntoIter<Put>),
 }
 
 impl Search {
-    /// `puts` must include all that are live in the segment.
+    /// Starts a search. `puts`, if given, must include all of the segment's live puts.
     pub fn new(segment: u32, puts: Option<Vec<Put>>) -> Search {
         let rest = match puts {
             Some(puts) => Rest::Puts(puts.into_iter()),
@@ -41,10 +41,11 @@ impl Search {
 
     /// The next live records, which may be none.
     pub fn advance(&mut self, log: &Shared) -> Vec<Put> {
-        // A commit then waits for the state, not for the index, where readers would queue behind it.
+        // Lock the state, so that a commit waits there. At the index lock, readers would queue
+        // behind it.
         let _state = log.lock();
         let index = &log.readable().index;
-        // The small segments of tests take several steps too.
+        // Scale the step with the segment size, so that tests' small segments take several steps.
         let most = MAX_KEYS.min(1 + (log.segment_bytes >> 10)) as usize;
         let most = most.min(2 + index.keys_within(MAX_KEY_BYTES));
         match self.rest.take().filter(|_| index.live_bytes_in(self.segment) > 0) {
