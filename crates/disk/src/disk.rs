@@ -164,13 +164,13 @@ impl Disk {
         self.0.is_full()
     }
 
-    /// Attaches the node's ledger of memory and disk usage.
+    /// Attaches the node's shared record of memory and disk usage, which sizes the buffers.
     #[doc(hidden)]
     pub fn with_ledger(self, ledger: Arc<Ledger>) -> Disk {
         Disk(self.0, ledger)
     }
 
-    /// The node's ledger of memory and disk usage.
+    /// The node's shared record of memory and disk usage.
     #[doc(hidden)]
     pub fn ledger(&self) -> &Ledger {
         &self.1
@@ -228,8 +228,8 @@ impl Disk {
         self.0.live_bytes()
     }
 
-    /// Creates an empty state. It is durable on return, and so are all
-    /// commits before it. It takes several syncs of the disk, as dropping does.
+    /// Creates an empty copy of the state machine's data with this number. It is durable on return,
+    /// and so are all commits before it.
     ///
     /// # Panics
     ///
@@ -252,7 +252,7 @@ impl Disk {
         self.0.commit(&changes, Durability::Now).map_err(broken)
     }
 
-    /// The states that exist, ascending.
+    /// The numbers of the existing copies of the state machine's data, ascending.
     pub fn states(&self) -> Vec<u32> {
         let number = |key: Vec<u8>| key.try_into().ok().map(u32::from_be_bytes);
         self.0.keys(STATES).into_iter().filter_map(number).collect()
@@ -272,7 +272,7 @@ impl DiskView {
         check_state(space, |state| self.0.contains(STATES, state));
     }
 
-    /// The value of a key.
+    /// Reads the value that a key had when the view was taken.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         let value = self.0.get(space.number(), key).map_err(broken)?;
         if value.is_none() {
@@ -328,7 +328,7 @@ impl DiskView {
 pub struct Pairs<'a> {
     view: &'a DiskView,
     space: Space,
-    /// Where the next page begins, and where the last one ends.
+    /// The first key of the next page. `to` is the exclusive end of the whole range.
     from: Vec<u8>,
     to: Option<Vec<u8>>,
     page: std::vec::IntoIter<Pair>,

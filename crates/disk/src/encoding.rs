@@ -14,7 +14,7 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     encode_behind(VERSION, value, 0)
 }
 
-/// Encodes a value that needs a feature level. Its store must carry that level's stamp.
+/// Encodes a value that needs a feature level. Its store must record that level (`Disk::stamp`).
 pub fn encode_at<T: Serialize + ?Sized>(level: FeatureLevel, value: &T) -> Vec<u8> {
     encode_behind(level.number().saturating_add(VERSION - 1), value, 0)
 }

@@ -7,7 +7,7 @@ pub enum StoreError {
     /// because a failed fsync cannot be retried.
     #[error("{path}: {why}")]
     Broken {
-        /// The file or directory.
+        /// The file or directory that has failed or is corrupt.
         path: String,
         /// What the operation was and how it failed.
         why: String,
@@ -17,7 +17,7 @@ pub enum StoreError {
     Unreachable {
         /// The address of the server.
         server: String,
-        /// How it failed.
+        /// A description of the failure, for the error message.
         why: String,
     },
 }

@@ -24,7 +24,7 @@ pub fn create_directory(directory: &Path) -> io::Result<()> {
 
 /// Makes the names in a directory survive a power failure.
 pub fn sync_directory(directory: &Path) -> io::Result<()> {
-    // The parent of a relative path of one part is the empty path.
+    // `Path::parent` of a bare name is the empty path, which means the current directory.
     let directory = if directory.as_os_str().is_empty() { Path::new(".") } else { directory };
     File::open(directory)?.sync_all()
 }

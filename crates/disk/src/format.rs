@@ -5,12 +5,12 @@ use identity::FeatureLevel;
 /// The name of the stamp in [`Space::Owner`](crate::Space::Owner).
 pub(super) const FORMAT: &str = "format";
 
-/// Feature level 1 is store format 5.
+/// The store format of a feature level, as stored text. Level 1 is format 5, and so on.
 pub(super) fn format_of(level: FeatureLevel) -> String {
     (u16::from(level.number()) + 4).to_string()
 }
 
-/// `None` for a format that this release does not read.
+/// The feature level of a stored format number; `None` if this release does not read it.
 pub(super) fn level_of(format: &[u8]) -> Option<FeatureLevel> {
     FeatureLevel::supported().find(|level| format_of(*level).as_bytes() == format)
 }

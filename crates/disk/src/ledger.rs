@@ -1,4 +1,5 @@
-//! A node's account of memory and disk usage, which all of its threads share.
+//! `Ledger` shares a node's latest memory and disk usage (an `Account`) among its threads, and
+//! derives the sizes of buffers, caches and listings from it.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -9,11 +10,11 @@ use room::{Account, Stage};
 /// Listings of this size are served however full the memory is.
 const MIN_LISTING_BYTES: usize = 4 << 20;
 
-/// Holds the latest account. There are no limits until it is first updated.
+/// A node's latest memory and disk usage and limits. There are no limits until the first update.
 #[derive(Default)]
 pub struct Ledger {
     account: Mutex<Account>,
-    /// Lock-free copies for sizing buffers, which every commit does. 0 means no limit.
+    /// Copied from `account`, so that commits can size buffers without a lock. 0 means no limit.
     available_bytes: AtomicU64,
     is_low: AtomicBool,
 }
@@ -26,7 +27,7 @@ impl Ledger {
         self.account.lock().expect("nothing panics while it holds the lock")
     }
 
-    /// The account as of its latest update.
+    /// The memory and disk usage as of the latest update.
     pub fn account(&self) -> Account {
         *self.lock()
     }
@@ -62,7 +63,7 @@ impl Ledger {
         }
     }
 
-    /// Like `cache_bytes`, for a given memory limit.
+    /// The size for a cache under a memory limit: `wanted_bytes`, but at most 1/64 of the limit.
     pub fn cache_bytes_within(limit_bytes: u64, wanted_bytes: usize) -> usize {
         (limit_bytes / 64).min(wanted_bytes as u64) as usize
     }

@@ -8,7 +8,7 @@ use super::writes::Space;
 
 #[doc(hidden)]
 impl Disk {
-    /// The node's account, updated with whether the disk is full now.
+    /// The node's memory and disk usage, updated with whether the disk is full now.
     pub fn account(&self) -> Account {
         Account { is_disk_full: self.is_full(), ..self.ledger().account() }
     }
@@ -18,7 +18,7 @@ impl Disk {
         self.account().shortage().is_some()
     }
 
-    /// Why it [rejects growth](Disk::rejects_growth).
+    /// Names what is full, disk or memory, if the store [rejects growth](Disk::rejects_growth).
     pub fn why_full(&self) -> &'static str {
         match self.account().shortage() {
             Some(Shortage::Disk) => "no space is left on its disk",

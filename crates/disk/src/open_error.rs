@@ -44,9 +44,9 @@ pub enum OpenError {
     Unusable {
         /// The data directory.
         directory: String,
-        /// The operation.
+        /// The operation that failed, in words for the error message.
         what: String,
-        /// How it failed, as text.
+        /// The operating system's error message.
         error: String,
         /// Advice for the operator.
         remedy: &'static str,
@@ -66,8 +66,8 @@ pub enum OpenError {
     },
 }
 
-/// The newest layout of the spaces; the records in them have a version of their own. A store keeps
-/// an older one until the feature level of its cluster is raised.
+/// The newest store format that this release reads. Records have a version of their own. A store
+/// keeps an older format until the feature level of its cluster is raised.
 pub const STORE_FORMAT: &str = "10";
 
 /// Wraps an I/O error with the operation and the directory.

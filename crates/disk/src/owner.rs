@@ -15,20 +15,18 @@ use identity::FeatureLevel;
 /// The replica whose Raft log and state a directory holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaIdentity {
-    /// The cluster.
+    /// The name of the replica's cluster.
     pub cluster: String,
-    /// The replica within it.
+    /// The replica's ID within that cluster.
     pub id: u64,
 }
 
 /// The identity of an acceptor or a replica, as it is stored and shown.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Owner {
-    /// The cluster.
     cluster: String,
     /// The member's role, such as `acceptor`.
     role: String,
-    /// The member's ID.
     id: String,
 }
 

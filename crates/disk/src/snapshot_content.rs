@@ -50,7 +50,7 @@ impl Chain {
         head[4..].copy_from_slice(&self.0.to_le_bytes());
     }
 
-    /// Checks the next frame.
+    /// Verifies the next frame's content against the checksum in `head`, and advances the chain.
     pub fn check(&mut self, head: &[u8], content: &[u8]) -> Result<(), String> {
         self.0 = xxh3_64_with_seed(content, self.0);
         (self.0.to_le_bytes() == head[4..])
@@ -119,7 +119,7 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
-    /// Adds a record.
+    /// Appends a key and its value to the snapshot.
     pub fn push(&mut self, key: Bytes, value: Bytes) -> Result<(), SnapshotError> {
         let bytes = key.len() + value.len();
         if self.block_bytes + bytes > BLOCK_BYTES {
@@ -175,7 +175,7 @@ impl SnapshotReader {
         Self::new(&SnapshotFile::open(path)?)
     }
 
-    /// Reads a file that may have been removed meanwhile.
+    /// Starts reading an open snapshot and checks its header. The file may already be unlinked.
     pub fn new(file: &SnapshotFile) -> Result<Self, SnapshotError> {
         let (header, chain, is_at_end) = (Bytes::new(), Chain::default(), false);
         let mut reader = SnapshotReader { file: file.clone(), offset: 0, chain, header, is_at_end };

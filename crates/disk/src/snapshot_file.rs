@@ -18,7 +18,7 @@ use super::staged::Staged;
 
 /// The extension of a file that is still being written.
 pub const TEMPORARY: &str = "tmp";
-/// The snapshot that is being received.
+/// The file name of a snapshot while it is being received.
 pub const INCOMING: &str = ".incoming.tmp";
 pub(super) const MAGIC: &[u8; 8] = b"gryasnp\x02";
 const LOCK: &str = "LOCK";
@@ -29,9 +29,9 @@ pub enum SnapshotError {
     /// The file is corrupt.
     #[error("{path}: damaged at byte {offset}: {why}; remove it, the next snapshot replaces it")]
     Damaged {
-        /// The file.
+        /// The path of the corrupt snapshot file.
         path: String,
-        /// Where in it, in bytes.
+        /// The offset in the file at which the corruption was detected, in bytes.
         offset: u64,
         /// What is wrong there.
         why: String,
@@ -39,11 +39,11 @@ pub enum SnapshotError {
     /// An I/O operation failed.
     #[error("{path}: {what} failed: {error}; check the disk, its space and its permissions")]
     Failed {
-        /// The file or directory.
+        /// The file or directory on which the operation failed.
         path: String,
-        /// The operation.
+        /// The operation that failed, in words for the error message.
         what: &'static str,
-        /// How it failed.
+        /// The operating system's error.
         error: io::Error,
     },
     /// Another replica, in this process or another, has locked the directory.
@@ -52,13 +52,13 @@ pub enum SnapshotError {
          own, or stop the other one first"
     )]
     InUse {
-        /// The directory.
+        /// The snapshot directory that is locked.
         directory: String,
     },
     /// The data from a peer is not a valid snapshot.
     #[error("snapshot {name:?} is refused: {why}")]
     Refused {
-        /// Its name.
+        /// The snapshot's name, for the error message.
         name: String,
         /// What is wrong with it.
         why: String,
@@ -112,7 +112,7 @@ pub fn check_space(directory: &Path, bytes: u64) -> Result<(), SnapshotError> {
     }
 }
 
-/// Removes a file.
+/// Deletes a snapshot file. An open `SnapshotFile` can still read it.
 pub fn remove_snapshot(path: &Path) -> Result<(), SnapshotError> {
     fs::remove_file(path).map_err(failed(path, "removing it"))
 }
@@ -168,7 +168,7 @@ pub struct SnapshotFile {
 #[derive(Debug)]
 enum Content {
     File(File),
-    /// A snapshot received straight into a state, with no file. It is never read after a panic.
+    /// A snapshot that was written straight into the store, with no file. Never read after a panic.
     Staged(AssertUnwindSafe<Staged>),
 }
 
@@ -189,7 +189,7 @@ impl SnapshotFile {
         SnapshotFile { path: "snapshot".into(), size_bytes: 0, content }
     }
 
-    /// The state that holds its rows, if it is not a file.
+    /// The new copy of the data in the store, if the snapshot was received there and is not a file.
     #[doc(hidden)]
     pub fn staged(&self) -> Option<&Staged> {
         if let Content::Staged(staged) = &*self.content { Some(staged) } else { None }

@@ -1,4 +1,5 @@
-//! Writes the rows of a snapshot into a new state while its bytes arrive.
+//! Writes the rows of an arriving snapshot into a new *state*: a second copy of the state machine's
+//! data in the store. The current copy stays in use meanwhile.
 
 use std::io;
 
@@ -32,7 +33,7 @@ pub struct SnapshotSink {
 }
 
 impl SnapshotSink {
-    /// Begins a state for a snapshot of this length, if there is space for it.
+    /// Prepares to receive a snapshot of this length into the store, if there is space for it.
     pub fn new(disk: &Disk, total_bytes: u64) -> Result<Self, SnapshotError> {
         check_space(disk, total_bytes)?;
         Ok(SnapshotSink {
@@ -48,7 +49,7 @@ impl SnapshotSink {
         })
     }
 
-    /// As [`SnapshotSink::new`], for a [packed](Staged::is_packed) state.
+    /// Creates a sink for a [packed](Staged::is_packed) state: it saves memory by storing blocks.
     pub fn packed(disk: &Disk, total_bytes: u64) -> Result<Self, SnapshotError> {
         let mut sink = SnapshotSink::new(disk, total_bytes)?;
         sink.staged.is_packed = true;

@@ -14,7 +14,7 @@ const PAGE_BYTES: usize = 256 << 10;
 /// The distance between the saved positions from which reading can restart.
 const MARK_BYTES: u64 = 1 << 20;
 
-/// The bytes of a snapshot. It holds a view, so drop it soon.
+/// Produces the bytes of a snapshot on demand. It keeps disk space from being freed; drop it soon.
 pub struct SnapshotSource {
     view: DiskView,
     space: Space,

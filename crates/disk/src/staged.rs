@@ -40,17 +40,17 @@ impl Staged {
         })
     }
 
-    /// The number of the state.
+    /// The number under which the store keeps this copy of the data (`Space::State`).
     pub fn number(&self) -> u32 {
         self.number
     }
 
-    /// Whether its rows are blocks for [`Disk::unpack`].
+    /// Whether each row is a whole snapshot block, which [`Disk::unpack`] must still expand.
     pub fn is_packed(&self) -> bool {
         self.is_packed
     }
 
-    /// The header of its snapshot.
+    /// The header of the snapshot that filled this state; empty until it has arrived.
     pub fn header(&self) -> &[u8] {
         self.header.get().map_or(&[], |header| header)
     }

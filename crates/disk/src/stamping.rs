@@ -1,4 +1,4 @@
-//! Reads and writes the format stamp of an open store.
+//! Reads and writes a store's *format stamp*: the feature level that a release needs to open it.
 
 use super::disk::Disk;
 use super::error::StoreError;
@@ -7,7 +7,7 @@ use super::writes::{Space, Writes};
 use identity::FeatureLevel;
 
 impl Disk {
-    /// The feature level of its format stamp.
+    /// The feature level that a release must support to open this store.
     pub fn feature_level(&self) -> Result<FeatureLevel, StoreError> {
         let stamp = self.get(Space::Owner, FORMAT.as_bytes())?;
         Ok(stamp.and_then(|stamp| level_of(&stamp)).unwrap_or_default())

@@ -18,7 +18,7 @@ impl Disk {
         let damaged = |why| StoreError::Broken { path: "snapshot".into(), why };
         let mut unsynced_bytes = 0;
         for number in self.log().keys(packed.number()) {
-            // On a tight disk, the rows need the space of the earlier blocks.
+            // If space is short, first reclaim the space of the blocks that are already unpacked.
             while !self.has_space_for(self.cleaning_bytes()) && self.log().tidy().map_err(broken)? {
             }
             let block = self.get(packed, &number)?.unwrap_or_default();

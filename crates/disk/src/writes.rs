@@ -24,7 +24,7 @@ pub enum Space {
     Meta,
     /// The Raft log.
     Log,
-    /// The state machine's data, in the state with this number.
+    /// One copy of the state machine's data. Copies are numbered, so a snapshot can fill a new one.
     State(u32),
 }
 
@@ -52,7 +52,7 @@ impl Space {
         }
     }
 
-    /// The space of a number.
+    /// The space that has this number in the log, if there is one.
     pub(super) fn of(number: u32) -> Option<Space> {
         let state = || number.checked_sub(FIRST_STATE).map(Space::State);
         Space::NAMED.into_iter().find(|space| space.number() == number).or_else(state)
@@ -62,7 +62,7 @@ impl Space {
 /// A batch of changes that is committed atomically. If a key changes twice, the last change wins.
 #[derive(Clone, Default, Debug)]
 pub struct Writes {
-    /// Where each key is in `keys`, and its value; `None` removes.
+    /// Each change's space, the range of its key in `keys`, and its value; `None` removes the key.
     changes: Vec<(Space, Range<usize>, Option<Bytes>)>,
     keys: Vec<u8>,
     /// Slices of the values that later commits are expected to repeat.
@@ -71,7 +71,7 @@ pub struct Writes {
 }
 
 impl Writes {
-    /// The longest key.
+    /// The maximum length of a key, in bytes.
     pub const MAX_KEY_BYTES: usize = u16::MAX as usize;
 
     /// Sets the value of a key.
@@ -83,13 +83,13 @@ impl Writes {
         self.change(space, key.as_ref(), Some(value.into()));
     }
 
-    /// Sets a key to the [encoding](encode_at) of a value whose large byte strings will soon be
-    /// stored again, each under a key of its own. From store format 6 on they are usually written
-    /// only once.
+    /// Sets a key to the [encoding](encode_at) of `value`. Use it if the value's large byte strings
+    /// will soon be put again under other keys. From store format 6 on, such a later put usually
+    /// stores a reference to these bytes instead of a second copy.
     ///
     /// # Panics
     ///
-    /// As [`Writes::put`].
+    /// When the key is empty or longer than [`Writes::MAX_KEY_BYTES`].
     pub fn put_shared(
         &mut self,
         space: Space,
@@ -110,7 +110,7 @@ impl Writes {
     ///
     /// # Panics
     ///
-    /// As [`Writes::put`].
+    /// When the key is empty or longer than [`Writes::MAX_KEY_BYTES`].
     pub fn remove(&mut self, space: Space, key: impl AsRef<[u8]>) {
         self.change(space, key.as_ref(), None);
     }
