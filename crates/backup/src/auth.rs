@@ -42,12 +42,12 @@ impl From<SavedUser> for User {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SavedRole {
     v3_role: String,
-    /// In the JSON format of etcd's gateway.
+    /// The role's permissions, in the JSON format of etcd's gateway.
     #[serde(deserialize_with = "strict_permissions")]
     permissions: Vec<Permission>,
 }
 
-/// The gateway's JSON ignores unknown fields, so a misspelled one would change what is granted.
+/// Parses permissions and rejects unknown fields, where a typo would change what is granted.
 fn strict_permissions<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Permission>, D::Error> {
     const FIELDS: &[&str] = &["permType", "key", "range_end", "rangeEnd"];
     let check = |fields: Map<String, Value>| {
@@ -61,7 +61,7 @@ fn strict_permissions<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Permiss
 
 impl From<Role> for SavedRole {
     fn from(mut role: Role) -> Self {
-        // etcd stores any type, and grants nothing for one that it does not know.
+        // Drop permissions of unknown types. etcd stores them, but they grant nothing.
         role.key_permission.retain(|it| etcd_proto::permission::Type::is_valid(it.perm_type));
         let v3_role = String::from_utf8_lossy(&role.name).into();
         SavedRole { v3_role, permissions: role.key_permission }

@@ -29,7 +29,7 @@ pub enum Entry {
     KeyValue(KeyValue),
     User(User),
     Role(Role),
-    /// Follows the users and roles.
+    /// Whether authentication is enabled, and its revision. This line follows the users and roles.
     Auth {
         enabled: bool,
         revision: u64,
@@ -58,7 +58,7 @@ impl Entry {
         let parsed = Entry::from_json(line).map_err(|error| {
             let is_malformed = error.is_syntax() || line.starts_with('[');
             let rule = "; each line must be one JSON object and end with LF or CRLF";
-            // The caller knows which line of the file it is.
+            // Drop serde's line number, which is always 1. The caller adds the file's.
             error.to_string().replace("at line 1 ", "at ") + if is_malformed { rule } else { "" }
         });
         Ok(parsed??)

@@ -31,15 +31,15 @@ pub enum Format {
 pub struct Item {
     /// The name of the key or directory.
     pub key: Key,
-    /// `None` for a directory.
+    /// The key's value; `None` for a directory.
     pub value: Option<Bytes>,
     /// The remaining time to live, rounded up to seconds. `None` if the item is permanent.
     pub ttl: Option<Duration>,
     /// Whether U+FFFD in its name or value may stand for other bytes.
     pub is_lossy: bool,
-    /// The index of its creation.
+    /// The v2 index at which the key or directory was created.
     pub created_index: u64,
-    /// The index of its last change.
+    /// The v2 index at which it was last changed.
     pub modified_index: u64,
 }
 

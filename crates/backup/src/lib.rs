@@ -82,7 +82,7 @@ struct Heading {
     index: Option<u64>,
 }
 
-/// Writes a backup, part by part.
+/// Encodes a backup as chunks of lines, each with a checksum. The caller writes out the bytes.
 pub struct Writer {
     checksum: Xxh3,
     keys: u64,
@@ -196,7 +196,7 @@ pub enum BackupError {
     BadLine {
         /// The line number, starting at 1.
         line: u64,
-        /// The reason.
+        /// Why the line was rejected.
         why: String,
     },
     /// The backup is corrupt.
@@ -230,7 +230,7 @@ pub struct Origin {
     /// The source cluster's ID. `None` for input that has only key lines and no header.
     pub cluster_id: Option<String>,
     pub highest_index: u64,
-    /// Identifies the contents.
+    /// A checksum of the backup's lines, by which a resumed restore recognizes the same backup.
     pub digest: u64,
 }
 
@@ -300,7 +300,8 @@ impl<R: BufRead> Reader<R> {
         Ok(None)
     }
 
-    /// Like [`Reader::next_key`], with directories and TTLs. It fails rather than drop a v3 key.
+    /// Returns the next v2 key or directory with its TTL, or `None` at the end. As with
+    /// [`Reader::next_key`], a later error may invalidate it. It fails rather than drop a v3 key.
     pub fn next_item(&mut self) -> Result<Option<Item>, BackupError> {
         while let Some(entry) = self.next_entry()? {
             match entry {

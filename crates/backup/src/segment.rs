@@ -31,7 +31,7 @@ pub struct Segment {
     /// The changes, in the order in which they happened. A deletion has version 0.
     #[prost(message, repeated, tag = "3")]
     pub changes: Vec<KeyValue>,
-    /// The times of the revisions. The first mark covers the first change.
+    /// Timestamps, each of which applies from its revision on. The first covers the first change.
     #[prost(message, repeated, tag = "4")]
     pub times: Vec<TimeMark>,
     /// The granted TTL in seconds of each lease that the changes use. Ended leases are missing.

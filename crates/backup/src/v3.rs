@@ -120,7 +120,8 @@ impl<'a> SavedKey<'a> {
     }
 }
 
-/// Text or base64. Control characters count as binary, so that JSON at most doubles the size.
+/// Encodes bytes as text, or else as base64. Control characters count as binary, so that JSON's
+/// escapes at most double the size.
 fn encode(bytes: &[u8]) -> (Option<Cow<'_, str>>, Option<String>) {
     let is_control = |byte: &u8| *byte < b' ' && !matches!(byte, b'\t' | b'\n' | b'\r');
     match str::from_utf8(bytes) {
