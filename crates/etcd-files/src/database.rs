@@ -40,7 +40,7 @@ pub const COMPACTIONS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"]
 pub const AUTH_ENABLED: &str = "authEnabled";
 pub const AUTH_REVISION: &str = "authRevision";
 pub const PROVENANCE: &str = "gryadka";
-/// Present from 3.6 on.
+/// The key of the storage version in the bucket `meta`. etcd writes it from 3.6 on.
 const STORAGE_VERSION: &str = "storageVersion";
 const KNOWN_VERSIONS: [&str; 2] = ["3.6.", "3.7."];
 
@@ -77,7 +77,7 @@ pub struct Database<'a> {
 }
 
 impl<'a> Database<'a> {
-    /// Checks its meta pages and its storage version.
+    /// Opens a database, and checks its meta pages, its buckets and its storage version.
     pub fn open(source: &'a dyn Source) -> io::Result<Self> {
         let mut database = Database { bolt: Bolt::open(source)?, meta: BTreeMap::new() };
         if let Some(name) = [KEY, META, LEASE].iter().find(|it| !database.bolt.has_bucket(it)) {
@@ -211,7 +211,7 @@ impl<'a> Database<'a> {
         self.small_bucket(ALARM)?.into_keys().map(|key| decode(key, "alarm")).collect()
     }
 
-    /// The cluster where gryadka took this snapshot. `None` if it did not, or etcd has used it.
+    /// The gryadka cluster that wrote this snapshot. `None` if etcd wrote it or has run on it.
     #[doc(hidden)]
     pub fn provenance(&self) -> io::Result<Option<Provenance>> {
         let json = self.meta.get(PROVENANCE.as_bytes());

@@ -44,7 +44,7 @@ impl DataDirectory {
         }
     }
 
-    /// As [`DataDirectory::open`], also while etcd runs.
+    /// Opens a data directory even while etcd runs. Returns `None` if there are no etcd files.
     #[doc(hidden)]
     pub fn open_live(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Option<Self>> {
         let snap = data_dir.join("member/snap");
@@ -93,8 +93,8 @@ impl DataDirectory {
         })
     }
 
-    /// Like [`DataDirectory::read`], but retries if etcd commits meanwhile: its next transaction
-    /// may overwrite the pages that were read.
+    /// Reads from the database, and retries if a running etcd commits meanwhile: its next
+    /// transaction may overwrite the pages that were read.
     #[doc(hidden)]
     pub fn inspect<T>(&self, read: impl Fn(&Database) -> io::Result<T>) -> io::Result<T> {
         for _ in 0..MAX_ATTEMPTS {
@@ -150,7 +150,7 @@ impl DataDirectory {
     fn history_from(&self, snapshots: &BTreeSet<u64>) -> io::Result<History> {
         let (applied_index, recorded, is_valid) =
             self.inspect(|it| Ok((it.applied_index()?, it.members()?, it.has_valid_members())))?;
-        // etcd 3.6 does not run with v2 keys.
+        // From 3.6 on, the database has the members, and etcd does not run with v2 keys.
         let v2 = match is_valid {
             true => {
                 V2Store { index: applied_index, members: recorded.clone(), ..V2Store::default() }

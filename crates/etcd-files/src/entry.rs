@@ -17,7 +17,7 @@ use crate::source::{corrupt, decode};
 const NORMAL: i32 = 0;
 const CONF_CHANGE: i32 = 1;
 
-/// Fields of `InternalRaftRequest`.
+/// The field number of a v2 request in etcd's `InternalRaftRequest`.
 const V2_FIELD: u32 = 2;
 /// The fields that change nothing relevant: the ID and header, reads, logins, and state that is not
 /// converted (lease checkpoints, members' names and the cluster version).
@@ -114,7 +114,7 @@ enum Body {
 /// A v3 request that may change etcd's database.
 #[derive(Clone)]
 pub struct Change {
-    /// The request.
+    /// The logged command, with the user who sent it.
     pub request: Logged,
     /// etcd 3.4 logs a user's new password in plain text. The request then lacks its hash.
     pub password: Option<String>,

@@ -18,8 +18,8 @@ pub struct History {
     pub id: u64,
     /// The ID of etcd's cluster.
     pub cluster: u64,
-    /// The index that the database has recorded. etcd 3.4 does not record entries that leave the
-    /// revision unchanged, and applies them again at its next start.
+    /// The last Raft entry that the database has recorded as applied. etcd 3.4 does not record
+    /// entries that leave the revision unchanged, and applies them again at its next start.
     pub applied_index: u64,
     /// The last entry that the member knows to be committed.
     pub commit_index: u64,
@@ -79,7 +79,7 @@ impl History {
             applied_index,
             commit_index: log.commit_index.max(applied_index),
             last: (log.last_term, log.last_index),
-            // The first election is in term 2.
+            // A restore leaves a snapshot in term 1, and the first election is in term 2.
             is_restored: log.last_term == 1 && log.snapshots.last() > Some(&0),
             committed_members: v2.members.clone(),
             members: std::mem::take(&mut v2.members),

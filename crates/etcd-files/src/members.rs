@@ -17,7 +17,7 @@ const ADD_LEARNER: i32 = 3;
 /// The member attributes that Raft needs.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
 pub struct Member {
-    /// Never empty.
+    /// The URLs at which other members reach this one. Never empty.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
     /// Whether the member is a learner, which has no vote.

@@ -21,7 +21,7 @@ pub struct Provenance {
 pub struct Listed {
     /// The member's ID.
     pub id: u64,
-    /// Never empty.
+    /// The URLs at which other members reach this one. Never empty.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
     /// Whether the member is a learner, which has no vote.

@@ -71,7 +71,8 @@ impl NewMember<'_> {
         if self.skipped_revisions > 0 {
             let marker = revision_key(revision.saturating_add(self.skipped_revisions), 0);
             builder.put(marker.clone(), Vec::new())?;
-            // Only scheduled, so that etcd removes the history when it starts.
+            // Mark the compaction as scheduled, not finished, so that etcd performs it when it
+            // starts.
             meta.insert(schema::COMPACTIONS[1].into(), marker);
         }
         builder.end_bucket(schema::KEY)?;

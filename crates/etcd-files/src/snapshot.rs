@@ -48,12 +48,12 @@ pub struct Snapshot<'a> {
 }
 
 impl<'a> Snapshot<'a> {
-    /// Lays the file out. This visits every version, but reads no value.
+    /// Computes the file's layout and size. This visits every version, but reads no value.
     pub fn new(reader: &'a Reader) -> io::Result<Self> {
         Snapshot::with_provenance(reader, None)
     }
 
-    /// As [`Snapshot::new`], for a snapshot that says where it was taken.
+    /// Prepares a snapshot, as [`Snapshot::new`] does, that also records its source cluster.
     #[doc(hidden)]
     pub fn with_provenance(reader: &'a Reader, provenance: Option<Provenance>) -> io::Result<Self> {
         let timeline = reader.timeline().map_err(io::Error::other)?;
@@ -130,7 +130,8 @@ impl<'a> Snapshot<'a> {
             builder.put(key, kv.encode_to_vec())?;
             last = revision;
         }
-        // etcdutl reports and bumps the last revision of this bucket, not the compacted one.
+        // End with an empty record at the current revision, because etcdutl reports and bumps the
+        // last revision in this bucket, not the compacted one.
         if last < self.revision() {
             builder.put(revision_key(self.revision(), 0), Vec::new())?;
         }

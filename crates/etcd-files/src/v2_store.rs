@@ -69,7 +69,7 @@ impl Node {
 
 #[derive(Default)]
 pub struct V2Store {
-    /// The last entry of the `.snap` file.
+    /// The index of the last Raft entry that the `.snap` file reflects.
     pub index: u64,
     /// The members as of that entry.
     pub members: Members,

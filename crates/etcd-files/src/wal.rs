@@ -1,8 +1,8 @@
-//! The write-ahead log.
+//! Reads and writes etcd's write-ahead log (WAL), which holds its Raft log.
 //!
 //! A file holds records, then zeros. A record is its length and padding (8 bytes) and a protobuf
-//! with the CRC32C of all data so far, continued across files. An entry replaces those from its
-//! index on.
+//! with the CRC32C of all data so far, continued across files. A Raft entry replaces all earlier
+//! entries with the same or a higher index.
 //!
 //! As in etcd, the last file may end with a torn write: a record that is incomplete, or of which a
 //! whole sector is still zero. Any other corruption is an error.
@@ -27,7 +27,7 @@ pub const SNAPSHOT: i64 = 5;
 const FRAME_BYTES: u64 = 8;
 const SECTOR_BYTES: u64 = 512;
 const MAX_RECORD_BYTES: u64 = 64 << 20;
-/// The memory limit for kept entries: those that the database lacks, and those of the v2 store.
+/// The memory limit for `Log::kept`: the entries that etcd's other files may not reflect.
 const MAX_KEPT_BYTES: usize = 256 << 20;
 
 #[derive(Message)]
@@ -56,7 +56,7 @@ pub struct HardState {
     pub commit: u64,
 }
 
-/// Says that a `.snap` file has been saved.
+/// A WAL record that says that a `.snap` file has been saved, with that snapshot's last entry.
 #[derive(Message)]
 pub struct Marker {
     #[prost(uint64, tag = "1")]
@@ -67,23 +67,27 @@ pub struct Marker {
     pub members: Vec<u8>,
 }
 
+/// A decoded Raft entry that etcd's other files may not reflect: a membership change, a v2 request,
+/// or a v3 request that the database has not recorded as applied.
 pub struct Kept {
     pub index: u64,
     pub term: u64,
     pub effect: Effect,
 }
 
-/// The part of a log that etcd's other files may lack.
+/// The result of replaying WAL files: the member's IDs, how far its Raft log reaches, and the
+/// entries that still have to be applied on top of its `.snap` file and its database.
 #[derive(Default)]
 pub struct Log {
     pub metadata: Option<Metadata>,
     pub commit_index: u64,
-    /// The index up to which the log, or else the state before it, has no gap.
+    /// The index of the last entry read, but at least `base_index`. A gap after it is corruption.
     pub last_index: u64,
     pub last_term: u64,
     pub kept: Vec<Kept>,
-    /// The indices of its snapshots. etcd ignores those after `commit_index`.
+    /// The last entry's index for each snapshot in the WAL. etcd ignores any above `commit_index`.
     pub snapshots: BTreeSet<u64>,
+    /// Entries up to this index are skipped, because the caller already has their result.
     base_index: u64,
     applied_index: u64,
     kept_bytes: usize,
@@ -96,7 +100,7 @@ impl Log {
         Log { base_index, applied_index, last_index: base_index, ..Log::default() }
     }
 
-    /// Reads the next file.
+    /// Replays the next WAL file. Only the last file (`is_last`) may end with a torn write.
     pub fn read(&mut self, mut file: impl BufRead, is_last: bool) -> io::Result<()> {
         let (mut offset, mut has_metadata) = (0, false);
         loop {

@@ -70,7 +70,7 @@ pub struct Meta {
 }
 
 impl Meta {
-    /// Parses [`META_BYTES`].
+    /// Parses and verifies a meta page, from its first [`META_BYTES`] bytes.
     pub fn parse(page: &[u8]) -> io::Result<Meta> {
         if !has_magic(page) {
             return Err(corrupt("it lacks bbolt's meta pages"));

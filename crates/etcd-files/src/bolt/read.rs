@@ -15,9 +15,9 @@ use super::format::{
 use crate::source::{Source, corrupt, truncated};
 
 const MAX_DEPTH: usize = 32;
-/// bbolt does not split a node of four elements, and etcd's values stay far below 16 MiB.
+/// The size limit of a node. bbolt keeps up to four elements unsplit, each far below 16 MiB.
 const MAX_NODE_BYTES: u64 = 64 << 20;
-/// etcd has ten buckets.
+/// The most buckets that are accepted, which bounds memory. etcd has ten.
 const MAX_BUCKETS: usize = 256;
 
 type Visit<'a> = dyn FnMut(Bytes, Bytes) -> io::Result<()> + 'a;
@@ -68,7 +68,7 @@ impl<'a> Bolt<'a> {
         self.for_each_after(bucket, &[], visit)
     }
 
-    /// As [`Bolt::for_each`], for the keys above `after`.
+    /// Visits the keys of a bucket that are above `after`, in order, with their values.
     pub fn for_each_after(&self, bucket: &str, after: &[u8], visit: &mut Visit) -> io::Result<()> {
         let Some(bucket) = self.buckets.get(bucket.as_bytes()) else { return Ok(()) };
         let mut walk = Walk { after, ..Walk::new(self.source, self.meta, 0, visit) };

@@ -106,7 +106,7 @@ impl<'a> Builder<'a> {
         self.write_child(level, full)
     }
 
-    /// Returns the root page.
+    /// Writes the remaining nodes of the current tree, and returns its root page.
     fn end_tree(&mut self) -> io::Result<u64> {
         let mut level = 0;
         while level + 1 < self.levels.len() {
