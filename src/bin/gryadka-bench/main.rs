@@ -206,7 +206,7 @@ struct Rows {
 }
 
 impl Rows {
-    /// If a workload fails, the results of the earlier ones are still printed.
+    /// Measures the workloads and prints the results, even if they are partial because one failed.
     async fn measure(self) -> Result<(), BenchError> {
         let Rows { rounds, duration, subjects, files, mut threads, .. } = self;
         threads.sort_unstable();
@@ -246,7 +246,8 @@ impl FromStr for Varied {
 }
 
 impl Varied {
-    /// Splits the selection by kind. An empty one means everything that applies to the subjects.
+    /// Splits `--dimensions` into throughput and CPU time benchmarks. An empty list selects all
+    /// that apply to the subjects.
     fn split(selected: Vec<Varied>, subjects: &[Subject]) -> (Vec<Dimension>, Vec<Accumulation>) {
         let has_raft = subjects.contains(&Subject::Raft);
         if selected.is_empty() {
@@ -267,7 +268,7 @@ impl Varied {
     }
 }
 
-/// Parses a subject, and rejects those whose keys cannot be filled over the v2 API.
+/// Parses a system to benchmark, and rejects those that cannot be preloaded over the v2 API.
 fn parse_filled(text: &str) -> Result<Subject, String> {
     match text.parse()? {
         Subject::EtcdV3 | Subject::Limits => {
@@ -312,7 +313,7 @@ fn write(path: &Path, text: &str) -> Result<(), BenchError> {
     std::fs::write(path, text).map_err(BenchError::of_file(path))
 }
 
-/// Prints the results. Call it last, so that the files are saved even if the reader has gone.
+/// Prints the results. Call it last, so that the files are saved even if the pipe is closed.
 fn print(text: &str, uses_stderr: bool) -> Result<(), BenchError> {
     let output: &mut dyn Write = if uses_stderr { &mut stderr() } else { &mut stdout() };
     let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());

@@ -15,7 +15,7 @@ const DASHBOARD: &str = "listen-dashboard-urls";
 pub struct Url {
     text: String,
     pub is_tls: bool,
-    /// `localhost` for a Unix socket.
+    /// The host name or IP address, which is `localhost` for a Unix socket.
     pub host: String,
     port: u16,
     path: Option<String>,

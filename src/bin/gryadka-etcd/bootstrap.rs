@@ -12,14 +12,15 @@ use crate::given::{Given, invalid};
 use crate::settings::{NO_DISCOVERY, Treatment};
 
 const CLUSTER: &str = "initial-cluster";
-/// The same limit as in a deployment file.
+/// The most URLs in `--initial-cluster`. A deployment file has the same limit on members.
 const MAX_MEMBERS: usize = 100;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Bootstrap {
     /// The member bootstraps a new cluster with these members.
     New(InitialCluster),
-    /// The member joins, and asks the `others` for the ID of the member at one of its `own` URLs.
+    /// The member joins a running cluster. It asks the peers at `others` for the member ID that is
+    /// registered under one of its `own` peer URLs.
     Existing { own: Vec<HttpUrl>, others: Vec<HttpUrl> },
 }
 
@@ -107,7 +108,8 @@ fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
     Ok(members)
 }
 
-/// etcd resolves names to compare URLs. Here a name matches any IP address with the same port.
+/// Whether `url` matches one of `others`. etcd resolves host names to compare URLs; here a host
+/// name matches any IP address with the same port.
 fn is_among(url: &HttpUrl, others: &[HttpUrl]) -> bool {
     let has_name = |url: &HttpUrl| url.host().parse::<std::net::IpAddr>().is_err();
     others.iter().any(|it| it == url || it.port() == url.port() && has_name(it) != has_name(url))

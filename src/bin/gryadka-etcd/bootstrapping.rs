@@ -34,18 +34,18 @@ const QUEUED_CALLS: usize = 64;
 pub struct Bootstrapping<'a> {
     pub front: &'a EtcdFront,
     pub election_timeout: Duration,
-    /// Empty unless the flags describe a new cluster.
+    /// The members from `--initial-cluster`. Empty unless the flags describe a new cluster.
     pub initial: InitialCluster,
     /// The peers to ask if the member's own data does not list it, because it had only begun to
     /// join the etcd cluster.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
-    /// Whether an operator has asked for a restore. `flags` does not distinguish this from
-    /// `--force-new-cluster`, which admits clients.
+    /// Whether an operator has asked for a restore. `flags.replaces_cluster` cannot show that: it
+    /// is also set by `--force-new-cluster`, under which clients are served without a restore.
     pub awaits_restore: bool,
     /// The URLs at which earlier starts have seen members of a cluster.
     pub member_urls: Vec<HttpUrl>,
-    /// Persists the candidate, together with those member URLs.
+    /// Persists this member's bootstrap state, together with the latest `member_urls`.
     pub save: &'a Save<'a>,
 }
 
@@ -59,7 +59,8 @@ pub enum Outcome {
 }
 
 impl Bootstrapping<'_> {
-    /// Waits until the member has a cluster. Meanwhile `prepare` runs on a thread of its own.
+    /// Waits until the member has a cluster. `prepare` builds its bootstrap state first, on another
+    /// thread, while the listeners report to peers that the member is converting.
     pub fn run(
         &self,
         prepare: impl FnOnce() -> Result<Candidate, String> + Send + 'static,
@@ -175,7 +176,7 @@ impl Bootstrapping<'_> {
         let found = discover(me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
         let (id, members) = match found {
             Ok(found) => found,
-            // The cluster has no leader, or spells the URL differently.
+            // The lookup fails if the cluster has no leader, or spells the URL differently.
             Err(_)
                 if me.origin.members.len() > 1 && me.has_lost_its_data(&lookout.borrow().heard) =>
             {
@@ -187,8 +188,8 @@ impl Bootstrapping<'_> {
                 return None;
             }
         };
-        // Rejoin only if the cluster knows this member by another store. An initial member that
-        // merely starts late has lost nothing, and enters with its own nonce.
+        // Rejoin only if the cluster has recorded another nonce (a store's random ID) for this
+        // member. An initial member that merely starts late has lost nothing, and bootstraps.
         lookout.borrow().knows_other_store(id, me.nonce).then_some(Identity {
             id,
             members,

@@ -29,9 +29,9 @@ impl Side {
 /// One side's TLS configuration, before any file is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates {
-    /// The certificate and its key.
+    /// The paths of this member's certificate and of its private key.
     pub own: (PathBuf, PathBuf),
-    /// The hosts and the validity of `own`, if it is generated.
+    /// With auto-TLS, the hosts and the validity period of the self-signed certificate.
     pub generated: Option<(Vec<String>, Duration)>,
     pub authorities: Authorities,
     pub policy: Policy,
@@ -158,7 +158,7 @@ pub fn check_cipher_suites(given: &Given, notes: &mut Vec<Note>) -> Result<(), S
 }
 
 impl Certificates {
-    /// Generates what is missing, and reads the files.
+    /// Reads the certificate files, after generating the self-signed ones if auto-TLS needs them.
     pub fn load(self) -> Result<Tls, String> {
         let Certificates { own: (cert, key), generated, authorities, policy } = self;
         if let Some((hosts, life)) = generated {

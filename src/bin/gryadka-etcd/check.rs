@@ -86,7 +86,7 @@ impl Report {
         }
     }
 
-    /// Checks the certificates, and returns the peer side's.
+    /// Checks that the client and peer certificates load. Returns the TLS settings for peers.
     fn certificates(&mut self, plan: &Plan) -> Option<Tls> {
         let mut load = |certificates: &Option<Certificates>, is_needed: bool| {
             let mut certificates = certificates.clone()?;
@@ -154,7 +154,7 @@ impl Report {
         }
     }
 
-    /// Reads all of etcd's files. If that succeeds, it also returns them and their revision.
+    /// Checks all of etcd's files. Also returns the files and their revision if they are readable.
     fn of_data(plan: &Plan) -> (Report, Option<(Source, i64)>) {
         let mut report = Report::default();
         let source = report.read(plan).map_err(|why| report.problems.push(why)).ok();
@@ -201,7 +201,7 @@ impl Report {
     }
 }
 
-/// The path itself, or the directory in which it would be created.
+/// Returns the path if it exists, and otherwise its nearest ancestor that does.
 fn existing(path: &Path) -> &Path {
     path.ancestors().find(|it| it.exists()).unwrap_or(Path::new("."))
 }

@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 use crate::layout::Layout;
 use crate::plan::CLUSTER;
 
-/// The operator's consent to convert without etcd's v2 keys.
+/// The environment variable by which the operator agrees to convert without etcd's v2 keys.
 const SKIP_V2: &str = "GRYADKA_SKIP_V2_KEYS";
 /// The free space that a converted store must have. With the margin that `Disk::has_space_for`
 /// adds, it is a little over the store's reserve.
@@ -96,8 +96,8 @@ impl Source {
         Ok(found)
     }
 
-    /// Turns the database into rows, and returns its digests and its revision. `inspect` sees each
-    /// record first. The leases of a running etcd are left out.
+    /// Converts etcd's database to store rows for `write`, and returns its digests and revision.
+    /// `inspect` sees each record first. The leases of a running etcd are left out.
     pub fn read_database(
         &self,
         mut inspect: impl FnMut(&mut Record),
@@ -130,7 +130,8 @@ impl Source {
         read().map_err(unreadable)
     }
 
-    /// Creates the store with the state at the end of etcd's log.
+    /// Creates the store with the state at the end of etcd's log. Returns the membership and a
+    /// summary of the data, which the members compare when they bootstrap.
     pub fn convert(&self, store: &Path, bcrypt_cost: u32) -> Result<Origin, String> {
         if let Some(obstacle) = self.obstacles().into_iter().next() {
             return Err(obstacle);
@@ -167,7 +168,7 @@ impl Source {
         Ok(Origin { data: Some(data), ..self.members() })
     }
 
-    /// Returns the membership as an `Origin` without data.
+    /// Returns etcd's membership in the form used for bootstrapping, without a data summary.
     pub fn members(&self) -> Origin {
         let History { id, members, committed_members, .. } = &self.history;
         // If the log removes this member, use the committed list. The others may lack that removal,
@@ -185,7 +186,7 @@ impl Source {
         }
     }
 
-    /// Applies the log, and continues the digest of the rows.
+    /// Applies the requests in etcd's log to the store. Returns `digest`, extended by the new rows.
     fn replay(&self, seeding: &mut Seeding, digest: u64, bcrypt_cost: u32) -> Result<u64, String> {
         let mut hash = Xxh3::with_seed(digest);
         if self.history.changes.is_empty() {

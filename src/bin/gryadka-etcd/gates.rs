@@ -10,7 +10,7 @@ use crate::values;
 
 const FLAG: &str = "feature-gates";
 const COMPACT_HASH_CHECK: &str = "CompactHashCheck";
-/// Sets each alpha gate that the list does not name.
+/// The gate whose value is the default for every alpha gate that `--feature-gates` does not name.
 const ALL_ALPHA: &str = "AllAlpha";
 
 /// The gates that have an effect here.

@@ -9,33 +9,33 @@ use std::time::Duration;
 use crate::settings::{Setting, Treatment};
 use crate::values::Kind;
 
-/// Checked values, and etcd's defaults for the rest.
+/// The settings that the operator gave, by flag name. Getters fall back to etcd's defaults.
 #[derive(Default)]
 pub struct Given {
     values: BTreeMap<&'static str, String>,
-    /// How the operator wrote the name of each value.
+    /// The flag, variable or file key that set each value, for messages.
     sources: BTreeMap<&'static str, String>,
     /// The settings that have no flag, keyed by their `GRYADKA_` variable names.
     pub variables: BTreeMap<String, String>,
-    /// Lines for the log.
+    /// Messages about the settings, which are logged once the logger has started.
     pub notes: Vec<Note>,
     /// Problems that do not block a start, but make `--check` fail.
     pub hazards: Vec<String>,
-    /// Lets a test prove that every honoured setting is used.
+    /// The names of the settings that were read, so a test can prove that all supported ones are.
     #[cfg(test)]
     pub read: std::cell::RefCell<std::collections::BTreeSet<&'static str>>,
 }
 
-/// A line for the log, which starts only after the settings are read.
+/// A deferred log message and its level. The logger starts only after the settings are read.
 pub type Note = (log::Level, String);
 
-/// An error about one setting.
+/// Formats the error message for an invalid setting, as `--name: why`.
 pub fn invalid(name: &str, why: impl Display) -> String {
     format!("--{name}: {why}")
 }
 
 impl Given {
-    /// Sets a value. `source` is how the operator wrote the name.
+    /// Validates and sets a value. `source` is the flag, variable or file key that supplied it.
     pub fn set(&mut self, setting: &Setting, source: &str, text: &str) -> Result<(), String> {
         let kind = if setting.is_obsolete() { Kind::Text } else { setting.kind };
         let value = kind.normalize(text).map_err(|why| format!("{source}: {why}"))?;
@@ -91,7 +91,7 @@ impl Given {
         self.values.get(name).map(String::as_str).filter(|value| !["", "false"].contains(value))
     }
 
-    /// The value of an honoured setting. An empty one stands for the default.
+    /// Returns a setting's value, or its default if unset or empty. Panics if it is not `Honoured`.
     pub fn text(&self, name: &str) -> &str {
         let setting = setting(name);
         let Treatment::Honoured { default, .. } = setting.treatment else {
@@ -111,7 +111,7 @@ impl Given {
         Some(self.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
     }
 
-    /// The value of a setting that has no default.
+    /// Parses a setting that has no default. Returns `None` if it is unset or empty.
     pub fn parsed<T: FromStr<Err: Display>>(&self, name: &str) -> Result<Option<T>, String> {
         let text = Some(self.text(name)).filter(|text| !text.is_empty());
         text.map(str::parse::<T>)

@@ -25,7 +25,8 @@ pub fn read(directory: &Path) -> Result<Option<Identity>, String> {
     }
 }
 
-/// Recovers the identity of the member with this peer URL from the repair record.
+/// Recovers the identity of the member with this peer URL from the member list that self-repair
+/// keeps in the directory.
 pub fn recorded(directory: &Path, peer_url: &HttpUrl) -> Option<Identity> {
     #[derive(Deserialize)]
     struct Record {

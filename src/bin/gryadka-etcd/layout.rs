@@ -20,7 +20,8 @@ use etcd_bootstrap::directory::OWN_DIRECTORY;
 use gryadka::store::sync_directory;
 
 const SET_ASIDE: &str = "before-gryadka";
-/// Receives the files of `snap/`, and is renamed once the files of `wal/` have moved too.
+/// The directory in `snap/` that collects etcd's files. It is renamed to `before-gryadka-N` once
+/// the files of `wal/` have moved too.
 const SETTING_ASIDE: &str = "before-gryadka.unfinished";
 const README: &str = "README";
 const EXPLANATION: &str = "\
@@ -61,7 +62,7 @@ impl Layout {
         self.wal_dir.clone().unwrap_or_else(|| self.member().join("wal"))
     }
 
-    /// etcd's database, or the guard.
+    /// The path of etcd's database file, or of the guard directory that replaces it to stop etcd.
     pub fn database(&self) -> PathBuf {
         self.snap().join("db")
     }
@@ -105,11 +106,11 @@ impl Layout {
         };
         Ok(has(self.snap(), |name| name == "db" || name.ends_with(".snap"))?
             || has(self.wal(), |name| name.ends_with(".wal"))?
-            // `cp FILE member/snap/db` copies into the guard.
+            // A manual `cp FILE member/snap/db` puts the file inside the guard directory.
             || has(self.database(), |name| name != README)?)
     }
 
-    /// Sets etcd's files aside, and puts the guard in their place.
+    /// Moves etcd's files aside, and puts a directory at its database path so etcd cannot start.
     pub fn guard(&self) -> Result<(), String> {
         let (snap, wal, database) = (self.snap(), self.wal(), self.database());
         let unfinished = snap.join(SETTING_ASIDE);
@@ -193,7 +194,7 @@ fn entries(directory: &Path) -> Result<Vec<fs::DirEntry>, String> {
     entries.map_err(failed(directory))
 }
 
-/// Like `entries`, but returns only names, and omits subdirectories.
+/// Lists the names of the files in a directory, without subdirectories. Empty if it is missing.
 pub fn files(directory: &Path) -> Result<Vec<String>, String> {
     let entries = entries(directory)?.into_iter().filter(|it| !it.path().is_dir());
     Ok(entries.filter_map(|it| it.file_name().into_string().ok()).collect())

@@ -14,7 +14,7 @@ use crate::given::{Given, invalid};
 pub struct Logging {
     pub level: LevelFilter,
     pub is_json: bool,
-    /// `stderr`, `stdout` or the path of a file.
+    /// The log destinations. Each is `stderr`, `stdout` or the path of a file.
     pub outputs: Vec<String>,
 }
 

@@ -1,5 +1,5 @@
-//! A Raft member that takes etcd's flags, variables and configuration file. The settings become a
-//! `Given`, then a `Plan`. Start reading at `serve` below.
+//! A Raft member that takes etcd's flags, variables and configuration file. The raw settings
+//! (`Given`) are translated into a node's settings (`Plan`). Start reading at `serve` below.
 //!
 //! | file | job |
 //! |---|---|
@@ -129,7 +129,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     for (level, line) in &plan.notes {
         log::log!(*level, "{line}");
     }
-    // This also fails while etcd still runs, before its files are read.
+    // Test the listen addresses first. If etcd still runs, this fails before its files are read.
     actix::System::new().block_on(async { node::try_endpoints(&plan.listeners.endpoints) })?;
     layout::create_private(&layout.data_dir)?;
     let _lock = layout.lock()?;
@@ -163,7 +163,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     let mut deployment = member.deployment(identity);
     match (plan.forces_new_cluster, has_data) {
         (true, true) => force_new_cluster(&mut deployment, &member.peer_url)?,
-        // As in etcd, the member then serves.
+        // As in etcd, a member without data ignores the flag and goes on to serve.
         (true, false) => log::warn!("--force-new-cluster has no effect: this member has no data"),
         (false, _) => {}
     }

@@ -25,7 +25,7 @@ use crate::values;
 /// The name of every cluster. Random IDs distinguish clusters.
 pub const CLUSTER: &str = "etcd";
 const MAX_NAME_BYTES: usize = 255;
-/// etcd's own limit.
+/// The highest `--election-timeout`, which is the same as in etcd.
 const MAX_ELECTION_MS: u64 = 50_000;
 
 /// The validated and translated settings.
@@ -45,7 +45,7 @@ pub struct Plan {
     pub notes: Vec<Note>,
 }
 
-/// A deployment, except for the member's [`Identity`].
+/// This member's settings. Together with its [`Identity`], they make a node's `Deployment`.
 #[derive(Debug)]
 pub struct Member {
     pub name: String,
@@ -202,7 +202,7 @@ fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> 
             Treatment::Needless(why) => why,
             Treatment::Discovery => NO_DISCOVERY,
         };
-        // A file that nobody rotates can fill the disk.
+        // Ignoring log rotation deserves a warning, because an unrotated file can fill the disk.
         let is_risky = (setting.name, value) == ("enable-log-rotation", "true");
         let level = if is_risky { Level::Warn } else { Level::Info };
         notes.push((level, format!("--{} has no effect: {why}", setting.name)));
@@ -258,7 +258,7 @@ fn auto_compaction(given: &Given, notes: &mut Vec<Note>) -> Result<AutoCompactio
 }
 
 fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
-    // Zero stands for the default.
+    // A limit of zero stands for the default, which is returned as `None`.
     let limit = |name, default| {
         let limit = usize::try_from(given.number(name)).unwrap_or(usize::MAX);
         (limit != 0 && limit != default).then_some(limit)

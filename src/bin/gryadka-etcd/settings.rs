@@ -19,19 +19,19 @@ pub enum Treatment {
         default: &'static str,
         help: &'static str,
     },
-    /// Accepted without effect. The reason is logged.
+    /// The setting is accepted but has no effect. Holds the reason, which is logged.
     Needless(&'static str),
-    /// Makes the start fail, unless the setting has the value `off`.
+    /// The setting makes the start fail, unless its value equals the field `off`.
     Rejected {
         off: &'static str,
         why: &'static str,
     },
-    /// Rejected only while the member has no data, since etcd ignores it afterwards.
+    /// A discovery setting. It is rejected only without data, as etcd ignores it afterwards.
     Discovery,
 }
 
 impl Setting {
-    /// Any name may have the prefix `experimental-`, which etcd has dropped release by release.
+    /// Looks a setting up. The prefix `experimental-`, which etcd drops over time, is ignored.
     pub fn find(name: &str) -> Option<&'static Setting> {
         let name = match name.strip_prefix("experimental-").unwrap_or(name) {
             "log-output" => "log-outputs",

@@ -1,7 +1,8 @@
 //! `snapshot save` and `snapshot restore`, on the directory of a stopped member.
 //!
-//! A restore stages etcd's files, sets this server's data aside, and finally replaces the guard
-//! with the database. Until then etcd cannot start, and the command can be repeated from any point.
+//! A restore stages etcd's files, sets this server's data aside, and finally puts the database in
+//! place of the guard (the directory at `snap/db`). Until then etcd cannot start, and the command
+//! can be repeated from any point.
 
 mod comparison;
 
@@ -39,7 +40,7 @@ struct Held {
 }
 
 impl Held {
-    /// `None` if the member has no cluster.
+    /// Reads the data in the member's directory. Returns `None` if the member has no cluster.
     fn current(member: &Member) -> Result<Option<Held>, String> {
         let own = member.layout.own();
         match survey(member, false)? {
@@ -184,7 +185,7 @@ fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64
 }
 
 /// Returns the member ID and cluster ID in etcd's data, and whether etcd may have run on it since
-/// an earlier rollback. Returns `None` if that data is only a restore.
+/// an earlier rollback. Returns `None` if there is no such data, or it is an unused restore.
 fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     if layout.snap().join(STAGED).join("db").exists() {
         return Ok(None);
@@ -198,7 +199,7 @@ fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     Ok(candidate.and_then(|it| Some((it.id, it.origin.data?.cluster, false))))
 }
 
-/// Returns the newer member list. A lagging member's own list may be outdated.
+/// Returns the newer of the member's and the snapshot's member lists, as the member may lag.
 fn members<'a>(own: Option<&'a Provenance>, saved: Option<&'a Provenance>) -> &'a [Listed] {
     let is_newer = |saved: &&Provenance| {
         own.is_none_or(|own| {
@@ -244,7 +245,8 @@ fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> R
     remove(&snap).and_then(|()| remove(&wal))
 }
 
-/// Runs a command with the directory locked. Files that root creates are chowned to its owner.
+/// Runs a command with the data directory locked. If the process runs as root, it then gives the
+/// root-owned files to the directory's owner.
 pub fn as_owner(
     layout: &Layout,
     run: impl FnOnce() -> Result<String, String>,

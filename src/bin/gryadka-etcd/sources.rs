@@ -16,7 +16,7 @@ use crate::settings::{Setting, WITHOUT_FLAG};
 use crate::values::{Kind, boolean};
 use crate::yaml;
 
-/// The `GRYADKA_` variables of the tools, which often share a shell with a member.
+/// The tools' `GRYADKA_` variables. A member ignores them silently, as it may share their shell.
 const OF_TOOLS: [&str; 10] = [
     "BIN",
     "CACERT",
@@ -104,7 +104,7 @@ fn complete_file(mut file: Given, flags: &Given, variables: &[Variable]) -> Resu
     Ok(file)
 }
 
-/// What `--version` reports. As in etcd, it does not read the configuration file.
+/// Returns the etcd version for `--version`. As in etcd, the configuration file is not read.
 fn version(mut given: Given, variables: &[Variable]) -> Result<ReportedVersion, String> {
     for variable in variables.iter().filter(|it| it.flag() == "reported-version") {
         variable.apply(&mut given, false)?;
@@ -112,7 +112,7 @@ fn version(mut given: Given, variables: &[Variable]) -> Result<ReportedVersion, 
     Ok(given.parsed("reported-version")?.unwrap_or_default())
 }
 
-/// As Go's `flag` package: one or two dashes, and a boolean takes a value only after `=`.
+/// Parses flags as Go's `flag` package does: one or two dashes, and a boolean's value after `=`.
 fn read_flags(
     arguments: impl IntoIterator<Item = OsString>,
     given: &mut Given,
@@ -165,7 +165,7 @@ struct Variable {
 }
 
 impl Variable {
-    /// Returns them in order of precedence. A setting's current name precedes its older one.
+    /// Returns the variables by precedence: `ETCD_` first, and current names before older ones.
     fn all(environment: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Variable> {
         let variable = |(name, value): (OsString, OsString)| {
             let name = name.to_string_lossy();
@@ -191,8 +191,8 @@ impl Variable {
         self.prefix == "ETCD_"
     }
 
-    /// An unknown name never stops the start, because Kubernetes derives variables from the names
-    /// of services.
+    /// Applies the variable to `given`. An unknown name is only a warning, because Kubernetes
+    /// derives variables from the names of services.
     fn apply(&self, given: &mut Given, overrides: bool) -> Result<(), String> {
         let (name, suffix) = (self.name(), self.suffix.as_str());
         let text = self.value.to_str().ok_or(format!("{name} is not UTF-8"));

@@ -152,7 +152,8 @@ fn bootstrap(
     bind(layout, &candidate, Some(&charter), &[])
 }
 
-/// Persists the bootstrap state. Once others may rely on it, etcd must not accept another write.
+/// Persists the bootstrap state. Once this member has promised a ballot or knows the cluster's
+/// initial state, others may rely on its data, so etcd is first locked out of the directory.
 fn bind(
     layout: &Layout,
     candidate: &Candidate,
@@ -180,7 +181,7 @@ fn write_record(
     replace_json(&own.join(RECORD), &record).map_err(failed(own))
 }
 
-/// Prepares an initial member's store for the chosen charter.
+/// Prepares an initial member's store for the initial cluster state that the members agreed on.
 fn seed(
     own: &Path,
     Record { candidate, charter, .. }: Record,

@@ -17,7 +17,7 @@ use crate::plan::Member;
 
 pub const RECORD: &str = "founding.json";
 pub const CONVERTED: &str = "converted.json";
-/// Small files that are copied without preserving timestamps get timestamps within this span.
+/// How long copying a few small files may take. File times this close together may be a copy's.
 const COPY_TIME: Duration = Duration::from_millis(500);
 
 /// Inspects the data directory without changing it.
@@ -41,8 +41,9 @@ pub fn read_facts(Member { layout, peer_url, .. }: &Member) -> Result<Facts, Str
     })
 }
 
-/// Performs one inspection. Opening a store may write to it, so with `is_dry` an existing store is
-/// assumed to have served, and any change to etcd's database counts as newer data.
+/// Performs a check that the decision has asked for, and records the result in `responses`. Opening
+/// a store may write to it, so with `is_dry` an existing store is assumed to have served, and any
+/// change to etcd's database counts as newer data.
 pub fn inspect(
     layout: &Layout,
     inspection: Inspection,
@@ -71,7 +72,7 @@ pub fn has_served(own: &Path) -> Result<bool, String> {
     Ok(has_served)
 }
 
-/// Returns the facts and the directory's owner, after all inspections that are needed to decide it.
+/// Returns the directory's contents and whose data it holds, running any checks needed to decide.
 pub fn survey(member: &Member, is_dry: bool) -> Result<(Facts, Owner), String> {
     let (facts, mut responses) = (read_facts(member)?, Responses::default());
     loop {

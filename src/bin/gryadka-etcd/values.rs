@@ -35,7 +35,7 @@ impl Kind {
     }
 }
 
-/// As `strconv.ParseBool`.
+/// Parses a boolean as Go's `strconv.ParseBool` does.
 pub fn boolean(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
@@ -44,7 +44,7 @@ pub fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// As `strconv.ParseInt` with base 0.
+/// Parses an integer as Go's `strconv.ParseInt` does with base 0, where a prefix selects the base.
 fn integer(text: &str) -> Option<i128> {
     let (sign, digits) = signed(text);
     let digits = digits.to_ascii_lowercase().replace('_', "");
@@ -56,7 +56,7 @@ fn integer(text: &str) -> Option<i128> {
     Some(sign * i128::from(number))
 }
 
-/// As `time.ParseDuration`. A negative duration becomes zero, which is how etcd treats it.
+/// Parses a duration as Go's `time.ParseDuration` does. As in etcd, a negative one counts as zero.
 pub fn duration(text: &str) -> Option<Duration> {
     let (sign, mut rest) = signed(text);
     if rest == "0" {

@@ -13,7 +13,7 @@ use crate::values::Kind;
 
 const SECTIONS: [&str; 2] = ["client-transport-security", "peer-transport-security"];
 
-/// The settings that decide who is admitted. etcd reads them only in those sections.
+/// The settings that decide who may connect. etcd reads them only in the file's two TLS sections.
 const ADMISSION: [&str; 13] = [
     "auto-tls",
     "client-cert-allowed-cn",
@@ -95,7 +95,8 @@ fn read_entries<'a>(
     Ok(given)
 }
 
-/// etcd 3.6 nests the endpoints below `client`. Without them, each member would start alone.
+/// Reads the `discovery-config` section, including the endpoints that etcd 3.6 nests below
+/// `client`. If those were overlooked, each member would start alone.
 fn read_discovery(given: &mut Given, section: &BTreeMap<Rc<str>, Node>) -> Result<(), String> {
     section.iter().try_for_each(|(key, node)| match (&**key, node) {
         ("client", Node::Map(client)) => read_discovery(given, client),
@@ -106,7 +107,7 @@ fn read_discovery(given: &mut Given, section: &BTreeMap<Rc<str>, Node>) -> Resul
     })
 }
 
-/// An unknown key is an error here: it may be a misspelled restriction.
+/// Reads a key of a TLS section. An unknown key is an error, as it may be a misspelled restriction.
 fn read_security(given: &mut Given, section: &str, key: &str, node: &Node) -> Result<(), String> {
     let is_peer = section.starts_with("peer");
     let side = if is_peer { "peer" } else { "client" };
@@ -154,8 +155,8 @@ fn set(given: &mut Given, name: &str, source: &str, node: &Node) -> Result<(), S
     given.set(setting, source, &as_flag(setting.kind, text))
 }
 
-/// etcd reads YAML 1.1, in which `yes` is a boolean, `8e+09` may be a count, and a bare number
-/// is a duration in nanoseconds.
+/// Rewrites a YAML value in flag syntax. etcd reads YAML 1.1, in which `yes` is a boolean, `8e+09`
+/// may be a count, and a bare number is a duration in nanoseconds.
 fn as_flag(kind: Kind, text: String) -> String {
     let float =
         text.parse::<f64>().ok().filter(|it| it.fract() == 0.0 && text.contains(['.', 'e']));

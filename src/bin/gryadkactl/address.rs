@@ -8,7 +8,7 @@ use futures::future::select_ok;
 use gryadka::client::{BadEndpoint, Endpoint, Operator, OperatorError, Security};
 use gryadka::tls::Tls;
 
-/// An endpoint whose scheme may depend on the credentials.
+/// A node's address as typed. If it has no scheme, the credentials decide between http and https.
 #[derive(Clone)]
 pub struct Address {
     endpoint: Endpoint,
@@ -25,7 +25,7 @@ impl FromStr for Address {
     }
 }
 
-/// Go allows any host in brackets, an empty host for this machine, and a path that has no effect.
+/// Rewrites the forms that Go also accepts: any host in brackets, an empty host, and a URL path.
 fn normalized(text: &str) -> String {
     let (name, url) = text.trim().split_at(text.trim().find('=').map_or(0, |at| at + 1));
     let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));

@@ -115,8 +115,8 @@ struct Contender {
     wait: Option<Duration>,
 }
 
-/// Makes the COMMAND of `lock` and `elect` acceptable to clap, which needs UTF-8. [`command`] has
-/// the original.
+/// Replaces invalid UTF-8 in the COMMAND of `lock` and `elect`, which clap would reject. The
+/// original bytes are read later by [`command`].
 pub fn with_lossy_command(mut words: Vec<OsString>) -> Vec<OsString> {
     let position = if words.get(1).is_some_and(|name| name == "v3") { 2 } else { 1 };
     if words.get(position).is_some_and(|name| name == "lock" || name == "elect") {
@@ -175,7 +175,7 @@ async fn watch_key(settings: &Settings, key: &str) -> Result<Watcher, KeyError> 
     Ok(connection.watch(key).await?)
 }
 
-/// Where a lock is kept.
+/// Whether a lock or an election uses v2 keys or v3 keys.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Keyspace {
     V2,

@@ -1,5 +1,5 @@
-//! The certificates and the login of a command: from its options, else from our variables, else
-//! from etcdctl's.
+//! The certificates and the login of a command: from its options, else from the `GRYADKA_`
+//! variables ("ours"), else from the `ETCDCTL_` variables.
 //!
 //! etcdctl's variables may be set for another cluster. So they never change a connection that
 //! works without them.
@@ -60,7 +60,7 @@ pub enum Error {
     Tls(#[from] gryadka::tls::TlsError),
 }
 
-/// An empty variable counts as unset.
+/// Reads an environment variable. An empty one counts as unset.
 pub fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
@@ -69,7 +69,7 @@ pub fn path_variable(name: &str) -> Option<PathBuf> {
     env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
-/// A boolean as Go reads it.
+/// A boolean option or variable of etcdctl, which accepts Go's spellings such as `1` and `t`.
 #[derive(Clone, Copy)]
 pub struct Switch(bool);
 
@@ -86,7 +86,7 @@ impl FromStr for Switch {
 }
 
 impl Switch {
-    /// An option without a value is true.
+    /// Returns the option's value, or `None` if it is absent. An option without a value is true.
     pub fn of_option(option: Option<Option<Switch>>) -> Option<bool> {
         option.map(|value| value.is_none_or(|Switch(value)| value))
     }
@@ -130,14 +130,14 @@ impl Credentials {
             || Switch::of_option(self.insecure_transport) == Some(false)
     }
 
-    /// The CA that an option or our variable names.
+    /// The CA file from `--cacert` or `GRYADKA_CACERT`, ignoring etcdctl's variable.
     pub fn own_authority(&self) -> Option<PathBuf> {
         self.cacert.clone().or_else(|| path_variable("GRYADKA_CACERT"))
     }
 
     /// The certificates from our options and variables, with the gaps filled from `fallback`.
     pub fn certificates(&self, fallback: Certificates) -> Result<Certificates, Error> {
-        // Our variable's certificate is never paired with etcdctl's key.
+        // The certificate in `GRYADKA_CERT` is never paired with the key in `ETCDCTL_KEY`.
         let [cert, key] = match ["GRYADKA_CERT", "GRYADKA_KEY"].map(path_variable) {
             [None, None] if self.cert.is_some() != self.key.is_some() => {
                 ["ETCDCTL_CERT", "ETCDCTL_KEY"].map(path_variable)
@@ -172,7 +172,8 @@ impl Credentials {
         let Some(user) = self.user.clone().or_else(|| etcdctls("ETCDCTL_USER")) else {
             return if has_option { Err(Error::NoName) } else { Ok(None) };
         };
-        // As in etcdctl, `--user` is only a name if `--password` is given, unless it repeats that.
+        // As in etcdctl, with `--password` all of `--user` is the name, even if it has a colon. The
+        // exception is a `--user` that ends in `:` and that same password.
         let is_name = self.user.is_some()
             && self.password.as_ref().is_some_and(|it| !user.ends_with(&format!(":{it}")));
         let count = if is_name { 1 } else { 2 };

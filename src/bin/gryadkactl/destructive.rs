@@ -11,7 +11,7 @@ use super::credentials::Certificates;
 use super::settings::{ETCDCTL_ENDPOINTS, Settings};
 
 impl Settings {
-    /// Like [`Settings::open`], and [announces](announce) the cluster.
+    /// Connects to the cluster, and [announces](announce) its ID before data is destroyed.
     pub async fn open_destructive(&self) -> Result<ClusterHandle, ControlError> {
         let cluster = self.handle().await;
         announce(&cluster, self.source).await?;

@@ -53,7 +53,7 @@ fn move_command_to(start: usize, words: &mut [OsString]) {
     }
 }
 
-/// The error for a command that people expect here, which says what to run instead.
+/// Returns an error with advice if the command is one that users expect but this tool lacks.
 pub fn redirection(words: &[OsString]) -> Option<String> {
     let command = words.iter().skip(1).find(|word| *word != "v3" && *word != "help")?.to_str()?;
     let advice = match command {

@@ -45,7 +45,6 @@ pub struct Arguments {
     timeout: Option<Duration>,
 }
 
-/// The default request timeout.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Imports, and exits.

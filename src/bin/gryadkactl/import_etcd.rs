@@ -115,7 +115,8 @@ impl Source {
     }
 }
 
-/// Parses `NAME[:PASSWORD]`. `ETCDCTL_PASSWORD` applies only if the source may be etcdctl's.
+/// Parses `NAME[:PASSWORD]`. `ETCDCTL_PASSWORD` applies only if `is_etcdctls`, which means that the
+/// source may be the cluster that etcdctl's variables describe.
 fn login(user: String, is_etcdctls: bool) -> Result<(String, String), ControlError> {
     if let Some((name, password)) = user.split_once(':') {
         return Ok((name.into(), password.into()));

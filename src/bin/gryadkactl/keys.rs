@@ -96,7 +96,7 @@ pub fn value(name: &str, given: &str) -> Bytes {
     value_up_to(MAX_VALUE_BYTES, name, given)
 }
 
-/// Like [`value`]. A result longer than `max_bytes` may be truncated.
+/// Reads a text, `@FILE` or `-` argument. A file or input is read only to `max_bytes` plus one.
 pub fn value_up_to(max_bytes: usize, name: &str, given: &str) -> Bytes {
     read_value(given, max_bytes).unwrap_or_else(|why| {
         fail(EXIT_BAD_CONFIG, format!("error: Invalid value for '<{name}>': {why}"))
@@ -124,7 +124,7 @@ pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
     perform_with_ttl(options, command, None)
 }
 
-/// Like [`perform`], for a put whose value may expire.
+/// Runs a key command and exits. A put makes its key expire after `ttl`, if that is given.
 pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
     let is_destructive = matches!(command, KeyCommand::DeleteAll { .. });
     let format = options.write.unwrap_or(KeyFormat::Simple);
@@ -141,7 +141,7 @@ pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<D
     )
 }
 
-/// Runs a key command and exits. If its key is missing, `hint` may say where else it is.
+/// Runs a key command and exits. If the key is missing, `hint` may name the keyspace that has it.
 pub fn run_with_hint(
     target: &Target,
     is_destructive: bool,

@@ -25,7 +25,7 @@ pub fn translate(original: Vec<OsString>) -> Vec<OsString> {
     }
 }
 
-/// `None` if the command line needs no translation.
+/// Rewrites the words in the current syntax. Returns `None` if they need no translation.
 fn rewrite(words: &[&str]) -> Option<Vec<String>> {
     let is_nested = matches!(*words.get(1)?, "acceptors" | "chaos");
     let (command, arguments) = words.split_at_checked(if is_nested { 3 } else { 2 })?;

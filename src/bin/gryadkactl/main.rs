@@ -258,7 +258,8 @@ enum Command {
 }
 
 impl Command {
-    /// Other commands get their credentials from [`nodes::Nodes::settings`], or need none.
+    /// Whether `main` must set up this command's credentials. The other commands get theirs from
+    /// [`nodes::Nodes::settings`], or need none.
     fn connects_without_nodes(&self) -> bool {
         use Command::{Acceptors, Chaos, Check, Debug, Recover};
         matches!(self, Acceptors(_) | Chaos(_) | Check(_) | Debug { .. } | Recover(_))

@@ -19,7 +19,7 @@ use super::settings::{BareScheme, Chosen, ETCDCTL_ENDPOINTS, Settings};
 const OUR_ENDPOINTS: &str = "GRYADKA_ENDPOINTS";
 const OUR_CLUSTER: &str = "GRYADKA_CLUSTER";
 const ETCDCTL_DISCOVERY: &str = "ETCDCTL_DISCOVERY_SRV";
-/// As in etcdctl.
+/// The address that is used if nothing names the nodes. etcdctl has the same default.
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 const HOW_TO_NAME: &str = "give --cluster CLUSTER.json or --endpoints HOST:PORT, or set \
                            GRYADKA_CLUSTER or GRYADKA_ENDPOINTS";
@@ -81,12 +81,12 @@ impl Nodes {
         }
     }
 
-    /// For a command in which etcdctl's variables describe another cluster.
+    /// Ignores etcdctl's credentials, for a command in which they belong to another cluster.
     pub fn ignoring_etcdctl(self) -> Nodes {
         Nodes { ignores_etcdctl: true, ..self }
     }
 
-    /// Whether no option and none of our variables names the nodes.
+    /// Whether the nodes are chosen as etcdctl would: no option or `GRYADKA_` variable names them.
     pub fn follows_etcdctl(&self) -> bool {
         self.endpoints.is_empty()
             && self.cluster.is_none()
@@ -116,7 +116,7 @@ impl Nodes {
         self.settings_with(prefer, Timeouts { request, ..default })
     }
 
-    /// Like [`Nodes::settings`], for a command that has its own timeouts.
+    /// Resolves the settings with the command's own timeouts, and installs the credentials.
     pub fn settings_with(&self, prefer: Prefer, timeouts: Timeouts) -> Settings {
         let (nodes, source) = self.choose(prefer);
         let urls = nodes.urls();
@@ -219,7 +219,7 @@ fn of_file(file: &Path) -> Chosen {
     Chosen::Cluster(Cluster::load(file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error)).into())
 }
 
-/// False if etcdctl's variables name only other nodes.
+/// Whether `urls` may belong to etcdctl's cluster. False if its variables name only other nodes.
 pub fn may_be_etcdctls(urls: &[String]) -> bool {
     match Address::list_in(ETCDCTL_ENDPOINTS) {
         Ok(theirs) if theirs.is_empty() => variable(ETCDCTL_DISCOVERY).is_none(),

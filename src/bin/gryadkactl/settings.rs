@@ -34,7 +34,7 @@ pub struct Settings {
     /// The option or variable that names the nodes.
     pub source: &'static str,
     pub security: Security,
-    /// Whether the login is of a kind that etcdctl would send even without TLS.
+    /// Whether there is a login other than `GRYADKA_TOKEN`. etcdctl would send it even without TLS.
     pub has_password: bool,
     pub bare_scheme: BareScheme,
     pub timeouts: Timeouts,
@@ -113,7 +113,7 @@ impl Settings {
         checked(self.handle().await).await
     }
 
-    /// Like [`Settings::open`], for other listeners of the cluster file.
+    /// Returns a handle on `urls`, such as admin listeners, after checking that they are a cluster.
     pub async fn open_at(&self, urls: Vec<String>) -> Result<ClusterHandle, ControlError> {
         self.report(urls.iter().map(String::as_str).collect());
         checked(ClusterHandle::at(urls).with_timeouts(self.timeouts)).await

@@ -22,7 +22,7 @@ pub fn bytes(argument: &OsStr) -> Bytes {
     Bytes::copy_from_slice(argument.as_encoded_bytes())
 }
 
-// What Ctrl-C prints.
+// The messages that are printed if Ctrl-C interrupts a read or a write.
 pub const READING: &str = "interrupted";
 pub const WRITING: &str = "interrupted; the outcome is unknown";
 
@@ -35,7 +35,7 @@ impl Options {
         self.run_as(false, interrupted, command)
     }
 
-    /// Like [`Options::run`], for a command that replaces or discards data.
+    /// Runs a command that replaces or discards data. The cluster must be named, and is printed.
     pub fn run_destructive(
         self,
         interrupted: &str,

@@ -194,8 +194,8 @@ pub fn shown(text: Result<String, LabError>) -> ExitCode {
 /// The environment variable that marks the process that may create network namespaces.
 const INSIDE: &str = "PERSEUS_HAS_NAMESPACES";
 
-/// Runs this command again where it may create network namespaces, and returns its exit code.
-/// Returns `None` if this process is already there. Whatever it starts ends with this process.
+/// Runs this command again in private namespaces, where it may create hosts, and returns its exit
+/// code. Returns `None` if this process is already inside. All that it starts ends with it.
 pub fn go_inside() -> Option<ExitCode> {
     if env::var_os(INSIDE).is_some() {
         return None;

@@ -237,7 +237,7 @@ async fn run_plan(plan: LoadPlan, plot: Option<Plot>) -> ExitCode {
     exit_code(&report)
 }
 
-/// A broken pipe is not an error: a reader such as `head` has all it wants.
+/// Returns the run's exit code. A broken pipe is a success, as a reader like `head` stops early.
 fn exit_code(report: &LoadReport) -> ExitCode {
     match report.output_error {
         Some(io::ErrorKind::BrokenPipe) => ExitCode::SUCCESS,

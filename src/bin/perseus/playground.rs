@@ -42,7 +42,7 @@ pub fn up(arguments: Arguments) -> ExitCode {
     if let Some(code) = go_inside() {
         return code;
     }
-    // A private file system, which disappears with this process.
+    // The cluster's files go on a private `/run`, which disappears with this process.
     let directory = Path::new("/run/perseus");
     match actix::System::new().block_on(play(&arguments, directory)) {
         Ok(code) => code,

@@ -18,7 +18,7 @@ pub fn draw(plot: &mut Plot, svg: &str) -> io::Result<()> {
     plot.write_all(svg.as_bytes()).and_then(|()| plot.flush())
 }
 
-/// Standard output, unless the plot goes there.
+/// Returns the stream for the text report: standard output, or standard error if the plot uses it.
 pub fn report_output(plot: Option<&Path>) -> Box<dyn Write + Send> {
     if plot.is_some_and(is_stream) { Box::new(io::stderr()) } else { Box::new(io::stdout()) }
 }

@@ -80,9 +80,7 @@ pub struct Arguments {
 /// How the report is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Form {
-    /// Human-readable text.
     Table,
-    /// One JSON object.
     Json,
 }
 
@@ -129,7 +127,7 @@ fn plan(arguments: &Arguments) -> Result<SuitePlan, String> {
     }
 }
 
-/// Runs a suite.
+/// Runs the suite that the arguments describe, and returns the exit code.
 pub fn run(arguments: Arguments) -> ExitCode {
     match prepare(&arguments) {
         Ok((plan, layout, plot)) => {

@@ -172,8 +172,8 @@ impl Arguments {
         Ok(options)
     }
 
-    /// The defaults are raftexample's. They are applied here and not declared to clap, which would
-    /// use the default for an option whose value is missing.
+    /// Fills in the defaults of etcd's raftexample. They are not declared to clap, which would use
+    /// the default for an option whose value is missing.
     fn command_line(self, program: &'static str) -> CommandLine {
         let files = self.cert_file.zip(self.key_file).zip(self.trusted_ca_file);
         CommandLine {
@@ -206,8 +206,8 @@ fn program() -> &'static str {
     }
 }
 
-/// The admin listener shares the client listener's IP address, so the rules for listening beyond
-/// loopback have been checked for it too.
+/// Returns the address for `--dashboard-port`. It has the client listener's IP address, so the
+/// security check for non-loopback addresses covers it too.
 fn dashboard_address(listen: &Listen, port: NonZeroU16) -> Result<SocketAddr, String> {
     let client = listen.client.expect("raftkvd serves clients");
     let address = SocketAddr::new(client.ip(), port.get());
@@ -237,7 +237,7 @@ fn main() {
     let admin = admin.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     deployment.listen.admin = admin;
     if let Some(cluster) = cluster {
-        // A repair restarts the process, which would rebuild the member again.
+        // Disable self-repair, which restarts the process and so would rebuild the member again.
         options.self_repair = false;
         let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, &cluster));
         deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));

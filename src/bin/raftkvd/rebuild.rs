@@ -16,7 +16,7 @@ use gryadka::raft::{Blocking, Snapshots};
 use gryadka::store::StoppedStore;
 use gryadka::tls::Tls;
 
-/// Returns the successor's deployment. `cluster` is another member's client URL.
+/// Replaces this member, and returns the new one's deployment. `cluster` is a peer's client URL.
 pub async fn run(
     mut line: CommandLine,
     former: &Deployment,

@@ -72,8 +72,9 @@ async fn shake_hands(tls: &Tls, url: &HttpUrl) -> Result<(), String> {
     }
 }
 
-/// The certificates that etcd generates have keys that this server cannot use. With
-/// `is_generated`, a failed handshake therefore counts as a response.
+/// Checks that a majority of the voters responds, and that their data hashes match this member's.
+/// With auto-TLS (`is_generated`) a failed handshake counts as a response, because this server
+/// cannot use the kind of key that etcd generates.
 async fn ask_members(
     report: &mut Report,
     (own, origin): (u64, &Origin),

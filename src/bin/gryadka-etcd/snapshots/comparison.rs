@@ -8,14 +8,15 @@ use mvcc::Reader;
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// What the snapshot lacks, if anything. `own` says where the member's log ends.
+/// Describes data of the member (`held`) that the snapshot lacks, or returns `None` if it has all.
+/// `own` has the member's cluster and the position at which its Raft log ends.
 pub fn lacking(held: &Reader, own: &Provenance, snapshot: &Database) -> io::Result<Option<String>> {
     // As in a Raft election, a more complete log has every committed entry of the other.
     let saved = snapshot.provenance()?;
     if saved.is_some_and(|it| it.cluster == own.cluster && it.position >= own.position) {
         return Ok(None);
     }
-    // Later entries need not be writes: leases are renewed, and leaders elected.
+    // The member's extra entries may be only lease renewals or elections, so compare the data.
     let digest = |kv: &KeyValue| xxh3_64(&kv.encode_to_vec());
     let mut keys = 0_u64;
     let revision = snapshot.live_keys(|kv| {

@@ -5,14 +5,14 @@ use std::rc::Rc;
 
 use libyaml_safer::{EventData, Parser, ScalarStyle};
 
-/// etcd's own keys go three levels deep.
+/// The limit on nesting. etcd's own keys go only three levels deep.
 const MAX_DEPTH: usize = 16;
 /// The size limit with aliases expanded. It is four times the limit on a file.
 const MAX_BYTES: usize = 4 << 20;
-/// The overhead that each node counts towards that limit, in addition to its text.
+/// The overhead that each node counts towards `MAX_BYTES`, in addition to its text.
 const NODE_BYTES: usize = 32;
 
-/// Clones are cheap, so that an alias copies nothing.
+/// A YAML value. Clones share their contents, so that an alias copies nothing.
 #[derive(Clone)]
 pub enum Node {
     Null,

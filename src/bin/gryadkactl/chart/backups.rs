@@ -16,9 +16,9 @@ use super::release::{Release, TIMEOUT, failed};
 const BACKUP: &str = "backup";
 const CLUSTER_ID: &str = "cluster-id";
 const STATUS: &str = "status";
-/// Exists if the cluster waits for a restore.
+/// A marker file that exists if the cluster waits for a restore, or has an unfinished one.
 const WANTED: &str = "wanted";
-/// Exists if the cluster has been restored before.
+/// A marker file that exists if the cluster has been restored before.
 const RESTORED: &str = "restored";
 const DOWNLOAD_LOG: &str = "download.log";
 

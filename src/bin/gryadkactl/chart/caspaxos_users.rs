@@ -13,14 +13,15 @@ use super::attempts::{Result, within};
 use super::kubernetes::Kubernetes;
 use super::release::{Release, rejects_login};
 
-/// No name in `auth.users` starts with an underscore. The witness may read only a key of its name.
+/// The extra user with which a hook tests that a server has loaded the current users. It may read
+/// only a key of its own name. It cannot clash, as no name in `auth.users` starts with `_`.
 const WITNESS: &str = "_chart-witness";
 
 fn user(role: Role, keys: Option<String>, password: &str) -> User {
     User { role, keys, token: Some(Token::of(password)) }
 }
 
-/// Reads the users. Any but root is left out if it has no password, so the server still starts.
+/// Reads root and `auth.users`. Users without a password are skipped, so the server still starts.
 fn read(release: &Release) -> Result<Users> {
     let root = user(Role::Admin, None, &release.password("root")?);
     let mut users = Users([("root".into(), root)].into());
@@ -55,7 +56,8 @@ pub fn write(release: &Release) -> Result {
 
 /// Waits until a pod's server has exactly the users that this hook sees.
 ///
-/// If the image tag has moved, a pod may run an earlier release's tools, which add no witness.
+/// If the image tag has moved, a pod may run an earlier release's tools, which do not create the
+/// `WITNESS` user. So unless `has_hooks_tools`, a rejected login is only a warning.
 pub async fn confirm(release: &Release, n: Ordinal, has_hooks_tools: bool) -> Result {
     let is_rejected = async || {
         let password = witness_password(release, &read(release)?)?;

@@ -59,11 +59,11 @@ struct Hook<'a> {
     wanted: Wanted,
     /// The timeout of one step.
     wait: Duration,
-    /// Each pod's incarnation and health, and when they last changed.
+    /// Each pod's process identity (UID and restart count) and health, and when they last changed.
     seen: BTreeMap<Ordinal, ((String, bool), Instant)>,
 }
 
-/// The facts for `rollout`, and the objects that executing its steps needs.
+/// One reading of the StatefulSet, its pods and the membership, with the `facts` derived from them.
 struct Survey {
     facts: Facts,
     set: StatefulSet,
@@ -91,7 +91,8 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
     };
     let set = within(PATIENCE, disown).await?;
     if set.as_ref().zip(arguments.values).is_some_and(|(set, values)| set.has_values(&values)) {
-        // With `kubectl apply`, this hook runs after the change, concurrently with the other hook.
+        // The new values are applied already. With `kubectl apply`, this hook runs after the
+        // change, concurrently with the `apply` hook.
         return Ok(());
     }
     let mut change = Change {
@@ -151,7 +152,8 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
     };
     within(hook.wait.min(PATIENCE), is_applied).await?;
     if hook.wanted.kind.has_users && !release.is_raft() {
-        // Reading the members may need root's new password. A failure here only delays that.
+        // Reading the members may need root's new password, so have the pods refresh their Secrets.
+        // A failure here only delays the refresh.
         join_all((0..MAX_REPLICAS).map(|n| hook.kubernetes.refresh_mounts(n))).await;
     }
     let facts = hook.run(Some(&arguments.values), rollout::next_step).await?;
@@ -257,7 +259,7 @@ impl<'a> Hook<'a> {
         };
         let found = join_all((0..MAX_REPLICAS).map(read_pod)).await.into_iter();
         let (pods, mut parsed): (Vec<_>, Vec<_>) = found.collect::<Result<_>>()?;
-        // The lowest pod is the last to leave, so it also takes the requests for changes.
+        // Ask the lowest pod first: it is the last to leave, so it also takes membership changes.
         let mut view = Err("no pod is running".into());
         for are_confirmed in [true, false] {
             for (n, pod) in (0..).zip(&parsed) {

@@ -7,7 +7,7 @@ use tokio::process::Command;
 use super::attempts::Result;
 use super::release::Release;
 
-/// The member's container. An admission webhook may put others before it.
+/// The name of the server's container. It is found by name, as a webhook may add others before it.
 const CONTAINER: &str = "gryadka";
 const SERVING_LABEL: &str = "gryadka-serving";
 /// Annotations of the StatefulSet: the digests of its values with and without `replicas`, and the
@@ -172,7 +172,7 @@ impl Kubernetes<'_> {
         Ok(set.is_object().then_some(StatefulSet(set)))
     }
 
-    /// Claims the StatefulSet for this hook, which stops any other hook before its next step.
+    /// Annotates the StatefulSet with this hook's ID, so any other hook stops before its next step.
     pub async fn claim(&self, hook: &str) -> Result {
         self.patch(&self.set_path(), json!({ "metadata": { "annotations": { HOOK: hook } } })).await
     }
@@ -198,13 +198,13 @@ impl Kubernetes<'_> {
         self.patch(&self.pod_path(n), json!({ "metadata": { "labels": labels } })).await
     }
 
-    /// A changed annotation makes the kubelet update the pod's mounted ConfigMaps and Secrets.
+    /// Changes an annotation, which makes the kubelet update the pod's ConfigMap and Secret mounts.
     pub async fn refresh_mounts(&self, n: Ordinal) -> Result {
         let annotations = json!({ REFRESH: format!("{:016x}", rand::random::<u64>()) });
         self.patch(&self.pod_path(n), json!({ "metadata": { "annotations": annotations } })).await
     }
 
-    /// Deletes or evicts a pod. A precondition on its UID protects the pod's successor.
+    /// Deletes or evicts a pod. A precondition on its UID spares a newer pod with the same name.
     pub async fn delete_pod(&self, n: Ordinal, pod: &Value, evicts: bool) -> Result {
         let options = json!({ "preconditions": { "uid": pod["metadata"]["uid"] } });
         let eviction = json!({

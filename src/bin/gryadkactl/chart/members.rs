@@ -15,7 +15,7 @@ use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready};
 
 /// The cluster's membership according to one node.
 pub struct View {
-    /// The node's client URL.
+    /// The client URL of the node that reported this membership.
     pub url: String,
     pub cluster: ClusterId,
     pub members: Members,
@@ -24,7 +24,7 @@ pub struct View {
 }
 
 pub struct Replica {
-    /// Empty until the member has caught up for the first time.
+    /// The member's name, which is empty until it has caught up for the first time.
     pub name: String,
     pub peer_url: String,
     pub ordinal: Option<Ordinal>,
@@ -35,7 +35,7 @@ impl View {
     pub fn listing(&self, own: Ordinal) -> Listing {
         let Members { all, unsettled, needs_rescan, .. } = &self.members;
         let is_raft = !self.replicas.is_empty();
-        // An acceptor that was removed stays untouched until the others have rescanned its keys.
+        // A removed acceptor stays listed, and so keeps its data, until the keys are re-replicated.
         let acceptors = all.iter().chain(needs_rescan.then_some(&own)).map(|n| u64::from(*n));
         let ids =
             if is_raft { self.replicas.keys().copied().collect() } else { acceptors.collect() };
@@ -48,7 +48,8 @@ impl View {
     }
 }
 
-/// The members according to a quorum. Pods above the wanted replicas may still be members.
+/// Reads the membership as a quorum confirms it. Every possible pod is asked, because pods beyond
+/// the wanted number of replicas may still be members.
 pub async fn confirmed(release: &Release) -> Result<View> {
     let ask = async |n| match is_ready(&release.url(n)).await {
         true => read(release, n, true).await,
@@ -62,7 +63,8 @@ pub async fn unconfirmed(release: &Release) -> Result<View> {
     Ok(select_ok((0..MAX_REPLICAS).map(|n| Box::pin(read(release, n, false)))).await?.0)
 }
 
-/// Asks one pod. A CASPaxos node that has just passed `/readyz` has the newest configuration.
+/// Reads the membership from pod `n`. With `are_confirmed`, a Raft read is linearizable, and a
+/// CASPaxos node must have just passed `/readyz`, which shows that it has the newest configuration.
 pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<View> {
     let (url, mut members) = (release.url(n), Members { are_confirmed, ..Members::default() });
     let mut replicas = BTreeMap::new();

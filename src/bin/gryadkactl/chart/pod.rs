@@ -30,16 +30,16 @@ const RECOVERS: &str = "recover";
 const AWAITS_RESTORE: &str = "awaits-restore";
 const HAD_USERS: &str = "had-users";
 
-/// A pod's volume.
+/// A pod's persistent volume, which holds the server's data and the chart's marker files.
 struct Volume<'a>(&'a Release);
 
 impl Volume<'_> {
-    /// The server's directory.
+    /// The server's data directory for Raft or for CASPaxos.
     fn data(&self, is_raft: bool) -> PathBuf {
         if is_raft { self.0.volume.join("etcd") } else { caspaxos_files::data_dir(self.0) }
     }
 
-    /// The directory with the store.
+    /// The directory that contains this server's store. On Raft it is below etcd's data directory.
     fn node(&self) -> PathBuf {
         let data = self.data(self.0.is_raft());
         if self.0.is_raft() { data.join(OWN_DIRECTORY) } else { data }
@@ -88,7 +88,8 @@ impl Volume<'_> {
         named.map(|it| it.path()).collect()
     }
 
-    /// Fails if the pod would serve the data without its users, or an empty store in its place.
+    /// Fails if the settings would drop the data's authentication, or start an empty store although
+    /// the volume has the other protocol's data.
     async fn check_settings(&self, own: Ordinal) -> Result {
         let (kind, other) = (self.0.kind(), self.data(!self.0.is_raft()));
         if other.exists() && !self.data(kind.is_raft).exists() {
@@ -110,7 +111,8 @@ impl Volume<'_> {
                     .into(),
             );
         }
-        // Raft has its users in the store. A full disk must not keep a protected server down.
+        // Only CASPaxos needs the marker, because Raft keeps its users in the store. A failure is
+        // only a warning, so that a full disk does not keep a protected server down.
         self.mark(HAD_USERS, kind.has_users && !kind.is_raft).unwrap_or_else(warn);
         Ok(())
     }
@@ -128,7 +130,7 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     let command = || {
         let mut command = Command::new(program);
         command.args(flags);
-        // Pass a variable, because an unknown flag would make an earlier release fail.
+        // Pass the password file in a variable, as an unknown flag would fail an earlier release.
         let is_protected = release.is_raft() && release.kind().has_users;
         command.envs(
             is_protected.then(|| ("ETCD_ROOT_PASSWORD_FILE", release.passwords().join("root"))),
@@ -139,8 +141,8 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     let view = if recovers { None } else { settle(&volume, own).await? };
     let (mut server, credentials) = (command(), digest_of_credentials(release));
     server.args((release.restores && volume.has(AWAITS_RESTORE)).then_some("--await-restore"));
-    // Do not let `--await-restore` excuse absent pods: `restore.from` may be left over, and an
-    // absent pod may have newer data than the backup.
+    // Make a new cluster wait for all pods even under `--await-restore`: `restore.from` may be
+    // left over, and an absent pod may have newer data than the backup.
     server.env("GRYADKA_RESTORE_NEEDS_ALL", "1");
     let mut wanted = BTreeSet::from_iter((0..release.replicas).chain([own]));
     if view.is_none() && volume.stored(own).is_none() {
@@ -178,7 +180,8 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
     Err(failed(Path::new(program))(server.exec()))
 }
 
-/// Waits until the server may start, and returns the members if a quorum has confirmed them.
+/// Moves aside data of a former member or another cluster, and on Raft waits until this pod is a
+/// member. Returns the membership if a quorum has confirmed it.
 async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
     let release = volume.0;
     let ask = async || members::confirmed(release).await;
@@ -213,8 +216,9 @@ async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
     }
 }
 
-/// Returns the `--initial-cluster` flags, which a member with data ignores. An empty member without
-/// a `view` needs all other members to be empty too.
+/// Returns the `--initial-cluster` flags, which a member with data ignores. `view` is the running
+/// cluster's membership, as confirmed by a quorum. Without it, the flags describe a new cluster of
+/// the `wanted` pods, which an empty member can start only if all the others are empty too.
 fn initial_cluster(
     release: &Release,
     own: Ordinal,

@@ -47,7 +47,7 @@ pub struct Release {
     pub scratch: PathBuf,
 }
 
-/// One of `auth.users`.
+/// A user from the chart's value `auth.users`, with its role and the key prefix that it may access.
 pub struct User {
     pub name: String,
     pub role: Role,
@@ -63,7 +63,8 @@ impl Release {
         self.protocol == "raft"
     }
 
-    /// A pod has users if their Secret is mounted, whatever the current values say.
+    /// Returns the protocol and security features. Users are enabled if their Secret is mounted,
+    /// whatever the current values say.
     pub fn kind(&self) -> Kind {
         let (has_tls, has_users) = (self.scheme == "https", self.passwords().is_dir());
         Kind { is_raft: self.is_raft(), has_tls, has_users }
@@ -73,7 +74,7 @@ impl Release {
         format!("{}-{n}", self.name)
     }
 
-    /// The inverse of [`Release::pod`].
+    /// Returns the number of the pod with this name, which is the inverse of [`Release::pod`].
     pub fn ordinal(&self, pod: &str) -> Option<Ordinal> {
         (0..MAX_REPLICAS).find(|n| self.pod(*n) == pod)
     }
@@ -117,7 +118,7 @@ impl Release {
         text.trim_end_matches('\n').into()
     }
 
-    /// Each line of the file has a name, a role, and a prefix as a JSON string.
+    /// Reads `auth.users` from the ConfigMap. A line has a name, a role and a JSON-quoted prefix.
     pub fn users(&self) -> Result<Vec<User>> {
         let path = self.files.join("users");
         let parse = |line: &str| {
@@ -135,7 +136,7 @@ impl Release {
         let file = |name| self.tls().join(name);
         // Whatever the values say, a Raft pod that is not yet replaced may require a certificate.
         let own = self.is_raft().then(|| (file("tls.crt"), file("tls.key")));
-        // A hook that rejects a TLS change has the new Secrets and the previous settings.
+        // The CA may be missing: after a TLS change, a hook has new Secrets and the old settings.
         let is_mounted = self.kind().has_tls && file("ca.crt").exists();
         is_mounted.then(|| Files { authorities: file("ca.crt"), own })
     }
@@ -147,7 +148,8 @@ impl Release {
         Ok(())
     }
 
-    /// Root's token for a node. After the Secret changes, the node may still have the old password.
+    /// Returns root's login token for a node. The previous password is tried too, because a node
+    /// may still have it after the Secret changes.
     async fn token(&self, url: &str) -> Result<Option<String>> {
         if !self.kind().has_users {
             return Ok(None);
@@ -209,7 +211,7 @@ pub async fn requires_login(node: &Operator) -> Option<bool> {
     }
 }
 
-/// [`requires_login`] for a name and a password.
+/// Whether a node responds to this login with 401. `None` after any other error.
 pub async fn rejects_login(url: &str, name: &str, password: &str) -> Option<bool> {
     let header = Security::login_token(name, password);
     requires_login(&Operator::new(url).on_behalf_of(Some(&header))).await

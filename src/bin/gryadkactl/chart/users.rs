@@ -54,7 +54,8 @@ fn unless(sign: &str, result: Result<Value>) -> Result {
     result.map(drop).or_else(|why| if why.contains(sign) { Ok(()) } else { Err(why) })
 }
 
-/// Creates the user if needed. An unchanged password keeps its tokens valid.
+/// Sets a user's password from the Secret, and creates the user if needed. If the password is
+/// unchanged, the user's tokens stay valid.
 async fn set_password(release: &Release, url: &str, root: &Operator, name: &str) -> Result {
     let password = release.password(name)?;
     let user = json!({ "name": name, "password": password });
