@@ -113,7 +113,7 @@ impl Default for ClusterSize {
 pub(super) struct Settings {
     pub(super) threads: Option<usize>,
     pub(super) serves_redis: bool,
-    /// Every sync takes 4 ms longer, and Redis connections keep only the order of each key.
+    /// Whether every sync takes 4 ms longer, with `GRYADKA_REDIS_ORDER=key` set on the nodes.
     pub(super) has_slow_disk: bool,
     /// Added to every sync, also on etcd. Unless it is zero, it replaces the slow disk's 4 ms.
     pub(super) sync_delay: Duration,
@@ -155,7 +155,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// Returns the subjects, each gryadka one preceded by its earlier build if there is one.
+    /// Returns the systems to measure. If there is an earlier build, it precedes each gryadka one.
     pub fn with_before(&self, subjects: &[Subject]) -> Vec<Subject> {
         let before = |now: Subject| now.before().filter(|_| self.before.is_some());
         subjects.iter().flat_map(|now| before(*now).into_iter().chain([*now])).collect()
@@ -171,7 +171,7 @@ pub struct RunningCluster {
     pub urls: Vec<String>,
 }
 
-/// Client ports follow this one. The ports of Redis acceptors are 300 higher.
+/// Node i serves clients at this port plus i. The ports of Redis acceptors are 300 higher.
 const BASE_PORT: u16 = 28_000;
 /// The port of the first node's Redis listener.
 const REDIS_CLIENT_PORT: u16 = BASE_PORT + 351;
@@ -332,7 +332,7 @@ impl RunningCluster {
 impl Drop for RunningCluster {
     fn drop(&mut self) {
         self.cluster.nodes.clear();
-        // Leftover files only waste disk space.
+        // A failure is ignored, because leftover files only waste disk space.
         let _ = fs::remove_dir_all(&self.directory);
     }
 }

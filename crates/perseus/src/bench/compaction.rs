@@ -13,7 +13,7 @@ use super::table::Metric;
 const VALUE_BYTES: usize = 64 << 10;
 const COMPACT_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Interleaves the keys that stay, so that the store must move them to free any file.
+/// Names a key. Every fourth one is kept, so that the store must move live data to free any file.
 fn key(number: u64) -> String {
     format!("{}/{number:08}", if number.is_multiple_of(4) { "kept" } else { "deleted" })
 }
@@ -44,7 +44,8 @@ pub(super) async fn measure(
     ])
 }
 
-/// Returns the lowest disk use in bytes, and how long it took to get there.
+/// Deletes and compacts three quarters of the keys. Returns the lowest disk use in bytes that
+/// follows, and how long it took to get there.
 async fn shrink(
     cluster: &RunningCluster,
     client: &Client,

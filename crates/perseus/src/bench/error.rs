@@ -44,7 +44,7 @@ pub enum BenchError {
 }
 
 impl BenchError {
-    /// Names the file that an error is about.
+    /// Returns a `map_err` adapter that adds the file's path to an I/O error.
     pub fn of_file(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |error| ClusterError::File { path, error }.into()

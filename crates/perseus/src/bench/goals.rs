@@ -11,7 +11,7 @@ use super::table::Table;
 use crate::numbers::short;
 
 impl Table {
-    /// The rows of the goals, as a Markdown table.
+    /// Formats each result with its baseline and its goal, as a Markdown table.
     pub fn markdown(&self) -> String {
         let has_before = OURS.iter().any(|subject| self.before(Increments, *subject) != "-");
         let [head, line] = if has_before { [" before, ratio |", "---|"] } else { ["", ""] };
@@ -70,7 +70,7 @@ impl Table {
     }
 }
 
-/// The goal for many clients: the README's three times etcd's rate, less a third for variance.
+/// The least ratio to etcd's rate with many clients: the README's 3, less a third for variance.
 pub(super) const WELL_AHEAD: f64 = 2.0;
 
 pub(super) const ONE_CLIENT: &str = "a lone client waits for as many round trips as in etcd";

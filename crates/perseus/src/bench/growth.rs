@@ -42,7 +42,7 @@ pub enum Dimension {
 }
 
 impl Dimension {
-    /// All dimensions.
+    /// All dimensions, in the order of the report.
     pub const ALL: [Dimension; 5] = [
         Dimension::Connections,
         Dimension::Keys,
@@ -91,9 +91,9 @@ impl FromStr for Dimension {
 /// The settings of a scaling benchmark.
 #[derive(Clone, Debug)]
 pub struct GrowthOptions {
-    /// How often each point is measured on each subject.
+    /// How many times each value of a dimension is measured on each system.
     pub rounds: usize,
-    /// How long a point is measured.
+    /// How long the load runs for one measurement.
     pub duration: Duration,
     /// The dimensions to vary.
     pub dimensions: Vec<Dimension>,
@@ -168,7 +168,7 @@ pub async fn measure_growth(options: &GrowthOptions) -> Growth {
     growth
 }
 
-/// Starts the cluster for a point, preloads it if necessary, and suspends it until its turn.
+/// Starts a cluster for one value of a dimension, preloads it if necessary, and suspends it.
 async fn start(
     (dimension, at): (Dimension, u64),
     subject: Subject,
@@ -226,7 +226,7 @@ impl Growth {
         // Warm the server up, and write values of the measured size.
         let warm_up = Load { duration: Duration::from_secs(1), ..load.clone() };
         match warm_up.run(subject, &cluster.directory).await {
-            // An election may take up the whole warm-up.
+            // A warm-up without any success is tolerated, because an election may take all of it.
             Ok(_) | Err(BenchError::NoSuccess(_)) => {}
             Err(error) => return Err(error),
         }

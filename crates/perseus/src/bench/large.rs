@@ -70,7 +70,7 @@ async fn reach(url: &str, revision: i64) {
     }
 }
 
-/// The longest wait for a successful put.
+/// Writes a key repeatedly while `goes_on` is set. Returns the longest wait for a successful put.
 async fn longest_put(client: &Client, goes_on: &Cell<bool>) -> Duration {
     let mut longest = Duration::ZERO;
     while goes_on.get() {

@@ -34,7 +34,7 @@ impl Handler<Write> for Nothing {
 }
 
 const PORT: u16 = 28_900;
-/// The same number of workers as a node has.
+/// The number of HTTP worker threads, so the result is the upper bound for one thread.
 const WORKERS: usize = 1;
 
 impl Limits {

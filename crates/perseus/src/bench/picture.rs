@@ -34,7 +34,7 @@ fn draw_panel(area: &Area<'_>, panel: &Panel) -> Result<(), Box<dyn std::error::
     let last = panel.ticks.len().saturating_sub(1) as f64;
     let tick = |x: &f64| match panel.ticks.get(x.round() as usize) {
         Some(text) if (x - x.round()).abs() < 0.01 => text.clone(),
-        // The mesh has lines between the points, too.
+        // The axis also has ticks between the points, which get no label.
         _ => String::new(),
     };
     let area = beside_names(area, panel.curves.iter().map(|(name, _)| name))?;

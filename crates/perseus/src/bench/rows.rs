@@ -56,7 +56,7 @@ impl FromStr for Workload {
     }
 }
 
-/// The workloads that are not rows of [`speed`].
+/// The workloads that this file measures, by name. The others are defined in [`speed`].
 const WORKLOADS: &[(&str, Workload)] = &[
     ("watch", Workload::Watch),
     ("memory", Workload::Memory),
@@ -97,7 +97,7 @@ impl FromStr for Selection {
 }
 
 impl Workload {
-    /// The row of [`speed`] that measures it, if there is one.
+    /// Returns this workload's definition in [`speed`], if it is measured there.
     fn row(self) -> Option<&'static Row> {
         let name = match self {
             Self::Put => "put",
@@ -135,7 +135,8 @@ pub struct Scale {
 }
 
 impl Scale {
-    /// The 64 clients share `connections` (at least 1). `data_bytes` is written before compaction.
+    /// Creates a scale in which 64 clients share `connections` (at least 1), and the compaction
+    /// workload first writes `data_bytes`.
     pub fn new(connections: usize, watchers: usize, data_bytes: u64) -> Scale {
         Scale { connections, watchers, data_bytes, sync_delay: Duration::ZERO }
     }

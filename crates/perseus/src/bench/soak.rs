@@ -84,8 +84,7 @@ async fn look_at_disk(cluster: &RunningCluster, most: &mut u64) -> Infallible {
 }
 
 impl Soak {
-    /// A Markdown table with a row for each window, and how the last compares
-    /// with the second.
+    /// Formats a Markdown table with a row for each window, and compares the last with the second.
     pub fn markdown(&self) -> String {
         let mut text = format!(
             "{}:\n\n| window | PUT/s | p50 ms | p99 ms | p99.9 ms | of p50 (goal 5x) | errors | \

@@ -66,8 +66,8 @@ pub(super) async fn measure(
     Ok(())
 }
 
-/// Whether the earlier build can run the row. Release 0.3.0 added the Redis API, and 0.5.0 the key
-/// order that the rows with a slow disk use.
+/// Whether the earlier build can run the workload. Release 0.3.0 added the Redis API, and 0.5.0
+/// added `GRYADKA_REDIS_ORDER=key`, which the slow-disk workloads set.
 fn earlier_build_supports(row: &Row, place: &Place) -> bool {
     let minor_version = || {
         let program = place.before.as_ref()?.join("gryadka");

@@ -33,7 +33,7 @@ pub struct Options {
 pub enum Metric {
     /// Durable writes per second to one node.
     Put,
-    /// The p99 latency of those writes, in ms.
+    /// The p99 latency of durable writes to one node, in ms.
     PutP99,
     /// Linearizable reads per second from one node.
     Get,
@@ -167,7 +167,7 @@ impl Table {
                 self.note(Metric::Put, subject, put.per_second());
                 self.note(Metric::PutP99, subject, put.p99_us as f64 / 1e3);
                 if subject != Subject::EtcdV2 {
-                    // The same requests that etcd gets.
+                    // Measure gryadka with the v2 API requests that etcd gets, too.
                     let v2 = load(Work::Put, one, options)
                         .run(Subject::EtcdV2, &cluster.directory)
                         .await?;

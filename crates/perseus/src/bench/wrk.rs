@@ -31,7 +31,7 @@ pub struct Load<'a> {
     pub connections: usize,
     /// The number of distinct keys.
     pub keys: u64,
-    /// The size of a value.
+    /// The size of each written value, in bytes.
     pub value_bytes: usize,
     /// How long the load runs.
     pub duration: Duration,
@@ -42,7 +42,7 @@ pub struct Load<'a> {
 pub struct Figure {
     /// Requests that succeeded.
     pub requests: u64,
-    /// The duration of the run.
+    /// The duration of the run, in microseconds.
     pub duration_us: u64,
     /// The median latency.
     pub p50_us: u64,
@@ -145,7 +145,7 @@ end
             addresses = addresses.join(", "),
             value_bytes = self.value_bytes,
             keys = self.keys,
-            // Otherwise every run would request the same few keys, and find them cached.
+            // Without a random seed, every run would request the same keys, and find them cached.
             seed = rand::random::<u32>(),
             request = self.request(subject),
         )

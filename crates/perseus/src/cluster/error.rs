@@ -15,7 +15,7 @@ pub enum ClusterError {
     /// The deployment files could not be written.
     #[error(transparent)]
     Deploy(#[from] DeployError),
-    /// Another file could not be read or written.
+    /// A file, such as a node's log, could not be read or written.
     #[error("{}: {error}", .path.display())]
     File {
         /// The file's path.
@@ -58,7 +58,7 @@ pub enum ClusterError {
 }
 
 impl ClusterError {
-    /// Names the file that an error is about.
+    /// Returns a `map_err` adapter that adds the file's path to an I/O error.
     pub fn of_file(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |error| ClusterError::File { path, error }

@@ -18,7 +18,7 @@ pub fn etcd(
     etcd_with_flags(addresses, base_port, directory, &["--enable-v2"], program)
 }
 
-/// Like [`etcd`], with `flags` instead of the one for the v2 API, which etcd 3.6 has removed.
+/// Configures nodes as [`etcd`] does, with `flags` in place of `--enable-v2`, which etcd 3.6 lacks.
 pub(crate) fn etcd_with_flags(
     addresses: &[impl AsRef<str>],
     base_port: u16,

@@ -31,7 +31,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(10);
 
-/// The nodes of a cluster.
+/// A cluster of real server processes, which are killed when it is dropped.
 #[derive(Debug)]
 pub struct Cluster {
     /// The nodes, sorted by name.
@@ -41,13 +41,13 @@ pub struct Cluster {
 /// A node's process and addresses.
 #[derive(Debug)]
 pub struct Node {
-    /// The node's name.
+    /// The node's name, such as `p1`, which identifies it in error messages.
     pub name: String,
     /// Its client listener, `http://IP:PORT`; `None` when it serves no clients.
     pub url: Option<String>,
-    /// Its admin listener; an etcd has none.
+    /// The URL of the node's admin listener. An etcd node has none.
     pub admin_url: Option<String>,
-    /// The process.
+    /// The node's server process, which can be started again after it is killed.
     pub process: Process,
     /// The Redis server that stores the node's data, if the node has no embedded store.
     pub store: Option<Process>,
@@ -212,7 +212,7 @@ fn get(url: &str, path: &str) -> Option<Value> {
     serde_json::from_str(&get_text(url, path)?).ok()
 }
 
-/// Like `get`, for a text body. It uses HTTP/1.0, so that a long body is not chunked.
+/// Sends a GET, and returns the body if the status is 200. HTTP/1.0 avoids a chunked body.
 fn get_text(url: &str, path: &str) -> Option<String> {
     const TIMEOUT: Duration = Duration::from_secs(2);
     let host = address::Address::parse(url)?.authority();

@@ -31,7 +31,7 @@ impl Process {
     pub fn new(mut command: Command, log: &Path) -> Result<Process, ClusterError> {
         let output = File::create(log).and_then(|file| Ok((file.try_clone()?, file)));
         let (output, errors) = output.map_err(ClusterError::of_file(log))?;
-        // A separate group keeps Ctrl-C for this process, which then stops the others in order.
+        // In its own process group, the child misses Ctrl-C, so this process can stop it in order.
         command.process_group(0).stdin(Stdio::piped()).stdout(output).stderr(errors);
         Ok(Process { command, log: log.to_path_buf(), child: None })
     }

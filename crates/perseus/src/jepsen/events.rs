@@ -22,7 +22,7 @@ const ANNOTATIONS: [&str; 6] = ["error", "exception", "node", "debug", "latency"
 /// How much of a rejected event its error shows.
 const SHOWN_CHARS: usize = 300;
 
-/// A history that is being read.
+/// The state of reading a history: the operations so far, and those that await completion.
 #[derive(Default)]
 pub(super) struct Reading {
     pub(super) history: History,
@@ -221,12 +221,13 @@ fn function(map: &Form) -> Result<&str, Invalid> {
     f.ok_or(":f must be :read, :write, :cas or :incr")
 }
 
-/// The type of each text seen. The checker compares bytes, so it would equate 1 and "1".
+/// The EDN type with which each text first appeared. It is used to reject a history that has both 1
+/// and "1", which the checker would equate because it compares bytes.
 #[derive(Default)]
 struct Spellings(HashMap<Bytes, Discriminant<Form>>);
 
 impl Spellings {
-    /// `None` for nil.
+    /// Converts a key or value to bytes, or `None` for nil. Fails if its text had another type.
     fn bytes(&mut self, form: &Form) -> Result<Option<Bytes>, Invalid> {
         let bytes = Bytes::from(match form {
             Edn::Nil => return Ok(None),
@@ -240,7 +241,7 @@ impl Spellings {
     }
 }
 
-/// Checks that a field agrees with the file order wherever the verdict depends on it:
+/// Checks that `:time` or `:index` agrees with the file order wherever the verdict depends on it:
 /// between an invocation and an `:ok`.
 #[derive(Default)]
 struct Order {

@@ -8,7 +8,7 @@ use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor}
 
 use super::HistoryError;
 
-/// Tags the text of a JSON number that is not an `i64`.
+/// The EDN tag that wraps the text of a JSON number that is not an `i64`.
 pub(super) const NUMBER_TAG: &str = "number";
 
 /// Passes each event to `take`. Events are top-level forms or elements of a top-level list.

@@ -33,9 +33,9 @@ const SHARED_KEYS: usize = 3;
 /// A request that got no usable response.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// The node that it was sent to.
+    /// The index of the node that the request was sent to.
     pub node: usize,
-    /// Whether it may have taken effect.
+    /// Whether the request may have taken effect despite the error.
     pub is_unknown: bool,
     /// The error message.
     pub why: String,
@@ -87,7 +87,7 @@ impl Record {
 pub struct Clients {
     record: Arc<Mutex<Record>>,
     nodes: usize,
-    /// `None` once the clients have stopped.
+    /// The thread that runs the clients, or `None` once they have stopped.
     thread: Option<Arbiter>,
 }
 

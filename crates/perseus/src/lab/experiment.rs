@@ -42,7 +42,7 @@ impl Experiment {
         self.targets.len() * self.faults.len() * self.runs as usize
     }
 
-    /// Whether there is nothing to do.
+    /// Whether the experiment has no runs.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -40,7 +40,7 @@ impl Failures {
         self.0.insert(run, count as u32);
     }
 
-    /// The sum over the first `runs` runs, if there are any and all were counted.
+    /// Sums the failed requests of the first `runs` runs. `None` without runs, or if one is absent.
     pub fn sum(&self, target: &str, fault: Fault, runs: usize) -> Option<u32> {
         let counts = (1..=runs).map(|number| self.0.get(&format!("{target}-{fault}-{number}")));
         counts.sum::<Option<u32>>().filter(|_| runs > 0)

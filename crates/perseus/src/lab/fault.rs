@@ -49,7 +49,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// All faults.
+    /// All faults, in the order in which an experiment runs them by default.
     pub const ALL: [Fault; 14] = [
         Fault::None,
         Fault::Kill,
@@ -67,7 +67,7 @@ impl Fault {
         Fault::RollingRestart,
     ];
 
-    /// Whether it hits all nodes alike.
+    /// Whether the fault hits every node, instead of a single victim.
     pub fn hits_all(self) -> bool {
         matches!(self, Fault::KillAll | Fault::RollingRestart)
     }
@@ -75,7 +75,7 @@ impl Fault {
     /// Starts the fault on the node with the index `victim`.
     pub async fn begin(self, site: &mut Site, victim: usize) -> Result<(), LabError> {
         match self {
-            // These need no setup; `last` does any work.
+            // These faults need no setup. `Fault::last` does the flapping and the restarts.
             Fault::None | Fault::Flap | Fault::RollingRestart => {}
             Fault::Loss => {
                 let others = site.hosts.iter().enumerate().filter(|(other, _)| *other != victim);
@@ -194,7 +194,7 @@ impl Fault {
             Fault::FullDisk => {
                 let filler = site.filler(victim);
                 std::fs::remove_file(&filler).map_err(ClusterError::of_file(&filler))?;
-                // Some products exit on a full disk.
+                // Restart the node if it is down, because some products exit on a full disk.
                 site.cluster.nodes[victim].start()?;
             }
         }

@@ -14,7 +14,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// The length of the window.
+    /// The time from the window's start to its end.
     pub fn length(self) -> Duration {
         Duration::from_nanos(self.to - self.from)
     }

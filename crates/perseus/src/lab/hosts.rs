@@ -94,7 +94,7 @@ impl Host {
         Ok(Host { address, namespace })
     }
 
-    /// Sends its packets for another host through this process's namespace.
+    /// Routes this host's packets for `to` through this process's namespace, to delay them there.
     pub(super) fn route_through_hub(&self, to: &Host) -> Result<(), HostError> {
         ip(&format!("-n {} route add {} via 198.18.0.254", self.namespace, to.address))
     }
@@ -151,7 +151,7 @@ pub(super) fn run(program: &'static str, arguments: &[&str]) -> Result<(), HostE
     run_with(program, arguments, "")
 }
 
-/// Like `run`, with `input` on the program's standard input.
+/// Runs a system program to completion, with `input` on its standard input.
 fn run_with(program: &'static str, arguments: &[&str], input: &str) -> Result<(), HostError> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());

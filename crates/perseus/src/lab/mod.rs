@@ -82,7 +82,7 @@ pub enum LabError {
     File {
         /// The file's path.
         path: PathBuf,
-        /// The reason.
+        /// The I/O error, or what is wrong with the contents.
         why: String,
     },
 }

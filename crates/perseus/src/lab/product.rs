@@ -15,7 +15,7 @@ use crate::driver::Api;
 #[derive(PartialEq, Eq, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Product {
-    /// The product's name.
+    /// The name that identifies the product in results and file names.
     pub name: String,
     /// The protocol that its clients use.
     #[serde(default = "default_api")]
@@ -31,7 +31,8 @@ pub struct Product {
     /// directory, and on a restart in the same directory with the node's data. `$ADDRESS` is the
     /// host's address, from 198.18.0.1 to 198.18.0.3, and `$NUMBER` is 1, 2 or 3.
     start: Vec<String>,
-    /// Like `start`, for a second process on each host, which starts first and shares the faults.
+    /// An optional script for a second process on each host, such as a storage server. It starts
+    /// before the node, and shares the node's faults.
     #[serde(default)]
     store: Vec<String>,
     /// A shell script that succeeds when the node on `$ADDRESS` serves. It replaces a read

@@ -24,7 +24,7 @@ pub struct Results {
     pub faults: Vec<Fault>,
     /// The settings that all runs shared.
     pub plan: Plan,
-    /// All runs.
+    /// The results of each completed run, for all targets and faults.
     pub runs: Vec<Run>,
     /// The error messages of the runs that failed.
     pub errors: Vec<String>,
@@ -33,9 +33,9 @@ pub struct Results {
 /// A target that was tested.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Tried {
-    /// The target's name.
+    /// The target's name, which labels its row in the tables and matches `Run::target`.
     pub name: String,
-    /// The target's version.
+    /// The version that the target reported. An experiment resumes only with the same version.
     pub version: String,
 }
 
@@ -70,7 +70,7 @@ impl Results {
         }
         let new = faults.iter().filter(|fault| !results.faults.contains(fault));
         results.faults.extend(new.copied().collect::<Vec<_>>());
-        // Failed runs are retried.
+        // Forget the errors, because the resumed experiment retries the runs that failed.
         results.errors.clear();
         Ok(results)
     }

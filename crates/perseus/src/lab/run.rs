@@ -19,13 +19,13 @@ use crate::driver::leader;
 /// The results of one run.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 pub struct Run {
-    /// The target's name.
+    /// The name of the system under test, such as `raft` or `etcd3`.
     pub target: String,
     /// The injected fault.
     pub fault: Fault,
     /// The index of the node that was hit; `None` if the fault hit no node or all nodes.
     pub victim: Option<usize>,
-    /// Whether the chosen node was the leader.
+    /// Whether the node that was chosen for the fault was the leader when the run began.
     pub hit_the_leader: bool,
     /// The periods before, during and after the fault.
     pub windows: [Window; 3],
@@ -74,7 +74,7 @@ pub struct Usage {
 }
 
 const WARM_UP: Duration = Duration::from_secs(1);
-/// How long clients keep running after the fault, at most, until every node has served one.
+/// The longest extra time that clients run after the fault, waiting for every node to serve again.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs clients against a serving target, and injects a fault. `name` is the key prefix, and must

@@ -16,15 +16,15 @@ use crate::driver::Client;
 /// How long a node may take until it serves again.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A target on its hosts.
+/// A running system under test, with one node on each simulated host. Faults are applied to it.
 pub struct Site {
     /// The system under test.
     pub target: Target,
     /// A host for each node.
     pub hosts: Vec<Host>,
-    /// The nodes.
+    /// The nodes' processes and URLs, in the same order as `hosts`.
     pub cluster: Cluster,
-    /// The directory with all files.
+    /// The directory with the nodes' data, configuration and logs.
     pub directory: PathBuf,
     /// The `strace` processes that slow down syncs, by node index.
     pub tracers: BTreeMap<usize, Process>,

@@ -28,7 +28,7 @@ pub struct Evidence {
 /// A request, as drawn on the report's timeline.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Interval {
-    /// The client's number.
+    /// The number of the client that sent the request.
     pub client: u64,
     /// The invocation time, in nanoseconds since the clients started.
     pub from: u64,
@@ -42,7 +42,7 @@ pub struct Interval {
 const SHOWN: usize = 20;
 
 impl Verdict {
-    /// Checks a history.
+    /// Checks a history for linearizability, and collects the evidence if it fails.
     pub fn of(history: &History) -> Verdict {
         match check_numbered(history, IndexOrder::Global) {
             Ok(()) => Verdict::Linearizable,

@@ -46,7 +46,7 @@ pub(super) struct Chaos {
 impl Chaos {
     /// The timeout of a request to a node.
     const TIMEOUT: Duration = Duration::from_secs(2);
-    /// The maximum attempts to revive a node.
+    /// The most attempts to revive a node before the suite fails.
     const REVIVALS: u32 = 5;
     /// How long to look for a leader before reporting that there is none.
     const LEADER_TIMEOUT: Duration = Duration::from_secs(3);

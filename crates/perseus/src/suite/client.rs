@@ -30,11 +30,11 @@ pub(super) struct Shared {
     pub(super) urls: Vec<String>,
     /// Which nodes are alive.
     pub(super) nodes: Rc<Nodes>,
-    /// The keys; at least one.
+    /// The keys that the clients choose from. There is at least one.
     pub(super) keys: Vec<Key>,
     /// The record of all requests.
     pub(super) recorder: SharedRecorder,
-    /// Advances with each counted request.
+    /// The progress bar, which advances with each request that counts towards the results.
     pub(super) bar: ProgressBar,
     /// How long an attempt may take.
     pub(super) request_timeout: Duration,
@@ -134,7 +134,7 @@ impl SuiteClient {
         }
     }
 
-    /// Whether all nodes seem to be gone.
+    /// Whether this client should stop, because its last `MAX_UNHEARD` requests reached no node.
     pub(super) fn is_alone(&self) -> bool {
         self.unheard >= MAX_UNHEARD
     }

@@ -26,7 +26,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Counts these requests.
+    /// Counts the requests by kind and outcome.
     pub fn of(samples: &[Sample]) -> Counts {
         let mut counts = Counts::default();
         samples.iter().for_each(|sample| *counts.place_of(sample) += 1);

@@ -11,7 +11,8 @@ pub struct SuiteNode {
     pub name: String,
     /// Its client listener, `http://HOST:PORT`.
     pub url: String,
-    /// Its admin listener, if the node allows chaos and the others keep a quorum without it.
+    /// The admin URL through which the suite may kill the node. `None` unless the node allows chaos
+    /// and the others keep a quorum without it.
     pub killed_at: Option<String>,
 }
 
@@ -66,7 +67,7 @@ impl Layout {
         Ok(Layout { nodes, serving: protocol })
     }
 
-    /// Like `load`, but fails unless some node may be killed.
+    /// Reads a cluster file for a suite that kills nodes. Fails unless some node may be killed.
     pub fn load_dynamic(file: &Path) -> Result<Layout, LayoutError> {
         let layout = Layout::load(file)?;
         match layout.nodes.iter().any(|node| node.killed_at.is_some()) {

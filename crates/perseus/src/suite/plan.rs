@@ -27,7 +27,7 @@ pub struct SuitePlan {
     pub workload: Workload,
     /// The number of clients; at least 1.
     pub clients: usize,
-    /// The N of the workload, for each client and round.
+    /// The number of requests per client and round, or of pairs if the workload pairs put and get.
     pub requests: usize,
     /// The number of keys; at least 1.
     pub keys: usize,

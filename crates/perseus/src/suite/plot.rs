@@ -12,7 +12,7 @@ use charts::picture::{Area, COLOURS, svg};
 #[error("the plot cannot be drawn: {0}")]
 pub struct PlotError(String);
 
-/// The kinds of request that have a colour each.
+/// The legend label and the colour of each kind of point in the plot.
 const SERIES: [(&str, RGBColor); 4] = [
     ("put", COLOURS[0]),
     ("get", COLOURS[1]),

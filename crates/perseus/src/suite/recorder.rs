@@ -13,9 +13,9 @@ use linearizability::{End, History, OperationId};
 /// The kind of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Asked {
-    /// A write.
+    /// A put, which sets a key to a value that is unique in the run.
     Put,
-    /// A read.
+    /// A get, which reads a key's value.
     Get,
 }
 
@@ -37,13 +37,13 @@ pub enum Ending {
 /// One request, all its attempts included.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
-    /// The kind of request.
+    /// Whether the request was a put or a get.
     pub asked: Asked,
-    /// The outcome.
+    /// How the request ended, after all its attempts.
     pub ending: Ending,
     /// The start time, relative to the recorder's creation.
     pub began: Duration,
-    /// The latency.
+    /// The time from the start of the first attempt to the end of the last, including pauses.
     pub took: Duration,
 }
 
@@ -52,7 +52,7 @@ pub struct Sample {
 pub struct Mark {
     /// The time, relative to the recorder's creation.
     pub at: Duration,
-    /// The event's description.
+    /// The event's label in the plot, such as `killed p1`.
     pub what: String,
 }
 

@@ -33,7 +33,7 @@ impl Suite {
     /// Prepares a run. A dynamic plan needs a layout from [`Layout::load_dynamic`].
     pub fn new(plan: SuitePlan, layout: Layout) -> Suite {
         let nodes = Rc::new(Nodes::new(layout.nodes.len()));
-        // This does not use the seed, so that no two runs share a key.
+        // The key prefix is random even with a fixed seed, so that no two runs share a key.
         let run = rand::random::<u64>();
         let key = |place| format!("suite/{run:016x}/k{place}");
         let keys = (1..=plan.keys).map(|place| Key::try_from(key(place).as_str()));
@@ -94,8 +94,7 @@ impl Suite {
         Ok(Round { number, disturbance, leader, counts, elapsed })
     }
 
-    /// Revives the node that was killed, and deletes the keys that may have been
-    /// written.
+    /// Revives the node that was killed, and deletes the keys that may have been written.
     pub async fn restore(&mut self) -> Result<(), SuiteError> {
         self.shared.bar.finish_and_clear();
         let revived = self.chaos.revive().await;
@@ -109,7 +108,7 @@ impl Suite {
                 return revived.map(|_| ());
             }
         }
-        // On Raft a directory outlives its keys.
+        // Delete the run's directory too, because on Raft a directory outlives its keys.
         if let Some((directory, _)) = keys.first().and_then(|key| key.as_str().rsplit_once('/'))
             && let Err(error) = connection.delete_directory(directory).await
         {

@@ -43,7 +43,7 @@ impl Cost {
     }
 }
 
-/// A Markdown table; empty if nothing was measured.
+/// Formats the CPU times at N and 10N as a Markdown table. Empty if nothing was measured.
 pub(super) fn table(costs: &[Cost]) -> String {
     let (mut rows, mut failures) = (String::new(), String::new());
     for Cost { accumulation, subject, times } in costs {

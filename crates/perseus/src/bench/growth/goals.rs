@@ -6,7 +6,7 @@ use super::super::table::KEYS;
 use super::{Dimension, Growth, Point, Subject};
 use crate::numbers::median;
 
-/// The points that have goals, and the least ratios of CASPaxos and Raft to etcd v2.
+/// Each goal's dimension and value, and the least ratios of CASPaxos's and Raft's rates to etcd's.
 const GOALS: [(Dimension, u64, [f64; 2]); 4] = [
     (Dimension::Keys, 100_000, [1.0, WELL_AHEAD]),
     (Dimension::Keys, 1_000_000, [1.0, WELL_AHEAD]),
@@ -56,7 +56,7 @@ impl Growth {
     }
 }
 
-/// The median of the ratios of each round.
+/// Divides our write rate by the other's in each round, and returns the median of those ratios.
 fn ratio(ours: Option<&Point>, other: Option<&Point>) -> Option<f64> {
     let rounds = ours?.figures.iter().zip(&other?.figures);
     median(&rounds.map(|(our, other)| our.per_second() / other.per_second()).collect::<Vec<_>>())

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 const IN_FLIGHT: usize = 32;
 const TXN_PUTS: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// With this many keys of this length, a revocation is stored as one range.
+/// The keys per lease. With this many keys of the length below, a revocation is stored as a range.
 const LEASE_KEYS: usize = 100;
 const LEASE_KEY_BYTES: usize = 320;
 /// The amount of unrelated history: changes of other keys per watcher, and previously deleted keys
@@ -25,18 +25,18 @@ const LEASE_KEY_BYTES: usize = 320;
 const UNRELATED: usize = 20;
 const VERSIONED_KEYS: usize = 4;
 
-/// What accumulates in a v3 keyspace.
+/// A workload that piles up one kind of v3 state, to check that its cost grows only linearly.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Accumulation {
-    /// Leases whose keys are interleaved. All are revoked.
+    /// Revokes many leases whose keys are interleaved.
     Leases,
-    /// Watchers of quiet keys, which resume from before the changes of other keys.
+    /// Starts many watchers of rarely changed keys, from before a long history of other keys.
     Watchers,
-    /// Versions of a few keys, which are replayed and compacted.
+    /// Writes many versions of a few keys, replays them in a watch, and compacts them.
     Versions,
-    /// Deletions of a prefix that once had many keys.
+    /// Repeatedly deletes a prefix that once had many keys.
     Deletes,
 }
 
@@ -44,7 +44,7 @@ impl Accumulation {
     /// All workloads.
     pub const ALL: &[Accumulation] = &[Self::Leases, Self::Watchers, Self::Versions, Self::Deletes];
 
-    /// The smaller size, N.
+    /// The workload's base size N. It is measured at N and at 10N.
     pub(super) fn count(self) -> usize {
         match self {
             Self::Leases => 100,
@@ -68,7 +68,7 @@ impl FromStr for Accumulation {
     }
 }
 
-/// Fills a new cluster.
+/// Writes the keys and leases that the workload needs into a new cluster. This is not measured.
 pub(super) async fn prepare(
     what: Accumulation,
     client: &Client,
@@ -151,7 +151,7 @@ async fn receive(stream: &mut Duplex<WatchRequest>, mut events: usize) -> Result
     Ok(())
 }
 
-/// `count` must be a multiple of [`TXN_PUTS`].
+/// Writes `count` keys under `prefix`. `count` must be a multiple of [`TXN_PUTS`].
 async fn fill(client: &Client, prefix: &str, count: usize) -> Result<(), Status> {
     let puts = |batch| (0..TXN_PUTS).map(move |at| put(key(prefix, batch * TXN_PUTS + at), 0));
     repeat(count / TXN_PUTS, |batch| client.call(txn(puts(batch)))).await

@@ -8,7 +8,7 @@ use super::sample::{Sample, Server};
 use crate::numbers::median;
 
 pub type Field = fn(&Sample) -> f64;
-/// A row's name and a server.
+/// Identifies the samples of one workload, by its name, on one server.
 type Series = (&'static str, Server);
 
 pub const RATE: Field = |sample| sample.per_second;
@@ -38,7 +38,8 @@ const RATES: &[(&str, f64)] = &[
 ];
 /// The rows in which our busiest thread is compared with etcd's total CPU time.
 const SERIAL: &[&str] = &["put", "range", "kube-update"];
-/// The limit on that ratio. Within it, our thread keeps up with an etcd that saturates eight cores.
+/// The most CPU time of our busiest thread per operation, as a share of etcd's total. Within it,
+/// our thread keeps up with an etcd that saturates eight cores.
 const MAX_SERIAL: f64 = 1.0 / 8.0;
 /// Goals for the ratio of a row's rate to another row's rate on the same server.
 const RATES_OVER_ROWS: &[(&str, &str, Goal)] = &[

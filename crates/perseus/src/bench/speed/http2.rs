@@ -146,7 +146,7 @@ pub async fn drive_open(
     outcome(try_join_all(all), &schedule).await
 }
 
-/// Waits for all connections to finish.
+/// Waits for all connections to finish, and returns the counts and latencies of their calls.
 async fn outcome(
     all: impl Future<Output = io::Result<Vec<()>>>,
     schedule: &RefCell<Schedule<'_>>,
@@ -226,7 +226,7 @@ struct Connection<'a> {
     send_window: usize,
     /// The next call, if it waits for the send window.
     blocked: Option<&'a Call>,
-    /// Received since the last window update.
+    /// The bytes of `DATA` frames received since this client last sent a window update.
     consumed_bytes: u32,
 }
 
@@ -265,7 +265,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// The call must fit the send window. Its latency counts from `sent`.
+    /// Queues a call's frames. The call must fit the send window. Its latency counts from `sent`.
     fn start(&mut self, call: &'a Call, sent: Instant) {
         self.send_window -= call.body.len();
         self.send(HEADERS, END_HEADERS, self.next_stream, &call.headers);

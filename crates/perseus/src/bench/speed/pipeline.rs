@@ -53,7 +53,7 @@ pub async fn drive(
     stream.set_nodelay(true)?;
     let (reader, mut writer) = stream.into_split();
     let mut replies = BufReader::new(reader).lines();
-    // The first write of a key takes an extra round.
+    // Warm up by writing every key, because a key's first write takes an extra round trip.
     writer
         .write_all(String::from_iter((0..KEYS).map(|key| Load::Incr.operation(key).0)).as_bytes())
         .await?;

@@ -15,9 +15,9 @@ use super::super::table::{KEYS, VALUE_BYTES};
 use super::super::{BenchError, RunningCluster};
 use super::sample::{Meter, Outcome, Usage};
 
-/// The keys are random, so it takes this many requests to be practically sure of writing each.
+/// The requests in a warm-up. Keys are random, so it takes this many to be sure of writing each.
 const WARM_UP_REQUESTS: u64 = 20 * KEYS;
-/// Replaced by a random number of twelve digits.
+/// The placeholder that `redis-benchmark` replaces with a random number of twelve digits.
 const RANDOM: &str = "__rand_int__";
 
 #[derive(Clone, Copy, Debug)]

@@ -42,7 +42,7 @@ pub fn markdown(samples: &[Sample]) -> String {
     }
 }
 
-/// In an open loop the rate is given, so only latency distinguishes the servers.
+/// Formats the latencies of a fixed-rate workload, in which only latency distinguishes servers.
 fn latency_line(samples: &[Sample], row: &Row, server: Server) -> String {
     let (own, reference) = ((row.name, server), (row.name, row.reference()));
     let cells = [MEDIAN, P99].map(|field| {

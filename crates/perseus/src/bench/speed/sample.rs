@@ -94,7 +94,7 @@ impl Sample {
 
 /// The CPU time that a cluster used during a load.
 pub struct Usage {
-    /// Includes threads that have ended.
+    /// The CPU time of all node processes, including threads that have ended.
     total: Duration,
     threads: Vec<Thread>,
 }
