@@ -65,7 +65,7 @@ impl CounterClient {
         repeat(tally, row, async || self.iterate().await).await
     }
 
-    /// One iteration on a random node and key.
+    /// Reads a random key on a random node, and tries to write its next value.
     pub async fn iterate(&mut self) -> Iteration {
         let node = self.down.choose(Instant::now(), &mut self.rng);
         let key = increments::key_of(self.rng.random_range(1..=self.keys));

@@ -1,7 +1,7 @@
 //! Runs a load: its clients, its clock and its output.
 //!
-//! The clients are tasks of the actor's arbiter and share one tally with it.
-//! Its mailbox holds nothing but [`Stop`], so no message delays a line.
+//! The `LoadGenerator` actor runs the clients as tasks on its own thread, and shares the counters
+//! with them. Its mailbox holds nothing but [`Stop`], so no message delays the per-second output.
 
 use std::cell::RefCell;
 use std::io;
@@ -29,7 +29,7 @@ pub struct LoadGenerator {
     second: u64,
     tally: SharedTally,
     clients: Vec<JoinHandle<()>>,
-    /// For each row, whether its last second with any results had only failures.
+    /// For each node or client, whether its last second with any results had only failures.
     silent: Vec<bool>,
     seconds: Vec<Vec<u64>>,
     output_error: Option<io::ErrorKind>,
@@ -218,7 +218,7 @@ impl Actor for LoadGenerator {
         report.output_error = self.output_error;
         report.seconds = std::mem::take(&mut self.seconds);
         if let Some(sender) = self.report.take() {
-            // Nobody waits for the report when the handle was dropped.
+            // The send fails only if the `LoadHandle` was dropped, so that nobody wants the report.
             let _ = sender.send(report);
         }
     }

@@ -19,12 +19,12 @@ pub enum Success {
     LostRace,
 }
 
-/// The read or the write failed.
+/// A failed iteration: whether its read or its write failed, and why.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// The request that failed.
     pub step: Step,
-    /// Why it failed.
+    /// Why the request failed.
     pub cause: Cause,
 }
 
@@ -45,12 +45,12 @@ pub enum Cause {
     /// A key that belongs to one client was changed by someone else, or by
     /// an earlier write of unknown outcome.
     Conflict {
-        /// The key.
+        /// The key whose conditional write was rejected.
         key: String,
     },
     /// The stored value cannot be incremented.
     NotACounter {
-        /// The key.
+        /// The key that holds the unusable value.
         key: String,
     },
 }
@@ -68,14 +68,14 @@ pub enum FailureLabel {
     Status(u16),
     /// The response body was malformed.
     BadBody,
-    /// [`Cause::Conflict`].
+    /// A key that only one client writes was changed unexpectedly ([`Cause::Conflict`]).
     Conflict,
-    /// [`Cause::NotACounter`].
+    /// The stored value could not be incremented ([`Cause::NotACounter`]).
     NotACounter,
 }
 
 impl Failure {
-    /// The kind of the failure.
+    /// Returns the category under which the summary counts this failure.
     pub fn label(&self) -> FailureLabel {
         match &self.cause {
             Cause::Client(error) => match error.kind {

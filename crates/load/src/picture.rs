@@ -8,7 +8,7 @@ use charts::picture::{Area, COLOURS, beside_names, svg};
 const SIZE: (u32, u32) = (1000, 400);
 
 impl LoadReport {
-    /// Draws the writes of each second, a line for each row.
+    /// Returns an SVG chart of the writes per second, with a line for each node or client.
     pub fn picture(&self) -> String {
         svg(SIZE, |area| self.draw(area)).expect("there is room in memory")
     }

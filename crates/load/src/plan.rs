@@ -11,7 +11,7 @@ use crate::driver::Api;
 
 /// The target, workload and output of a load run.
 pub struct LoadPlan {
-    /// The nodes; at least one.
+    /// The nodes to send requests to. There must be at least one.
     pub endpoints: Vec<Endpoint>,
     /// The protocol that clients use.
     pub api: Api,

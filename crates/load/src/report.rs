@@ -15,7 +15,7 @@ pub struct LoadReport {
     pub elapsed: Duration,
     /// A row for each node (increments) or client (counters).
     pub rows: Vec<RowReport>,
-    /// The writes in each second, by row. Empty unless the plan sets `keeps_seconds`.
+    /// The writes in each second, by node or client. Empty unless the plan sets `keeps_seconds`.
     pub seconds: Vec<Vec<u64>>,
     /// Why the run ended early: its output could not be written. A closed
     /// pipe is [`io::ErrorKind::BrokenPipe`].
@@ -25,7 +25,7 @@ pub struct LoadReport {
 /// The counts of one node or client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowReport {
-    /// The node or client.
+    /// The name of the node or client, which labels its row in the summary.
     pub name: String,
     /// Attempts, reads, writes and network errors.
     pub counts: Counts,
@@ -85,7 +85,7 @@ pub struct Latency {
     pub p99: Duration,
     /// The 99.9th percentile.
     pub p999: Duration,
-    /// The maximum.
+    /// The latency of the slowest successful iteration.
     pub max: Duration,
 }
 

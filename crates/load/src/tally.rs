@@ -18,7 +18,7 @@ pub type SharedTally = Rc<RefCell<Tally>>;
 
 /// The histogram's upper bound in microseconds. Longer latencies are clamped to it.
 const LONGEST_US: u64 = 10 * 60 * 1_000_000;
-/// Significant decimal digits of a latency.
+/// The precision of the latency histogram, in significant decimal digits.
 const LATENCY_DIGITS: u8 = 3;
 
 /// Runs iterations until the future is dropped, and records them in `row` of the tally.
@@ -56,7 +56,7 @@ struct Row {
 }
 
 impl Tally {
-    /// Empty rows with these names.
+    /// Creates a tally with one empty row for each of these node or client names.
     pub fn new(names: impl IntoIterator<Item = String>) -> Tally {
         Tally { rows: names.into_iter().map(Row::new).collect() }
     }

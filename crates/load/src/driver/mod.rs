@@ -56,11 +56,11 @@ impl FromStr for Api {
 /// A connection to one node. Every variant supports the commands that a counter needs: get,
 /// create, and compare-and-swap on the index that was read.
 pub enum Client {
-    /// Over etcd's v2 API.
+    /// A connection over etcd's v2 API, which gryadka also serves.
     EtcdV2(Box<Connection>),
-    /// Over etcd's v3 API.
+    /// A connection over the JSON gateway of etcd's v3 API.
     EtcdV3(Etcd3),
-    /// Over ZooKeeper's protocol.
+    /// A ZooKeeper session. Its requests fail in a build without the `zookeeper` feature.
     ZooKeeper(ZooKeeper),
 }
 
