@@ -18,9 +18,9 @@ pub enum IndexOrder {
 /// The fields of a record that a client observed. A field is `None` if the response omitted it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Seen {
-    /// The value; `Some(None)` means that the key was absent.
+    /// The value that the client saw. `Some(None)` means that the key was absent.
     pub value: Option<Option<Bytes>>,
-    /// The index at which this incarnation of the key was created.
+    /// The index at which the key was last created. It changes if the key is deleted and set again.
     pub created_index: Option<u64>,
     /// The index of the last modification.
     pub modified_index: Option<u64>,
@@ -109,7 +109,7 @@ pub enum End {
     Returned {
         /// The time of the response.
         at: u64,
-        /// The observed result.
+        /// What the response revealed, which the model's result must match.
         observation: Observation,
     },
     /// There was no response, or it reported an unknown outcome. The operation may take effect
@@ -124,13 +124,13 @@ pub enum End {
 pub struct Operation {
     /// The client's ID, which is used only in reports.
     pub client: u64,
-    /// The key.
+    /// The key that the operation read or wrote. Each key's operations are checked separately.
     pub key: Key,
-    /// The command.
+    /// The read or write that the client requested, which the checker replays on its model.
     pub command: Command,
     /// The invocation time, on any monotonic scale.
     pub called: u64,
-    /// How the operation ended.
+    /// Whether the operation returned a result, definitely failed, or has an unknown outcome.
     pub end: End,
 }
 

@@ -50,24 +50,24 @@ pub use history::{End, History, IndexOrder, Observation, Operation, OperationId,
 use indices::find_clash;
 use search::{Move, SearchState};
 
-/// The search of one key gives up after this many positions, plus one for each operation.
+/// The search of one key gives up after visiting this many states, plus one for each operation.
 const MAX_POSITIONS: usize = 1_000_000;
 
-/// How many operations of the prefix a report shows.
+/// How many of the last operations of the longest linearizable prefix a report shows.
 const SHOWN: usize = 16;
 
 /// No order of the operations explains what the clients saw.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Violation {
-    /// The key.
+    /// The key whose history is not linearizable.
     pub key: Key,
     /// The number of operations with a known outcome in the longest linearizable prefix.
     pub linearized: usize,
     /// The total number of operations with a known outcome.
     pub total: usize,
-    /// The last operations of that prefix, in order.
+    /// The last operations of the longest linearizable prefix, in order, formatted for the report.
     pub prefix: Vec<String>,
-    /// The record after that prefix.
+    /// The key's record in the model after the longest linearizable prefix.
     pub state: Record,
     /// The candidates for the next operation, all of which fail, each with the model's result.
     pub stuck: Vec<String>,
@@ -100,11 +100,11 @@ pub enum CheckError {
         "key {key}: not linearizable; two operations conflict at the same index:\n    {one}\n    {other}"
     )]
     Clash {
-        /// The key.
+        /// The key that both operations accessed.
         key: Key,
         /// The first of the conflicting operations.
         one: String,
-        /// The operation that contradicts it.
+        /// The operation whose response contradicts `one`, formatted for the report.
         other: String,
         /// The invocation time of `other`.
         at: u64,
@@ -112,9 +112,9 @@ pub enum CheckError {
     /// The search exceeded its limit without a result.
     #[error("key {key}: gave up after {positions} positions; too many concurrent operations")]
     GaveUp {
-        /// The key.
+        /// The key whose history remains undecided.
         key: Key,
-        /// The number of positions visited.
+        /// The limit on visited search states that was exceeded.
         positions: usize,
     },
 }
@@ -211,7 +211,8 @@ impl Search<'_> {
         frame.moves.pop()
     }
 
-    /// Makes a move, unless rule 3 prunes it or it leads to a visited position.
+    /// Makes a move, unless it leads to a visited position, or makes the preceding operation with
+    /// an unknown outcome redundant (rule 3).
     fn follow(&mut self, next: Move) {
         let frame = self.frames.last_mut().expect("the start stays");
         if let Some((candidate, earlier)) = &frame.came_by
@@ -222,7 +223,7 @@ impl Search<'_> {
         }
         let before = self.position.take(&next);
         if self.position.changes_nothing(next.candidate) {
-            // Rule 1: there is no need to come back to try something else.
+            // Rule 1: an operation that changes nothing is safe to take now, so skip alternatives.
             frame.moves.clear();
             frame.has_tried_unknown = true;
         } else if !self.entered.insert(self.position.hash()) {

@@ -1,4 +1,5 @@
-//! The state of a search for a linearization, and its possible moves.
+//! The state of a search for a linearization, and its possible moves. A *candidate* is an operation
+//! of the key, identified by its index in order of call time. `lib.rs` lists the numbered rules.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,7 +14,7 @@ use super::indices::unclaimed;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Makes<T> {
     Nothing,
-    /// This value, if it changes anything.
+    /// The operation writes this value, if it takes effect.
     Value(T),
     /// A value that depends on the previous state.
     Anything,
@@ -25,12 +26,12 @@ struct Candidate<'a> {
     /// What its client observed; `None` if the outcome is unknown.
     observation: Option<&'a Observation>,
     returned: u64,
-    /// The modified index that it must find, if observed.
+    /// The key's modified index before the operation, if the response showed it.
     before_index: Option<u64>,
-    /// The number of the value that it must find, if observed.
+    /// The value that the key must hold before the operation, if known, as its number in `values`.
     needs: Option<usize>,
     makes: Makes<usize>,
-    /// The modified index that it produced, if observed.
+    /// The key's modified index after the operation, if the response showed it.
     after_index: Option<u64>,
     /// The closest earlier operation with the same command, if both outcomes are unknown.
     twin: Option<usize>,
@@ -158,7 +159,7 @@ impl<'a> SearchState<'a> {
         self.open_count
     }
 
-    /// The operation of a candidate.
+    /// Returns the operation with this index in order of call time.
     pub fn operation(&self, candidate: usize) -> &'a Operation {
         self.candidates[candidate].operation
     }
@@ -182,7 +183,7 @@ impl<'a> SearchState<'a> {
         self.outcome_at(state, candidate, seen.unwrap_or(0))
     }
 
-    /// Like `outcome_on`, with the change at `index`, or at the next index if that one has passed.
+    /// Applies a command in the model. A change gets `index`, or the next index if that is higher.
     fn outcome_at(&self, state: &Record, candidate: usize, index: u64) -> Outcome {
         let index = index.max(state.modified_index + 1);
         apply(state, &self.candidates[candidate].operation.command, index)
@@ -274,7 +275,7 @@ impl<'a> SearchState<'a> {
             && self.is_same(&without.after, &next.after)
     }
 
-    /// Takes an operation; returns the record before it.
+    /// Appends an operation to the linearization. Returns the previous record, for `put_back`.
     pub fn take(&mut self, next: &Move) -> Record {
         self.is_taken[next.candidate] = true;
         self.set_hash ^= wide_hash(next.candidate as u64);
@@ -331,7 +332,7 @@ impl<'a> SearchState<'a> {
         is_gone && self.needed[value] > 0
     }
 
-    /// Identifies the position within this search.
+    /// Hashes the set of linearized operations and the record, to recognize a visited position.
     pub fn hash(&self) -> u128 {
         let mut hasher = DefaultHasher::new();
         match self.sees_indices {
@@ -349,7 +350,7 @@ impl<'a> SearchState<'a> {
         self.values.get(&record.value).map_or(0, |&value| self.needed[value])
     }
 
-    /// Adds a candidate to the counts of needed and written values, or removes it unless `is_left`.
+    /// Counts the values that a candidate needs and writes. With `is_left` false, undoes that.
     fn count(&mut self, candidate: usize, is_left: bool) {
         let change = |count: &mut u32| if is_left { *count += 1 } else { *count -= 1 };
         let Candidate { needs, makes, .. } = self.candidates[candidate];
@@ -443,7 +444,7 @@ fn value_found(command: &Command, seen: &Observation) -> Option<Option<Bytes>> {
     }
 }
 
-/// What a command may write.
+/// Returns the value that a command may write, given its observed response. `None` is a deletion.
 fn made(command: &Command, seen: Option<&Observation>) -> Makes<Option<Bytes>> {
     if seen.and_then(|seen| seen.verdict).is_some_and(|verdict| verdict != Verdict::Done) {
         return Makes::Nothing;
