@@ -17,16 +17,16 @@ use crate::request::{Request, Step, Verdict};
 use crate::script::interpreter::Interpreter;
 use crate::script::meter::Abort;
 
-/// Requests on one key that commit together. Clones share them.
+/// Requests on one key that commit together in one write. Clones share the requests and results.
 #[derive(Clone, Debug)]
 pub struct Batch(Arc<Shared>);
 
 #[derive(Debug)]
 struct Shared {
     requests: Vec<Request>,
-    /// Each state that the current change has been tried on, with its cached evaluation.
+    /// Each key state on which the proposer has tried this batch, with the cached evaluation.
     trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
-    /// The states on which an evaluation left a value without a TTL, each with that value's origin.
+    /// The states on which the batch stored a value without a TTL, each with the request behind it.
     stored: Mutex<Vec<(State, Option<Origin>)>>,
     observed: Mutex<Vec<Observed>>,
     found_bytes: AtomicUsize,
@@ -101,11 +101,11 @@ impl Batch {
         self.evaluate_commands(&state).write
     }
 
-    /// The CASPaxos change function for any batch. `state` has the full TTL, whose countdown was
-    /// started by the change `started`. `evaluate` runs scripts within the quick budget.
+    /// The CASPaxos change function for any batch. `state` has the full TTL, and `started` is the
+    /// index of the write that began its countdown. `evaluate` runs scripts on the quick budget.
     ///
-    /// Withdrawals and scripts depend on time, yet a proposer may try one state twice and later
-    /// find either attempt chosen. So each state is evaluated once.
+    /// Cancellations and scripts depend on time, yet a proposer may try one state twice and later
+    /// find either attempt chosen. So each state is evaluated only once, and the result is cached.
     #[doc(hidden)]
     pub fn change_at(
         &self,
@@ -129,13 +129,13 @@ impl Batch {
         trials[position].1.as_ref().ok()?.write.clone()
     }
 
-    /// Prepares a change that is expected to find `state`.
+    /// Caches `evaluation` for `state`, so that `change_at` reuses it if the key is unchanged.
     pub(crate) fn expect(&self, state: State, evaluation: Evaluation) {
         *self.trials() = vec![(state, Ok(evaluation))];
     }
 
-    /// Returns the replies of the change that found `before`, or `None` if its scripts exceeded
-    /// their budget.
+    /// Returns the replies of the committed attempt, which found the key in the state `before`.
+    /// Returns `None` if the batch has scripts and no successful evaluation on that state.
     pub(crate) fn replies_at(&self, before: &State) -> Option<Vec<Reply>> {
         // The attempt that was chosen need not be the latest one.
         if let Some(chosen) = self.observed().drain(..).rfind(|it| is_same(&it.state, before)) {
@@ -166,7 +166,7 @@ impl Batch {
         }
     }
 
-    /// Remembers the origin of the value that the latest evaluation on `before` has committed.
+    /// After a commit, records which request stored the key's value, if the value has no TTL.
     pub(crate) fn on_committed(&self, before: &State, after: &State) {
         let is_change = after.version() != before.version();
         let Some((key, origins)) = self.origins().filter(|_| is_change) else { return };
@@ -176,7 +176,7 @@ impl Batch {
         }
     }
 
-    /// Records the origin of a value whose write may or may not have taken effect.
+    /// After an unknown outcome, records which request stored the value that may have been written.
     pub(crate) fn on_unknown(&self, index_floor: u64) {
         let Some((key, origins)) = self.origins() else { return };
         for (before, evaluation) in self.trials().iter() {
@@ -188,7 +188,7 @@ impl Batch {
         }
     }
 
-    /// The origin of the value without a TTL that the evaluation on this state leaves.
+    /// Returns the request that stored the value left by evaluating on `before`, if it has no TTL.
     fn stored_on(&self, before: &State) -> Option<Origin> {
         self.stored().iter().find(|(it, _)| is_same(it, before))?.1
     }
@@ -214,7 +214,7 @@ impl Batch {
         self.0.observed.lock().expect("a panic ends the process")
     }
 
-    /// How many requests the current change may have run.
+    /// How many leading requests the proposer's attempts may have run. All, if none is recorded.
     pub(crate) fn tried(&self) -> usize {
         let trials = self.trials();
         let evaluations = trials.iter().filter_map(|(_, evaluation)| evaluation.as_ref().ok());
@@ -234,7 +234,7 @@ impl Batch {
     /// Evaluates the batch, or as much of it as fits the interpreter's time for one batch.
     ///
     /// # Errors
-    /// The interpreter's budget is not the full one, and a script needs more.
+    /// A script exceeds a budget that is not the full one, so the caller should retry with more.
     pub fn evaluate(&self, state: &State, lua: &mut Interpreter) -> Result<Evaluation, TooLong> {
         self.evaluate_with(state, Some(lua), |position, it| self.requests()[position].verdict(it))
     }
@@ -294,7 +294,8 @@ impl Batch {
     }
 }
 
-/// Compares the contents too, because values that were never chosen can share an index.
+/// Whether two states are the same, apart from the remaining TTL. The values are compared too,
+/// because values that were never chosen can share an index.
 fn is_same(one: &State, other: &State) -> bool {
     (one.index, &one.value, one.ttl_ms.is_some())
         == (other.index, &other.value, other.ttl_ms.is_some())
@@ -319,7 +320,7 @@ fn run_group(
     Ok(Reply::Array(replies))
 }
 
-/// Runs a request without the rest of its group.
+/// Runs one request of a group on `draft`, and reports its effect to its observer, if it has one.
 fn run_member(
     request: &Request,
     draft: &mut Draft,

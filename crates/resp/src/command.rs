@@ -11,15 +11,15 @@ use crate::reply::Reply;
 /// evaluates it without knowing that.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) enum Command {
-    /// Needs no key: `PING`, or an error that a transaction reports in its place.
+    /// A fixed reply that needs no key, such as for `PING` or an error that a transaction defers.
     Constant(Reply),
     Get,
-    /// Holds the first and the last offset. Negative offsets count from the end.
+    /// `GETRANGE`, with the first and the last offset. Negative offsets count from the end.
     GetRange(i64, i64),
     /// Reads the key and sets its expiry. Redis reports an invalid TTL only if the key exists.
     GetEx(Result<Expiry, Reply>),
     Type,
-    /// Holds the number of times that the key was named.
+    /// `MGET`, with the number of times that its one key was named.
     MGet(usize),
     Exists(usize),
     Ttl {
@@ -213,7 +213,7 @@ fn add(step: i64, draft: &mut Draft) -> Reply {
 
 const MAX_INTEGER_BYTES: usize = "-9223372036854775808".len();
 
-/// Accepts only the canonical form, as Redis does: not `+1`, `01` or `-0`.
+/// Parses an integer. Like Redis, it accepts only the canonical form: not `+1`, `01` or `-0`.
 pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
     let is_canonical = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
     if !is_canonical || text.len() > MAX_INTEGER_BYTES {

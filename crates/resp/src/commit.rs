@@ -19,14 +19,14 @@ use crate::request::Request;
 pub enum Swap {
     /// The write was applied, and left this state.
     Done(State),
-    /// The write was not applied. The state is a linearizable read.
+    /// The key had changed, so nothing was written. Holds its current state, read linearizably.
     Conflict(State),
 }
 
-/// One key's register, and where its scripts run. Every error but [`Refusal::Unknown`] means that
-/// nothing was changed.
+/// Access to one key's replicated state, and to an interpreter for its scripts. Every error but
+/// [`Refusal::Unknown`] means that nothing was changed.
 pub trait Register {
-    /// Reads linearizably.
+    /// Reads the key's state linearizably.
     fn read(&self) -> impl Future<Output = Result<State, Refusal>>;
 
     /// Applies [`Batch::change`] atomically. Returns the states before and after.
@@ -55,7 +55,7 @@ pub trait Register {
         false
     }
 
-    /// Every write gets an index above this one.
+    /// A lower bound on indices: every write to the key gets a higher one.
     #[doc(hidden)]
     fn index_floor(&self) -> u64 {
         0
@@ -89,7 +89,7 @@ pub async fn commit(
     register: &impl Register,
 ) -> Result<Committed, Failed> {
     match commit_together(batch, guess, register).await {
-        // A full disk still allows reads, renewals and deletes, which must not fail with the rest.
+        // A full disk still allows reads, renewals and deletes, so retry the first request alone.
         Err(Failed { requests: 2.., refusal: Refusal::Full(_) }) if !register.is_overdue() => {
             commit_together(&Batch::new(batch.requests()[..1].to_vec()), None, register).await
         }
@@ -133,7 +133,7 @@ async fn commit_together(
         let Evaluation { replies, write } = register.evaluate(batch, &state).await.map_err(all)?;
         state = match write {
             None if is_current => return Ok(Committed { replies, state }),
-            // A guess predates the requests, and only a write would validate it.
+            // The guessed state is older than the requests, and no write will check it, so read.
             None => read(register).await.map_err(all)?,
             // Between distant nodes, a compare-and-swap on a busy key would nearly always lose.
             Some(ref it) if needs_change(it, &state) && register.changes_with_scripts() => {
@@ -174,7 +174,7 @@ fn needs_change(write: &Write, state: &State) -> bool {
     matches!(write, Write::Set(..)) || state.value.is_none()
 }
 
-/// A read changes nothing, so its failure is always definite.
+/// Reads the key. A read changes nothing, so an unknown outcome is reported as a definite failure.
 async fn read(register: &impl Register) -> Result<State, Refusal> {
     register.read().await.map_err(|refusal| match refusal {
         Refusal::Unknown(why) => Refusal::Failed(why),

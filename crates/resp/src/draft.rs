@@ -4,12 +4,12 @@ use bytes::Bytes;
 
 use crate::origin::Origin;
 
-/// A key as its register holds it.
+/// The stored state of a key: its value, its modified index and its TTL.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct State {
-    /// `None` if the key is absent.
+    /// The key's value, or `None` if the key is absent.
     pub value: Option<Bytes>,
-    /// Changes with every write. No two values of the key share one.
+    /// The modified index, which changes with every write. No two values of the key share one.
     pub index: u64,
     /// The time that the key has left, if it expires.
     pub ttl_ms: Option<u64>,
@@ -35,14 +35,14 @@ pub enum Lifetime {
     /// The key never expires.
     #[default]
     Permanent,
-    /// After this many milliseconds, at least 1.
+    /// The key expires after this many milliseconds, at least 1.
     Millis(u64),
-    /// When the key's current TTL ends. Writing back the remaining time would be wrong: each node
+    /// The key keeps its current TTL. Writing back the remaining time would be wrong: each node
     /// counts from when it first sees a TTL, so a busy key would hardly age.
     Keep,
 }
 
-/// Marks the milliseconds of a [`Write`] as an absolute deadline. No TTL is that long.
+/// The flag bit that makes a [`Write`]'s milliseconds an absolute deadline. No TTL is that long.
 const DEADLINE: u64 = 1 << 63;
 
 /// Decodes the milliseconds of a [`Write`] as a Unix time, or returns `None` if they are a TTL.
@@ -63,7 +63,7 @@ pub(crate) enum Expiry {
     At { unix_ms: u64, left_ms: u64 },
     /// At a deadline that has passed, but may have been in the future when it was sent.
     Missed,
-    /// When the running countdown ends.
+    /// The key keeps its current TTL, if it has one.
     Keep,
 }
 
@@ -108,11 +108,12 @@ pub enum Write {
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// None of the effects below.
+    /// No existing key is deleted, gets its first TTL, or has its TTL shortened.
     Harmless,
     /// A key without a TTL gets one, even a deadline that has just passed. Its value is not replaced.
     AddsTtl,
-    /// Like `AddsTtl`, but another client may have stored the value after the request was sent.
+    /// The key gets its first TTL, but another client may have stored the value since the request
+    /// was sent.
     AddsTtlToNewer,
     /// The key may expire sooner than it would have.
     Shortens,
@@ -135,7 +136,7 @@ pub(crate) struct Draft {
     expiry: Expiry,
     /// The remaining TTL that [`Expiry::Keep`] preserves.
     kept_ms: Option<u64>,
-    /// `None` once the draft is changed.
+    /// The version of the stored key, for `WATCH`. It is `None` once the draft has been changed.
     version: Option<Version>,
     /// How many times the value or the expiry was set.
     pub writes: u64,
@@ -147,7 +148,7 @@ pub(crate) struct Draft {
     /// The request that stored the value or last changed its expiry, if that is known. An increment
     /// keeps a known origin.
     pub origin: Option<Origin>,
-    /// The request that is running.
+    /// The request that is running, which becomes the `origin` if it stores a value or an expiry.
     pub writer: Option<Origin>,
 }
 
@@ -209,7 +210,7 @@ impl Draft {
         self.set_expiry(expiry);
     }
 
-    /// An expiry that has passed deletes the key.
+    /// Sets when the key expires. An expiry that has passed deletes the key.
     pub fn set_expiry(&mut self, expiry: Expiry) {
         if expiry.has_passed() {
             self.delete();
@@ -222,7 +223,7 @@ impl Draft {
         self.writes += 1;
     }
 
-    /// Returns the deleted value.
+    /// Deletes the key, and returns its value. Changes nothing if the key is absent.
     pub fn delete(&mut self) -> Option<Bytes> {
         let value = self.value.take()?;
         self.deletions += 1;
@@ -254,7 +255,7 @@ impl Draft {
         }
     }
 
-    /// The write that turns `before`, which the draft began with, into the draft.
+    /// Returns the write that stores the draft's changes to `before`, or `None` if there are none.
     pub fn into_write(self, before: &State) -> Option<Write> {
         match (self.value, self.expiry.lifetime()) {
             _ if self.version.is_some() => None,

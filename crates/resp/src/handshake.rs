@@ -12,26 +12,26 @@ pub const REDIS_VERSION: &str = "7.0.15";
 
 /// Credentials from `AUTH` or `HELLO`, for the caller to check.
 pub struct Login {
-    /// `None` for `AUTH password`.
+    /// The user name, or `None` for the one-argument form `AUTH password`.
     pub user: Option<Bytes>,
-    /// The password.
+    /// The password as the client sent it, which has not been verified yet.
     pub password: Bytes,
-    /// Takes effect only if the credentials are right.
+    /// The settings of the `HELLO` that carried this login. They apply only if the login succeeds.
     pub(crate) hello: Option<Hello>,
 }
 
 /// A query in Sentinel's discovery protocol. The argument is the master's name.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Sentinel {
-    /// `SENTINEL MASTERS`.
+    /// `SENTINEL MASTERS`, which asks for a description of every master.
     Masters,
-    /// `SENTINEL MASTER`.
+    /// `SENTINEL MASTER`, which asks for a description of the named master.
     Master(Bytes),
-    /// `SENTINEL GET-MASTER-ADDR-BY-NAME`.
+    /// `SENTINEL GET-MASTER-ADDR-BY-NAME`, which asks for the named master's host and port.
     MasterAddress(Bytes),
-    /// `SENTINEL SENTINELS`.
+    /// `SENTINEL SENTINELS`, which asks for the other Sentinels that monitor the named master.
     Sentinels(Bytes),
-    /// `SENTINEL REPLICAS` or `SLAVES`.
+    /// `SENTINEL REPLICAS` or `SLAVES`, which asks for the named master's replicas.
     Replicas(Bytes),
 }
 
@@ -101,7 +101,7 @@ impl Hello {
 pub(crate) struct Client {
     id: i64,
     pub protocol: Protocol,
-    /// Empty if the client has set no name.
+    /// The connection name that the client has set, or empty if it has set none.
     pub name: Bytes,
 }
 
@@ -127,7 +127,7 @@ impl Client {
         Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), value)).into())
     }
 
-    /// Runs `CLIENT`.
+    /// Runs the `CLIENT` subcommands that concern only this connection, such as `SETNAME`.
     pub fn run(&mut self, subcommand: &[u8], rest: &[Bytes]) -> Result<Reply, Rejection> {
         match (&subcommand.to_ascii_lowercase()[..], rest) {
             (b"id", []) => Ok(Reply::Integer(self.id)),

@@ -96,7 +96,7 @@ fn kill_filters(words: &[Bytes]) -> Result<Vec<ClientFilter>, Rejection> {
     Ok(filters)
 }
 
-/// Every connection here is of the type `normal`.
+/// Returns the filter for a client type. `normal` needs none, as every connection has that type.
 fn of_type(kind: &[u8]) -> Result<Option<ClientFilter>, Rejection> {
     match &kind.to_ascii_lowercase()[..] {
         b"normal" => Ok(None),

@@ -27,33 +27,33 @@ pub(crate) const MAX_CACHED_SCRIPT_BYTES: usize = 8 << 20;
 pub(crate) const MAX_REPLY_DEPTH: usize = 32;
 
 pub(crate) const MAX_QUEUED_BYTES: usize = 64 << 20;
-/// Half of the node's limit, so that one busy key leaves room for the others.
+/// The most queued bytes for one key: half the node's limit, so a busy key leaves room for others.
 pub(crate) const MAX_QUEUED_BYTES_PER_KEY: usize = MAX_QUEUED_BYTES / 2;
 /// The size charged for a queued request, in addition to its words.
 pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
-/// Batches are bounded because the proposer evaluates them on its event loop.
+/// The size limit of a batch, which is needed because the proposer evaluates it on its event loop.
 pub(crate) const MAX_BATCH_BYTES: usize = 2 << 20;
-/// How many evaluations of a batch may end in a conflict.
+/// The most attempts to commit a batch with scripts while other nodes keep changing its key.
 pub(crate) const MAX_ATTEMPTS: usize = 64;
 
 /// The resource limits shared by all scripts of one request.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     pub(crate) instructions: u64,
-    /// All allocations count, since the garbage collector runs only between requests.
+    /// The limit on allocation. Garbage counts too, as it is collected only between requests.
     pub(crate) memory_bytes: usize,
-    /// Instructions on long strings are slow, so their count does not bound the time.
+    /// The time limit. Counting instructions is not enough, as those on long strings are slow.
     pub(crate) time: Duration,
     pub(crate) source_bytes: usize,
     pub(crate) request_bytes: usize,
-    /// After this long, the rest of a batch is left for the next one.
+    /// The time limit of a batch. After it, the remaining requests are left for the next batch.
     pub(crate) batch_time: Duration,
     /// Whether exceeding this budget fails the request, instead of retrying it with a larger one.
     pub(crate) is_final: bool,
 }
 
 impl Budget {
-    /// Enough for the scripts of lock libraries, and little enough for an event loop.
+    /// A budget that is enough for lock libraries' scripts, and small enough for an event loop.
     pub const QUICK: Budget = Budget {
         instructions: 5_000,
         memory_bytes: 128 << 10,

@@ -1,4 +1,5 @@
-//! Tracks which request stored each value without a TTL, to decide whether a late TTL applies.
+//! Tracks which request stored each value without a TTL: the value's *origin*. A delayed `EXPIRE`
+//! uses it to tell whether the value is older than the command, or may be another client's.
 //!
 //! A register does not name its writer. So a node remembers the indices of its own latest writes,
 //! for all connections together, because clients reconnect and use pools. A write through another
@@ -92,7 +93,7 @@ pub(crate) struct Origins(Mutex<Entries>);
 #[derive(Debug)]
 struct Entries {
     done: Cache<Entry>,
-    /// Later writes with an unknown outcome, which may have replaced the values in `done`.
+    /// Later writes with an unknown outcome, which may have replaced the committed ones in `done`.
     unknown: Cache<Entry>,
 }
 

@@ -87,7 +87,7 @@ impl Parser {
         self.held_bytes
     }
 
-    /// How long the input must become to complete the announced word; 0 if there is none.
+    /// The input length needed to complete the word whose header was read; 0 if there is none.
     pub fn needed_bytes(&self) -> usize {
         self.announced.map_or(0, |length| length + 2)
     }
@@ -185,7 +185,7 @@ fn header(input: &mut BytesMut, error: ProtocolError) -> Result<Option<i64>, Pro
     Ok(Some(number))
 }
 
-/// Recognizes the request line whatever its method, because `SET /key HTTP/1.1` is also a command.
+/// Whether a line looks like HTTP. Any method counts, as `SET /key HTTP/1.1` is also a command.
 fn is_http(line: &[u8]) -> bool {
     let words = || line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
     let first = words().next().unwrap_or_default();

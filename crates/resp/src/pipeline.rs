@@ -31,13 +31,14 @@ pub enum Start {
     /// The request must end before another one starts.
     Alone(u64, Request),
     /// The request joins its key's queue immediately, and others may start meanwhile. A write has a
-    /// `Turn`, which must be awaited before the write leads a batch, and ended with its result.
+    /// `Turn`, its place in the connection's write order. The caller must await `Turn::wait` before
+    /// the write leads a batch, and call `Turn::end` with its result.
     Concurrent(u64, Request, Option<Arc<Turn>>),
 }
 
 /// The caller's next action for the oldest group.
 pub enum Output<Tag> {
-    /// Runs this read again, alone, because its reply was dropped.
+    /// Runs this read again, alone, because there was no memory to keep its reply.
     Repeat(u64, Request),
     /// Sends these replies.
     Replies(Replies<Tag>),
@@ -124,12 +125,13 @@ impl<Tag> Pipeline<Tag> {
         self.open.loads_script || self.loading > 0
     }
 
-    /// Whether a request can be added. Otherwise the open group must start first.
+    /// Whether the open group, which collects one key's commands, can accept this request. If not,
+    /// the group must start first.
     pub fn takes(&self, request: &Request) -> bool {
         self.open.request.as_ref().is_none_or(|first| first.can_join(request))
     }
 
-    /// Adds a request to the open group. [`takes`](Pipeline::takes) must have accepted it.
+    /// Adds a request to the open group. [`takes`](Pipeline::takes) must have returned true for it.
     pub fn add(&mut self, request: Request, tag: Tag) {
         self.open.loads_script |= request.loads_script();
         self.open.weight.add_request(&request, self.open.request.is_none());
@@ -140,7 +142,7 @@ impl<Tag> Pipeline<Tag> {
         }
     }
 
-    /// Adds a reply that only waits for the earlier ones. Returns whether the open group is full.
+    /// Queues a ready reply behind the earlier commands. Returns whether the open group is full.
     pub fn add_reply(&mut self, reply: Reply, tag: Tag) -> bool {
         self.open.weight.add_reply(&reply);
         self.open.parts.push((tag, Some(reply)));
@@ -235,8 +237,8 @@ impl<Tag> Pipeline<Tag> {
         Some(Output::Replies(Replies::new(group.parts, ended.result, took)))
     }
 
-    /// Returns the first group's read, if running it again keeps the order of its key. Later reads
-    /// are then repeated too, but a later write cannot be taken back.
+    /// Returns the oldest group's read to run again, and drops the later reads' results on its key
+    /// so that they repeat too. Returns `None` if a later write to that key has already started.
     fn repeat_first(&mut self) -> Option<Request> {
         let read = self.started[0].read.take()?;
         let has_key = |group: &Started<Tag>| group.key.as_ref() == read.key();

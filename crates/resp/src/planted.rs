@@ -13,15 +13,15 @@ pub enum Bug {
     ForgetsDeadlines,
     /// A command whose outcome is unknown is reported as failed.
     HidesUnknownCommits,
-    /// A batch is evaluated again for its replies, although a request was withdrawn since.
+    /// A batch is evaluated again for its replies, although a request has been canceled since.
     ForgetsEvaluations,
     /// A transaction commits even if its watched key has changed.
     IgnoresWatch,
-    /// A first TTL is withdrawn like any other late write.
+    /// A late write is canceled even if it gives its key the first TTL, so the key never expires.
     DropsFirstTtl,
-    /// A late first TTL applies to another client's value.
+    /// A late write that gives a key its first TTL applies even to another client's newer value.
     GivesFirstTtlToAnyValue,
-    /// A connection's rules treat an unknown outcome as a failure.
+    /// A lock is released although an earlier write of the connection has an unknown outcome.
     ReleasesAfterUnknown,
 }
 

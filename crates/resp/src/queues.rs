@@ -78,8 +78,8 @@ impl<Waiter> Queues<Waiter> {
         Ok(false)
     }
 
-    /// Beyond the node's limit there is a reserve. The less a key has queued, the more of it that key
-    /// may use, so a few busy keys never keep out a small request on another.
+    /// Whether the node can queue `bytes` more for `key`. Beyond its limit there is a reserve, of
+    /// which keys with less queued may use more, so busy keys never keep out a small request.
     fn has_room(&self, key: &Key, bytes: usize) -> bool {
         let excess = (self.bytes + bytes).saturating_sub(MAX_QUEUED_BYTES);
         let own = || self.keys.get(key).map_or(0, |queue| queue.bytes) + bytes;

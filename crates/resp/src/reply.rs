@@ -12,7 +12,7 @@ pub enum Protocol {
     /// The initial protocol of every connection.
     #[default]
     Resp2,
-    /// Adds maps, text and a null of its own.
+    /// The protocol after `HELLO 3`, which adds maps, verbatim strings and a single null type.
     Resp3,
 }
 
@@ -23,24 +23,24 @@ pub enum Reply {
     Status(Bytes),
     /// One line that begins with a code, such as `ERR`.
     Error(Bytes),
-    /// A number.
+    /// A signed integer, such as a counter's value or a number of keys.
     Integer(i64),
-    /// Arbitrary bytes.
+    /// A bulk string, which holds arbitrary bytes such as a key's value.
     Bulk(Bytes),
     /// A missing value.
     Null,
-    /// A missing array.
+    /// A null array, as `EXEC` returns if a watched key has changed.
     NullArray,
-    /// A sequence.
+    /// An array of replies, such as the results of a transaction's commands.
     Array(Vec<Reply>),
-    /// Pairs; a flat array in RESP2.
+    /// Pairs of names and values. RESP2 encodes them as a flat array.
     Map(Vec<(Reply, Reply)>),
     /// Text for people; a bulk string in RESP2.
     Text(Bytes),
 }
 
 impl Reply {
-    /// `+OK`.
+    /// The status reply `+OK`, which acknowledges a command that returns nothing.
     pub const OK: Reply = Reply::Status(Bytes::from_static(b"OK"));
 
     /// An error. The text begins with its code.
@@ -48,7 +48,7 @@ impl Reply {
         Reply::Error(text.into().into())
     }
 
-    /// A bulk string.
+    /// Creates a bulk string reply, which may hold arbitrary bytes.
     pub fn bulk(text: impl Into<Bytes>) -> Reply {
         Reply::Bulk(text.into())
     }
@@ -125,7 +125,7 @@ pub(crate) fn quoted(word: &[u8]) -> String {
     format!("'{}'", word[..word.len().min(128)].escape_ascii())
 }
 
-/// Replaces line breaks with spaces: scripts choose the text, and could forge the next reply.
+/// Appends a one-line reply. Line breaks become spaces, or a script could forge the next reply.
 fn put_line(kind: u8, text: &[u8], out: &mut BytesMut) {
     out.extend_from_slice(&[kind]);
     out.extend(text.iter().map(|&byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }));

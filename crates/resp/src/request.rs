@@ -74,10 +74,10 @@ pub struct Request {
     pub(crate) steps: Vec<Step>,
     pub(crate) size_bytes: usize,
     pub(crate) rights: Access,
-    /// The request runs only if its key still has this version.
+    /// The key's version at `WATCH`. The request runs only if the key still has this version.
     pub(crate) watched: Option<Version>,
     condition: Option<Condition>,
-    /// Present for a write that a pipeline has started.
+    /// The connection and the time of sending. Set only for a write that a pipeline has started.
     pub(crate) sender: Option<Sender>,
     pub(crate) observer: Option<Observer>,
     /// The later requests that `join` has merged with this one into a *group*.
@@ -113,8 +113,8 @@ impl Request {
         }
     }
 
-    /// Makes each evaluation pass the request's actual effect to `condition` for a verdict. If a
-    /// group is withdrawn, `condition` may be called again for the part that sets the first TTL.
+    /// Sets a callback that sees the request's effect in each evaluation, and decides whether it
+    /// runs. If it cancels a group, it may be called again for the part that sets the first TTL.
     #[doc(hidden)]
     pub fn decide_with(
         &mut self,
@@ -129,7 +129,7 @@ impl Request {
         self.observer.get_or_insert_default().clone()
     }
 
-    /// The request's effect if it sets the first TTL on a value of this origin.
+    /// Classifies setting a first TTL, by whether the value's writer is known to precede it.
     pub(crate) fn first_ttl_effect(&self, value: Option<Origin>) -> Effect {
         match self.sender.as_ref().is_none_or(|sender| sender.follows(value)) {
             true => Effect::AddsTtl,
@@ -263,7 +263,7 @@ impl Request {
         self.members().any(Request::runs_lua)
     }
 
-    /// Like [`Request::has_script`], but ignores the requests that were joined to this one.
+    /// Whether this request runs or loads a script, ignoring the requests that were joined to it.
     pub(crate) fn runs_lua(&self) -> bool {
         self.steps.iter().any(|step| !matches!(step, Step::Command(_)))
     }

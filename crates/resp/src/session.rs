@@ -34,7 +34,7 @@ pub enum Action {
     Quit,
     /// Checks the credentials, and calls [`Session::authenticated`] if they are right.
     Auth(Login),
-    /// Describes these sections of the server, or the default ones.
+    /// Responds to `INFO` with these sections, or with the default ones if the list is empty.
     Info(Vec<Bytes>),
     /// Responds as a Sentinel.
     Sentinel(Sentinel),
@@ -55,7 +55,7 @@ pub enum Task {
     /// Waits for all earlier commands, and calls [`Session::waited`].
     Wait,
     Scan(Scan),
-    /// Counts the selected keys.
+    /// Responds to `DBSIZE` with the number of keys that the scan selects.
     Count(Scan),
     /// Lists or closes connections, or accesses the slow log.
     Inspect(Inspection),
@@ -93,9 +93,10 @@ pub struct Session {
     client: Client,
     transaction: Option<Transaction>,
     watch: Watch,
-    /// `None` after a rejected `SELECT`.
+    /// The selected database. After a rejected `SELECT` it is `None`, so commands on keys fail.
     database: Option<u8>,
-    /// A rejected command whose effect the client would rely on for as long as it is connected.
+    /// The name of a rejected setup command, such as `RESET`. All later commands on keys fail,
+    /// because the client would rely on its effect.
     lacks: Option<&'static str>,
     subscriptions: Subscriptions,
     has_begun: bool,
@@ -145,7 +146,7 @@ impl Session {
         self.client.protocol
     }
 
-    /// The size of the open transaction.
+    /// The size in bytes of the commands queued since `MULTI`; 0 without an open transaction.
     pub fn held_bytes(&self) -> usize {
         match &self.transaction {
             Some(Transaction::Open(request)) => request.size_bytes,
@@ -175,7 +176,7 @@ impl Session {
         }
     }
 
-    /// Like [`Session::handle`], for a caller that serves all commands.
+    /// Handles one command, including those that [`Session::handle`] rejects, such as `WATCH`.
     #[doc(hidden)]
     pub fn task(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Task {
         self.dispatch(&words, is_authenticated)
@@ -187,7 +188,7 @@ impl Session {
         login.hello.map_or(Reply::OK, |hello| self.client.greet(hello))
     }
 
-    /// Completes the `WATCH` whose key has this state.
+    /// Completes a `WATCH` by recording the version of its key from `state`. Returns the reply.
     #[doc(hidden)]
     pub fn watched(&mut self, state: &State) -> Reply {
         if let Watch::Reading(key) = &self.watch {
@@ -236,7 +237,7 @@ impl Session {
         } else if has(0, "client") && has(1, "tracking") && has(2, "on") {
             self.lacks = Some("CLIENT TRACKING");
         } else if has(0, "client") && has(1, "reply") && (has(2, "off") || has(2, "skip")) {
-            // The client would match every later reply to the wrong command.
+            // Close, as a client that expects no reply would match later ones to wrong commands.
             return Task::Close(error);
         }
         error.into()
@@ -365,7 +366,7 @@ impl Session {
         match &self.watch {
             Watch::At(watched, _) if *watched == key => return Ok(Reply::OK.into()),
             Watch::At(..) => return Err(Rejection::SecondKey),
-            // The client may be repeating the command that failed.
+            // Reading this key failed in an earlier `WATCH`, which the client may be retrying.
             Watch::Reading(unread) if *unread == key => {}
             Watch::Reading(_) | Watch::Failed => {
                 return Err(Rejection::unsupported("ERR an earlier WATCH failed; send UNWATCH"));

@@ -43,7 +43,7 @@ impl Subscriptions {
             return Ok(vec![confirm(Reply::Null, others)]);
         }
         let confirmations = names.iter().map(|name| {
-            // A copy does not keep the request's buffer alive.
+            // Copy the name, so that the subscription does not keep the request's buffer alive.
             let name = Bytes::copy_from_slice(&name[..name.len().min(MAX_PATTERN_BYTES)]);
             match adds {
                 true => own.insert(name.clone()),

@@ -70,7 +70,7 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("watch", 2, ANY),
 ];
 
-/// The commands on hashes with which libraries begin to take a lock or to count.
+/// The hash commands that lock and counter libraries send first. They get a more specific error.
 const HASH_COMMANDS: [&str; 7] =
     ["hexists", "hget", "hgetall", "hincrby", "hmget", "hmset", "hsetnx"];
 
@@ -88,9 +88,10 @@ pub(crate) enum Rejection {
     Argument(Reply),
     /// Redis reports a wrong number of arguments when the command is queued.
     Arity(&'static str),
-    /// Redis may accept the command. A transaction or script that it fails changes nothing.
+    /// Redis may accept the command, but this server does not. If it makes a transaction or a
+    /// script fail, none of their writes apply.
     Unsupported(Reply),
-    /// The command names a second key. Handled like `Unsupported`.
+    /// The command names a second key. Its whole transaction or script fails without any effect.
     SecondKey,
 }
 
@@ -124,7 +125,7 @@ impl Rejection {
     }
 }
 
-/// Compares a client's word with a keyword.
+/// Whether a client's word equals a keyword, ignoring ASCII case.
 pub(crate) fn is(word: &[u8], keyword: &str) -> bool {
     word.eq_ignore_ascii_case(keyword.as_bytes())
 }
@@ -215,7 +216,7 @@ pub(crate) fn parse<'a>(
     Ok((command, words.get(1)))
 }
 
-/// The key that all of `keys` name.
+/// Returns the one key that `keys` name, if any. Fails if they name different keys.
 pub(crate) fn single_key(keys: &[Bytes]) -> Result<Option<&Bytes>, Rejection> {
     if keys.iter().all(|key| *key == keys[0]) {
         Ok(keys.first())

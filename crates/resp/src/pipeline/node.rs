@@ -10,7 +10,7 @@ use kv::Refusal;
 use crate::Reply;
 use crate::origin::Origins;
 
-/// The time source of the rules in `rules.rs`. It is called on the threads that evaluate requests.
+/// The clock by which a pipeline detects late writes. Threads that evaluate requests call it too.
 pub trait Clock: Send + Sync + RefUnwindSafe {
     /// The time since any fixed moment. It also passes while the process is paused.
     fn now(&self) -> Duration;
@@ -38,9 +38,9 @@ pub struct Node {
     pub(super) is_key_order: bool,
     /// The load of all requests in flight, in units of one small command (see `window.rs`).
     pub(super) weight: AtomicUsize,
-    /// At or above this load, each connection's flow-control window shrinks to its minimum.
+    /// At or above this total load, each connection may have only a minimal amount in flight.
     pub(super) max_weight: usize,
-    /// How many connections there have been.
+    /// How many connections there have been, which also provides the next connection's ID.
     pub(super) connections: AtomicU64,
     pub(super) origins: Arc<Origins>,
 }
@@ -62,7 +62,7 @@ impl Node {
 
 /// The outcome of a request.
 pub struct Ended {
-    /// `None` if the request ran, but there was no memory to keep its reply.
+    /// The reply or the error. `None` if the request ran, but there was no memory for its reply.
     pub result: Option<Result<Reply, Refusal>>,
     /// The size of the value that the request found.
     pub value_bytes: usize,

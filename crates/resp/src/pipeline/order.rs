@@ -78,7 +78,7 @@ impl Turn {
         self.is_first_of(&self.order.lock())
     }
 
-    /// Ignores earlier writes to the same key, because the key's queue already orders them.
+    /// Whether all earlier writes to other keys have ended. The key's own queue orders the rest.
     fn is_first_of(&self, unfinished: &Unfinished) -> bool {
         unfinished.writes.range(..self.number).all(|(_, key)| *key == self.key)
     }

@@ -27,13 +27,13 @@ use super::order::{Turn, WriteOrder, is_unknown};
 use crate::origin::{Origin, Sender};
 use crate::{Bug, Effect, Reply, Request, Verdict, WITHDRAWN};
 
-/// A client is given the timeout divided by this to learn of an unknown outcome.
+/// A client is assumed to have seen an unknown-outcome error after the timeout divided by this.
 const LEARNING_FRACTION: u32 = 3;
 /// Input that has waited unread for less than the timeout divided by this counts as just sent.
 /// Checking for input after every command would cost a system call.
 const UNREAD_FRACTION: u32 = 100;
-/// On a slow link, a value of this size waits for the key's previous value, and for the values of
-/// competing writers. Its write gets as much time as a proposer allows for that transfer.
+/// The value size from which a write gets `TRANSFER_TIME` extra, as a proposer allows. On a slow
+/// link, such a write waits for the key's previous value, and for the values of competing writers.
 const LARGE_BYTES: usize = 16 << 10;
 const TRANSFER_TIME: Duration = Duration::from_secs(60);
 
@@ -51,7 +51,7 @@ struct Write {
     fresh_since: Option<Duration>,
     deadline: Duration,
     is_large: bool,
-    /// See [`Rules::learned`].
+    /// The number of the latest write whose unknown outcome the client knew of when it sent this.
     learned: u64,
     turn: Option<Arc<Turn>>,
 }
@@ -109,11 +109,13 @@ pub(super) struct Rules {
     /// The number of the latest write whose unknown outcome the client knew of when it sent the
     /// input that is not in the pipeline yet.
     learned: u64,
-    /// The number of a later write with an unknown outcome, and when the client will know of it.
+    /// The number of the latest write that was replied to with an unknown outcome, and the time by
+    /// which the client is assumed to know of it. It then becomes `learned`.
     learning: Option<(u64, Duration)>,
-    /// The latest unknown write that `WAIT` has reported.
+    /// The number of the latest write with an unknown outcome at the time of the last `WAIT`.
     reported: u64,
-    /// The latest unknown write that the client knew of when it sent another write.
+    /// The number of the latest write with an unknown outcome that the client knew of and followed
+    /// with another write. `WAIT` no longer replies 0 because of it.
     left_behind: u64,
 }
 
@@ -156,13 +158,13 @@ impl Rules {
         self.reported > self.left_behind
     }
 
-    /// Whether a write is withdrawn without evaluation, whatever its key holds.
+    /// Whether a write is canceled without reading its key: it is stale, and cannot set a TTL.
     pub fn withdraws_unseen(&self, request: &Request, now: Duration) -> bool {
         self.fresh_since(now).is_none() && !request.may_set_ttl()
     }
 
-    /// Applies the rules to each evaluation of a write. Returns its `Turn` if the connection's
-    /// keys commit concurrently.
+    /// Attaches the rules to a write, so each evaluation decides whether it runs, waits or is
+    /// canceled. Returns its place in the write order if the connection's keys commit concurrently.
     pub fn govern(
         &mut self,
         request: &mut Request,
@@ -216,7 +218,8 @@ impl Rules {
         }
     }
 
-    /// Returns the time until the client will know of an unknown outcome.
+    /// Updates the bounds on when new input was sent, as the connection is about to wait for input.
+    /// Returns the time until the client is assumed to know of an unknown outcome, if one is due.
     pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
         let now = self.shared.node.clock.now();
         let is_fresh = self.fresh_since(now).is_some() || !has_input();

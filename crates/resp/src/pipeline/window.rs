@@ -13,11 +13,11 @@ use super::node::{Ended, Node};
 use crate::{Reply, Request};
 
 const BYTES_PER_WEIGHT: usize = 4 << 10;
-/// The weight that one connection may have in flight.
+/// The most work that one connection may have in flight, in units of one small command.
 const MAX_WEIGHT: usize = 1024;
-/// The limit per connection while the node's total weight is at or above its maximum.
+/// The most work that a connection may have in flight while the whole node is at its load limit.
 const MIN_WEIGHT: usize = 16;
-/// The least weight of a command that may return a value.
+/// A command that may return a value counts as at least this many small commands.
 const READ_WEIGHT: usize = 4;
 /// The initial limit on groups that transfer a stored value of unknown size.
 const FIRST_MOVERS: usize = 16;
@@ -29,7 +29,7 @@ const IDLE_TIME: Duration = Duration::from_secs(1);
 pub(super) struct Weight {
     own: usize,
     moves_value: bool,
-    /// The weight charged to the node when the group started.
+    /// The amount that was added to the node's total load when the group started.
     on_node: usize,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Window {
     node: Arc<Node>,
     own: usize,
     on_node: usize,
-    /// How many of these groups transfer a stored value, and the limit on that number.
+    /// How many groups in flight transfer a stored value. `max_movers` is the limit on that number.
     movers: usize,
     max_movers: usize,
     /// The estimated size of a stored value. It rises immediately and falls gradually.

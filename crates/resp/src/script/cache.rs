@@ -1,4 +1,4 @@
-//! The sources that `EVALSHA` can name.
+//! The cache of script sources by SHA-1 digest, in which `EVALSHA` looks its script up.
 
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard};
@@ -50,7 +50,7 @@ impl ScriptCache {
         cached.unwrap_or_else(|| Script { digest, source: source.clone(), is_new: true })
     }
 
-    /// Returns false if another script has the same digest. SHA-1 collisions can be constructed.
+    /// Caches a script. Returns false if another has its digest, as SHA-1 collisions can be made.
     pub(crate) fn insert(&self, script: &Script) -> bool {
         let entries = &mut *self.lock();
         if let Some(entry) = entries.scripts.get(&script.digest) {

@@ -7,7 +7,7 @@ use super::meter::{Abort, Meter};
 use crate::limits::{MAX_REPLY_BYTES, MAX_REPLY_DEPTH, WORD_OVERHEAD_BYTES};
 use crate::reply::Reply;
 
-/// An argument of `redis.call`. Only strings and numbers are valid.
+/// Converts an argument of `redis.call` to bytes. Returns `None` unless it is a string or a number.
 pub(super) fn to_word(value: &Value) -> Option<Bytes> {
     match value {
         Value::String(text) => Some(Bytes::copy_from_slice(&text.as_bytes())),
@@ -17,7 +17,7 @@ pub(super) fn to_word(value: &Value) -> Option<Bytes> {
     }
 }
 
-/// C's `%g` with a precision of 14 or more.
+/// Formats a number as C's `%g` does. `precision` must be 14 or more.
 pub(super) fn format_number(number: f64, precision: i32) -> String {
     if number.fract() == 0.0 && number.abs() < 1e14 {
         return number.to_string();

@@ -31,7 +31,8 @@ pub(super) struct Context {
     has_written: bool,
     /// The error for a command that this server lacks. If the script then fails, it changes nothing.
     pub refused: Option<Reply>,
-    /// Like `refused`, but for a missing library or function. Holds the reason.
+    /// The message about a missing library or function that the script tried to access. If the
+    /// script then fails, it changes nothing.
     pub lacked: Option<String>,
 }
 
@@ -148,7 +149,7 @@ fn reject(
         Rejection::Unsupported(error) => error,
         other => return Ok(other.into_reply()),
     };
-    // A script that caught this would commit half of its work, or use the wrong database.
+    // Abort, as a script that caught the error would commit half its work or use a wrong database.
     if context.has_written || syntax::is(name, "select") {
         return Err(meter.stop(Abort::Refused(error)));
     }

@@ -108,7 +108,7 @@ impl Interpreter {
 
     pub(crate) fn end_request(&mut self) {
         if self.lua.used_memory() > self.live_bytes + MAX_GARBAGE_BYTES {
-            // A collection only halves Lua's scratch buffer and its stacks.
+            // Collect repeatedly, as each collection only halves Lua's scratch buffer and stacks.
             let mut before = usize::MAX;
             while self.lua.used_memory() < before.saturating_sub(MAX_GARBAGE_BYTES) {
                 before = self.lua.used_memory();
@@ -215,7 +215,7 @@ impl Interpreter {
         Ok(Reply::Error([&text, origin.as_bytes()].concat().into()))
     }
 
-    /// The inner error is the reply for a script that does not compile.
+    /// Compiles a script, or reuses its compiled form. The inner error is a reply for the client.
     fn compile(&mut self, script: &Script) -> Result<Result<Function, Reply>, Abort> {
         let known =
             self.compiled.get(&script.digest).filter(|(source, _)| *source == script.source);
@@ -226,7 +226,7 @@ impl Interpreter {
                     return Err(Abort::Exhausted("size"));
                 }
                 self.meter.charge((script.source.len() / COMPILED_BYTES_PER_INSTRUCTION) as u64)?;
-                // Bytecode is not verified, and could escape the sandbox.
+                // Accept only source text. Lua does not verify bytecode, so it could escape.
                 let chunk = self.lua.load(&script.source[..]).set_mode(ChunkMode::Text);
                 let chunk = chunk.set_name(CHUNK_NAME).set_environment(self.environment.clone());
                 match chunk.into_function() {

@@ -10,11 +10,11 @@ use mlua::{Lua, LuaString, Table, Value};
 use super::convert::format_number;
 use super::meter::{Abort, Meter};
 
-/// cjson allows 1,000 levels, which a small stack does not hold.
+/// The limit on nesting. cjson allows 1,000 levels, but that would overflow a small stack.
 const MAX_DEPTH: usize = 64;
 /// The instructions charged for a value, in addition to its bytes.
 const VALUE_INSTRUCTIONS: u64 = 4;
-/// Each byte is handled separately, so it costs more than a byte that is only copied.
+/// Bytes of JSON per instruction charged. Handling each byte costs more than only copying it.
 const BYTES_PER_INSTRUCTION: usize = 8;
 /// The bytes that have an escape of one letter, and those letters.
 const ESCAPED: &[u8] = b"\"\\/\x08\x0c\n\r\t";
@@ -182,7 +182,7 @@ impl Decoder<'_> {
         ))
     }
 
-    /// Skips whitespace.
+    /// Skips whitespace, and returns the next byte without consuming it.
     fn peek(&mut self) -> Option<u8> {
         while matches!(self.text.get(self.at)?, b' ' | b'\t' | b'\n' | b'\r') {
             self.at += 1;

@@ -79,7 +79,7 @@ impl Meter {
     }
 }
 
-/// Unwinds the script. The meter has the reason.
+/// Makes an empty Lua error that only unwinds the script. The `Meter` keeps the actual reason.
 impl From<Abort> for mlua::Error {
     fn from(_: Abort) -> mlua::Error {
         mlua::Error::RuntimeError(String::new())

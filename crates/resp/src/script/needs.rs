@@ -19,7 +19,7 @@ impl UnmetNeed {
         }
     }
 
-    /// Returns one line of printable ASCII.
+    /// Removes and returns the latest error, as one line of printable ASCII.
     pub fn take(&self) -> Option<String> {
         let text = self.0.lock().expect("a panic ends the process").take()?;
         let printable = |byte: u8| if byte.is_ascii_graphic() { char::from(byte) } else { ' ' };

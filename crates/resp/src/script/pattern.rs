@@ -163,7 +163,7 @@ impl<'a> Matcher<'a> {
         Ok(end)
     }
 
-    /// `%bxy`.
+    /// Matches `%bxy`: text from an `open` byte to the `close` byte that balances it.
     fn balanced(&mut self, at: usize, open: u8, close: u8) -> End {
         if self.text.get(at) != Some(&open) {
             return Ok(None);
@@ -183,7 +183,7 @@ impl<'a> Matcher<'a> {
         Ok(None)
     }
 
-    /// `%f[set]`.
+    /// Matches `%f[set]`: a position where the next byte is in the set and the previous one is not.
     fn frontier<'p>(
         &mut self,
         at: usize,
@@ -198,7 +198,7 @@ impl<'a> Matcher<'a> {
         Ok(((!contains(class, before) && contains(class, after)).then_some(at), rest))
     }
 
-    /// `%1` to `%9`.
+    /// Matches a back reference, `%1` to `%9`: the text of that capture again.
     fn repeated(&mut self, at: usize, digit: u8) -> End {
         match digit.checked_sub(b'1').and_then(|index| self.captures.get(usize::from(index))) {
             Some(&Capture::Text(start, end)) => {

@@ -78,7 +78,7 @@ impl Session {
         Ok(self.scripts.identify(source))
     }
 
-    /// Also searches the open transaction, whose `EVAL`s have not run and so are not cached yet.
+    /// Finds a script by digest in the cache, or among the open transaction's uncached `EVAL`s.
     fn find_script(&self, name: &[u8]) -> Option<Script> {
         let digest = parse_digest(name)?;
         self.scripts.find(&digest).or_else(|| {
