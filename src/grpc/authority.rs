@@ -5,9 +5,9 @@
 //! not to. So such a value is overwritten in place before h2 reads it. A valid one is kept for the
 //! HTTP APIs, which compare it with `Origin`, unless it is split between two reads.
 //!
-//! This keeps HPACK (RFC 7541) in sync. Huffman coding does not lengthen an address, so the
-//! replacement is no longer than the decoded value, and our table evicts nothing that the client's
-//! still holds.
+//! Overwriting keeps both sides' HPACK tables (RFC 7541) in sync. Huffman coding does not lengthen
+//! an address, so the replacement is no longer than the decoded value, and our table evicts nothing
+//! that the client's still holds.
 
 mod huffman;
 
@@ -27,7 +27,7 @@ const NAME_INDEX: u8 = 1;
 const NAME: &[u8] = b":authority";
 const HUFFMAN_NAME: &[u8] = b"\xb8\x3b\x53\x39\xec\x32\x7d\x7f";
 
-/// The position in a sequence of frames, which reads may split anywhere.
+/// A parser of incoming HTTP/2 frames that finds `:authority`. Reads may split a frame anywhere.
 #[derive(Default)]
 pub struct Frames {
     header: [u8; FRAME_HEADER_BYTES],
@@ -37,7 +37,7 @@ pub struct Frames {
     remaining: usize,
     has_fields: bool,
     awaits_pad_length: bool,
-    /// The bytes before and after the fields of this frame.
+    /// The lengths in bytes of the priority data before this frame's fields, and the padding after.
     priority: usize,
     padding: usize,
     next: Part,
@@ -208,7 +208,7 @@ impl Part {
         }
     }
 
-    /// The representations of RFC 7541 §6. Each begins with an index or a size in its low bits.
+    /// Parses the first byte of a field (RFC 7541 §6), whose low bits hold an index or a size.
     fn begin_field(byte: u8) -> Part {
         let (mask, has_value) = match byte {
             0x80.. => (0x7f, false),

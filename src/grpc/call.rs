@@ -39,9 +39,9 @@ pub struct Node {
 #[derive(Clone)]
 pub struct Call {
     pub(super) node: Rc<Node>,
-    /// `None` if the node or the method needs no authentication.
+    /// The rights from the users file that this call relies on. `None` if it needs no such user.
     pub(super) grant: Option<Rc<Grant>>,
-    /// Acts for the caller, whose permissions in etcd's Auth service it enforces.
+    /// The v3 handle with the caller's login, which enforces the permissions of etcd's Auth.
     pub(super) v3: Rc<V3>,
     pub(super) format: Format,
 }
@@ -116,7 +116,7 @@ impl Call {
         self.authorize_leases((id != 0).then_some(id).as_slice()).await
     }
 
-    /// Like [`Call::authorize_lease`], with one read for several leases.
+    /// Requires that all keys attached to these leases are the user's, using a single read.
     pub async fn authorize_leases(&self, ids: &[i64]) -> Result<(), Error> {
         if ids.is_empty() {
             return Ok(());
@@ -127,7 +127,8 @@ impl Call {
         permit(self.first_foreign_lease(directory, ids).await?.is_none())
     }
 
-    /// Like [`Call::authorize_leases`], but on an error truncates `ids` to the authorized prefix.
+    /// Checks the leases like [`Call::authorize_leases`]. On an error, `ids` keeps only the leases
+    /// before the first denied one.
     pub async fn authorize_renewals(&self, ids: &mut Vec<i64>) -> Result<(), Error> {
         let Some(directory) = self.directory().inspect_err(|_| ids.clear())? else { return Ok(()) };
         let foreign = async {

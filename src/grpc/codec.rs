@@ -17,7 +17,7 @@ use super::json;
 
 /// Messages up to this size are converted on the event loop.
 const INLINE_BYTES: usize = 64 << 10;
-/// Smaller pieces are cheaper to copy than to send as chunks of their own.
+/// Buffers from this size on are sent as chunks of their own. Smaller ones are cheaper to copy.
 const SHARED_BYTES: usize = 8 << 10;
 /// gRPC's prefix of a message: a compression flag and the length.
 pub const PREFIX_BYTES: usize = 5;
@@ -153,7 +153,7 @@ impl Output {
         let copied = match format {
             Format::Protobuf if message.is_encoded() => length.min(SHARED_BYTES),
             Format::Protobuf => length,
-            // Base64 makes it longer, and growing the buffer would take a second copy.
+            // JSON is longer than protobuf because of Base64. Growing later would cost a copy.
             Format::Json | Format::JsonLines => 2 * length,
         };
         self.tail.reserve(PREFIX_BYTES + copied);

@@ -41,7 +41,7 @@ impl Deadline {
     }
 }
 
-/// The outcome of a write that ends with this error is unknown.
+/// Returns the error for a missed deadline. A write that ends with it may still take effect.
 pub fn exceeded() -> Error {
     Error::new(Code::DeadlineExceeded, "context deadline exceeded")
 }

@@ -113,7 +113,7 @@ async fn call(
         // Lets the connection start listening for a disconnect.
         tokio::task::yield_now().await;
     }
-    // Only a unary call keeps its reservation to the end, because the others may last for days.
+    // Only a unary call keeps its memory reserved to the end, because the others may last for days.
     let (requests, _memory) = match endpoint.method.shape {
         Shape::Unary => (Requests::One(body), Some(memory)),
         Shape::Duplex => (Requests::Stream(split(body, memory)), None),
@@ -164,8 +164,8 @@ fn is_harmful(path: &str, body: &[u8]) -> bool {
     }
 }
 
-/// Counts a large line as unsent until the connection asks for the next. Unlike protobuf events,
-/// lines are not shared between watchers.
+/// Reserves memory for each large JSON line until the connection asks for the next. Unlike protobuf
+/// events, lines are not shared between watchers.
 fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
     Box::pin(stream::try_unfold((lines, None), |(mut lines, previous)| async move {
         drop(previous);

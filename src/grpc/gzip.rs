@@ -23,7 +23,7 @@ pub fn inflate(mut compressed: &[u8], max_bytes: usize) -> Result<Option<Bytes>,
     if !compressed.is_empty() {
         return Err(invalid(&"other data follows it"));
     }
-    // Decoded keys and values keep this allocation alive.
+    // Free the spare capacity, because decoded keys and values keep this allocation alive.
     message.shrink_to_fit();
     Ok(Some(message.into()))
 }

@@ -39,8 +39,8 @@ use crate::tls::Caller;
 /// HTTP/2's limit on concurrent streams. It exceeds [`MAX_LONG_CALLS`] so that excess calls get an
 /// error, because clients silently queue calls beyond this limit.
 const MAX_STREAMS: u32 = MAX_LONG_CALLS + 1000;
-/// Calls in flight on a connection. More are rejected. A canceled call briefly outlives its stream,
-/// and a client may replace all its calls at once.
+/// The most calls in flight on a connection. It is twice the stream limit, because a canceled call
+/// briefly outlives its stream, and a client may replace all its calls at once.
 const MAX_CALLS: u32 = 2 * MAX_STREAMS;
 /// The connection's flow-control window. It is practically unlimited, so that streams with unread
 /// requests cannot block others, such as lease renewals. The memory budgets bound those instead.
@@ -97,7 +97,7 @@ pub async fn serve(
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}
     }
     should_close.set(true);
-    // A client that ignores GOAWAY must not keep the slot of the connection that displaces it.
+    // An evicted connection closes early if it has no calls, even if its client ignores GOAWAY.
     let displaced = async {
         client.connection.dismissed().await;
         sleep(DISMISS_TIME).await;
@@ -303,7 +303,7 @@ async fn respond(
         Ok(turn) => turn,
         Err(error) => return send_error(response, &error),
     };
-    // A call that waited at a paused node arrives together with its cancellation.
+    // Skip a call that is already canceled, as when it was queued while the process was paused.
     if let Poll::Ready(reset) = response.poll_reset(&mut Context::from_waker(Waker::noop())) {
         return Err(reset?.into());
     }

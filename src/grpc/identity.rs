@@ -13,7 +13,7 @@ use crate::tls::Caller;
 pub struct Identity {
     name: String,
     user: User,
-    /// `None` if a certificate names the user.
+    /// The credentials that the client sent, or `None` if its certificate names the user.
     credentials: Option<Vec<u8>>,
 }
 
@@ -29,7 +29,7 @@ impl Identity {
 pub struct Grant {
     identity: Rc<Identity>,
     role: Cell<Role>,
-    /// The user's `keys` at the call's last successful permission check.
+    /// The directory that the user was limited to at the call's last successful permission check.
     keys: RefCell<Option<String>>,
 }
 
@@ -50,8 +50,8 @@ impl Grant {
         if has_rights { Ok(user) } else { Err(Error::PermissionDenied) }
     }
 
-    /// Requires `role` and, if the user has `keys`, that they are `sufficient`. Rights that the
-    /// user has gained since the call began count too.
+    /// Requires `role` and, if the user is limited to a directory, that `sufficient` accepts it.
+    /// Rights that the user has gained since the call began count too.
     pub fn require(
         &self,
         users: &Users,
@@ -112,7 +112,7 @@ pub fn is_within(directory: &str, key: &[u8], range_end: &[u8]) -> bool {
     let root = &key[..key.len() - below.len()];
     let highest_end: &[u8] = match below.first() {
         None => b"\0",
-        // The byte after the slash.
+        // `0` follows `/` in ASCII, so it ends the range of all keys below the directory.
         Some(b'/') => b"0",
         Some(_) => return false,
     };

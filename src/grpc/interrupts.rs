@@ -107,8 +107,8 @@ impl Interrupts {
                 return Err(Error::NoLeader);
             }
             if awaits_events && is_behind {
-                // etcd's Go client reports `NoLeader` to its caller, but reconnects after the other
-                // error.
+                // etcd's Go client reports `NoLeader` to its caller, but reconnects after a plain
+                // `Unavailable`.
                 return Err(match requires_leader {
                     true => Error::NoLeader,
                     false => Error::new(Code::Unavailable, BEHIND),

@@ -10,7 +10,7 @@ const INEXACT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
 pub fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => fields.retain(|name, field| {
-            // In other fields, "1e10" is base64.
+            // Only integer fields are converted: in a bytes field, "1e10" is valid base64.
             let quoted =
                 field.as_str().filter(|text| is_integer(name) && text.contains(['.', 'e', 'E']));
             match quoted.and_then(|text| whole(text.parse().ok()?)) {

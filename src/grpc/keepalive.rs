@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::socket::Socket;
 use crate::config::EtcdOptions;
 
-/// As in etcd, a shorter interval is raised to this.
+/// The shortest ping interval. As in etcd, a shorter setting is raised to it.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When to ping a client, and how long to wait for it.

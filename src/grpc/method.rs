@@ -1,4 +1,4 @@
-//! A row of the method table: a typed handler behind an interface of bytes.
+//! `Method`, one entry of the table of v3 methods: its paths, who may call it, and its handler.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub enum Access {
     AnyUser,
     /// Users with this role, once the cluster serves v3 keys. The handler checks which keys.
     Keys(Role),
-    /// Admins.
+    /// Users with the admin role, or with root under etcd's Auth service.
     Operator,
 }
 
@@ -56,9 +56,9 @@ pub enum Responses {
 type Handler = dyn Fn(Call, Requests) -> LocalBoxFuture<'static, Result<Responses, Error>>;
 
 pub struct Method {
-    /// `/package.Service/Method`.
+    /// The gRPC path, `/package.Service/Method`.
     pub path: &'static str,
-    /// Paths below `/v3/`.
+    /// The method's paths in the JSON gateway, relative to `/v3/`.
     pub gateway_paths: &'static [&'static str],
     pub access: Access,
     /// Who may call it while etcd's Auth service is enabled.
@@ -159,7 +159,7 @@ fn many<R: Response>(responses: Messages<R>) -> Responses {
 async fn receive<Q: Request>(call: &Call, requests: Requests) -> Result<Q, Error> {
     let format = call.format;
     let bytes = only(requests).await?;
-    // The gateway has counted its body.
+    // JSON requests were already counted when the gateway read their body.
     clients::note_bytes(if format == Format::Protobuf { bytes.len() } else { 0 });
     decode(format, bytes).await.inspect(|request: &Q| subjects::note(call, request))
 }

@@ -32,7 +32,7 @@ pub fn all() -> Vec<Method> {
         unary("/gryadka.Dashboard/Intervals", &["dashboard/intervals"],
             Keys(Read), history::intervals),
 
-        // As in etcd, each create request is checked instead.
+        // As in etcd, anyone may open a watch stream. Each request to create a watch is authorized.
         duplex("/etcdserverpb.Watch/Watch", &["watch"], Keys(Read), watch::watch)
             .requiring(Requirement::Anyone),
 

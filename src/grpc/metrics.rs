@@ -61,10 +61,10 @@ pub struct MethodMetrics {
     labels: [&'static str; 3],
     /// The histogram's `api` label; `None` if the client decides how long a call lasts.
     api: Option<&'static str>,
-    /// This and `succeeded` always exist: etcd's dashboard subtracts them to count open streams.
+    /// Started calls. Always exported: etcd's dashboard subtracts `succeeded` to count streams.
     started: IntCounter,
     succeeded: IntCounter,
-    /// This and `sent` count messages, of which a stream may have many.
+    /// The number of request messages. `sent` counts responses. A stream may have many of each.
     received: IntCounter,
     sent: IntCounter,
     /// The duration of calls. Present only if `extensive_metrics` is set.
@@ -202,7 +202,7 @@ impl Drop for Measurement {
     }
 }
 
-/// The same outcomes as on the HTTP APIs.
+/// Maps an error to the `outcome` label that the metrics of the HTTP APIs also use.
 fn outcome(error: &Error) -> &'static str {
     match (error, error.code()) {
         (Error::Timeout | Error::Stopped, _) => "unknown",

@@ -1,6 +1,6 @@
 //! Splits the body of a gRPC call into messages, within the limits on size and memory.
 //!
-//! h2 needs about 256 bytes for each frame that it buffers, and a renewal takes 16. So a call
+//! h2 needs about 256 bytes for each frame that it buffers, and a lease renewal is 16. So a call
 //! moves its frames into one buffer as they arrive, even while its handler is busy, and opens the
 //! flow-control window only for bytes that the handler has taken or that have a reservation.
 
@@ -28,7 +28,7 @@ use super::method::{Method, REQUEST_TIMEOUT, Shape, not_one_message, too_slow};
 use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
 
-/// The most that a call receives while it waits for memory.
+/// A stream's flow-control window, which bounds what a call receives while it waits for memory.
 pub const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// A longer compressed message is inflated off the event loop.
 const INLINE_GZIP_BYTES: usize = 512;
@@ -90,16 +90,16 @@ pub struct Inbox(Rc<RefCell<State>>);
 struct State {
     body: RecvStream,
     max_message_bytes: usize,
-    /// The unread bytes are those from `start` on.
+    /// The received bytes, of which those from `start` on are unread.
     buffer: Vec<u8>,
     start: usize,
     /// How many unread bytes the window has already been opened for.
     released_bytes: usize,
-    /// How many unread bytes, present or to come, `message` covers.
+    /// How many unread bytes, present or still to come, the reservation in `message` pays for.
     covered_bytes: usize,
     /// The reservation for the large message that is arriving, or was taken last.
     message: Option<Reservation>,
-    /// Present while that message is arriving.
+    /// Tracks the client's speed while a large message is arriving.
     transfer: Option<Transfer>,
     /// The reservation for all other unread bytes.
     backlog: Reservation,
@@ -108,7 +108,7 @@ struct State {
 }
 
 impl Inbox {
-    /// The call fails if its unread bytes do not fit into `backlog`.
+    /// Creates an empty inbox. The call fails if its unread bytes exceed the `backlog` budget.
     fn new(body: RecvStream, backlog: &Arc<Budget>, max_message_bytes: usize) -> Inbox {
         Inbox(Rc::new(RefCell::new(State {
             body,
@@ -151,7 +151,7 @@ impl Inbox {
     }
 
     async fn next(&self, shape: Shape, is_gzip: bool) -> Result<Option<Bytes>, Error> {
-        // Only a stream of requests may pause.
+        // Only a bidirectional stream may wait for input without a timeout.
         let receive = async |bytes| match shape {
             Shape::Duplex => self.wait_for(bytes).await,
             _ => self.wait_briefly_for(bytes).await,
@@ -214,7 +214,7 @@ impl Inbox {
         arrived.map(drop)
     }
 
-    /// Like [`Inbox::wait_for`], for bytes that the client must send without a pause.
+    /// Waits for this many unread bytes like [`Inbox::wait_for`], but at most `REQUEST_TIMEOUT`.
     async fn wait_briefly_for(&self, bytes: usize) -> Result<bool, Error> {
         timeout(REQUEST_TIMEOUT, self.wait_for(bytes)).await.map_err(|_| too_slow())?
     }

@@ -39,7 +39,7 @@ pub async fn send_reply(
     let mut error = None;
     match reply {
         Reply::Message(small, None) => {
-            // Meanwhile the call stays in flight, so its connection is not closed as idle.
+            // Waiting here keeps the call in flight, so its connection is not closed as idle.
             wait_for_room(&mut stream).await?;
             stream.send_data(small, false)?;
         }

@@ -55,7 +55,7 @@ impl Api {
 
     /// The server of the calling thread, given that thread's copy of the users.
     pub fn server(&self, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
-        // Connections poll the token in every turn, which takes its lock.
+        // Each thread gets a child token, because connections poll it often and that takes a lock.
         let (mut endpoints, stopping) = (Vec::new(), self.stopping.child_token());
         if let Some((v3, interrupts)) = self.state.service.v3().zip(self.interrupts.as_ref()) {
             if let Some(users) = &users {
@@ -88,11 +88,11 @@ impl Api {
 
 /// The v3 API on one thread.
 pub struct Server {
-    /// Empty on CASPaxos.
+    /// The v3 methods that this thread serves. Empty on CASPaxos.
     endpoints: Vec<Rc<Endpoint>>,
     pub(super) keepalive: Option<Keepalive>,
     pub(super) max_streams: Option<u32>,
-    /// As in etcd, the gateway counts as one connection towards `max_streams`.
+    /// The limit on concurrent gateway calls. As in etcd, they all share one `max_streams`.
     pub(super) gateway_calls: Option<Limit>,
     /// The largest request message: as in etcd, the limit on a write plus 512 KiB.
     pub(super) max_message_bytes: usize,
@@ -100,7 +100,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// False on CASPaxos, where every call gets an error that says that v3 needs Raft.
+    /// Whether this node serves v3. On CASPaxos, every call gets an error that says v3 needs Raft.
     pub fn has_methods(&self) -> bool {
         !self.endpoints.is_empty()
     }
@@ -142,13 +142,13 @@ pub(super) enum Reply {
     Stream(Messages<Bytes>),
 }
 
-/// A method on this node.
+/// A v3 method, together with the node state and the metrics that its calls need.
 pub(super) struct Endpoint {
     pub method: Method,
     node: Rc<Node>,
     interrupts: Interrupts,
     metrics: Rc<MethodMetrics>,
-    /// Acts for all gRPC callers without credentials.
+    /// The v3 handle that all gRPC callers without credentials share.
     anonymous: Rc<V3>,
     is_audited: bool,
     /// Whether gRPC calls to this method are rejected until the member has caught up with a leader.
@@ -173,9 +173,9 @@ impl Endpoint {
         })
     }
 
-    /// Fails until a restarted member has caught up with a leader. It accepts connections earlier
-    /// only for operators, and other clients should use another member. The error is the only one
-    /// after which etcd's client retries even a write.
+    /// Fails until a restarted member has caught up with a leader. Before that it accepts
+    /// connections only for operators' sake, and other clients should use another member. This
+    /// error text is the only one after which etcd's client retries even a write.
     async fn require_joined(&self) -> Result<(), Error> {
         let replica = self.node.v3.replica();
         if !replica.has_caught_up() {
@@ -214,7 +214,7 @@ impl Endpoint {
             error = &mut interrupt => return Err(error),
             responses = (self.method.handler)(call.clone(), requests) => responses?,
         };
-        // Even a method that needs only the read role, such as Txn, may have written.
+        // If a restore began meanwhile, the outcome is unknown: a "read" method like Txn may write.
         if let Access::Keys(_) = self.method.access
             && let Err(refusal) = call.state().check_no_restore_began(false)
             && !self.watches_emptied_store()
@@ -258,7 +258,7 @@ impl Endpoint {
             Box::pin(self.interrupts.outlast_election(&self.method, hears_leader)).await;
         }
         if requires_leader && !hears_leader() {
-            // etcd's clients abandon a watch when they get the "no leader" error.
+            // A stopping member says so, because etcd's clients abandon a watch on "no leader".
             let is_stopping = self.interrupts.is_stopping();
             return Err(if is_stopping { Error::Stopped } else { Error::NoLeader });
         }

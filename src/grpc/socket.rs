@@ -27,7 +27,7 @@ const TURN_BYTES: usize = 32 << 10;
 /// Limits the number of large buffers in the process, because stalled clients may hold them.
 static LARGE_BUFFERS: Semaphore = Semaphore::const_new(32);
 
-/// Clones share the socket.
+/// The buffered socket of an HTTP/2 connection. Clones share it.
 #[derive(Clone)]
 pub struct Socket(Rc<RefCell<State>>);
 
@@ -44,7 +44,7 @@ struct State {
 #[derive(Default)]
 struct Output {
     buffer: Vec<u8>,
-    /// How many of them the socket has taken.
+    /// How many bytes of `buffer` have been written to the socket.
     written_bytes: usize,
     large: Option<SemaphorePermit<'static>>,
 }

@@ -45,7 +45,7 @@ impl Turns {
     }
 }
 
-/// Only long calls time out here: they might wait forever, whereas unary calls always end.
+/// Waits for a permit. Only long calls time out, because the calls ahead of them may never end.
 async fn wait(turns: &Semaphore, shape: Shape) -> Result<SemaphorePermit<'_>, Error> {
     let turn = async { turns.acquire().await.expect("it is never closed") };
     if shape == Shape::Unary {

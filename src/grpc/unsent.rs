@@ -29,7 +29,7 @@ pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reserva
 /// The large responses of one connection.
 #[derive(Default)]
 pub struct Unsent {
-    /// Cleared whenever a chunk is sent. Each response holds a reference.
+    /// Set by each stall check, and cleared when a chunk is sent. Each response holds a reference.
     is_waiting: Arc<AtomicBool>,
 }
 
@@ -40,8 +40,8 @@ impl Unsent {
         tracker(self.is_waiting.clone())
     }
 
-    /// Makes [`Self::check_stalled`] cover a stream. Its chunks are not counted: watchers share
-    /// them, or the watch hub has counted them.
+    /// Makes [`Self::check_stalled`] cover a stream. No memory is reserved for its chunks: watchers
+    /// share them, or the watch hub has already accounted for them.
     pub fn follow(&self, chunks: Messages<Bytes>) -> Messages<Bytes> {
         let is_waiting = Arc::downgrade(&self.is_waiting);
         let split = move |mut bytes: Bytes| {

@@ -81,7 +81,7 @@ fn may_get(user: &User, route: Option<&Route>, path: &str, key: Option<&str>) ->
     })
 }
 
-/// `None` if everybody may send the request.
+/// Returns the role that a request needs, or `None` if everybody may send it.
 fn needed_role(route: Option<&Route>, method: &Method) -> Option<Role> {
     route.map_or(Some(Role::Admin), |route| route.role(method))
 }

@@ -53,8 +53,8 @@ pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluste
     }));
 }
 
-/// An added member finds its ID here by its peer URL. The read is linearizable, because a lagging
-/// member may still list a predecessor at the same URL.
+/// Returns each member's peer URL by ID, so that a newly added member can find its own ID. The read
+/// is linearizable, because a lagging member may still list a predecessor at the same URL.
 async fn list(replica: web::Data<Replica>) -> Result<HttpResponse, ApiError> {
     replica.catch_up(Instant::now() + TIMEOUT).await?;
     let members = replica.state().members();
@@ -76,7 +76,7 @@ fn list_as_etcd(replica: &Replica, cluster: &OwnCluster) -> Result<HttpResponse,
             name: profile.name,
         }
     }));
-    // After an empty list, Patroni would ask no other member.
+    // An error makes Patroni ask another member, whereas it would accept an empty list.
     if listed.is_empty() {
         return Err(Refusal::Failed("this member has not joined its cluster yet".into()).into());
     }

@@ -67,7 +67,7 @@ pub struct PeerState {
     pub chaos: Chaos,
 }
 
-/// `POST /peer/v1/batch`.
+/// `POST /peer/v1/batch`: checks the sender, and passes its calls to the acceptor or the replica.
 pub async fn batch(
     request: HttpRequest,
     payload: web::Payload,
@@ -240,7 +240,7 @@ async fn serve(
             let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
             match acceptors {
                 Some(acceptors) => overhear(&calls, acceptors.shards().proposers),
-                // A program that assembles its own node supplies only the public state.
+                // Embedding programs have no `AcceptorAdmin`, so use the shards in `PeerState`.
                 None => announce_ballots(&calls, &state.proposers),
             }
             ServeAcceptor::ask(acceptor, calls, held).await.map(BatchReplies::Acceptor)
@@ -250,7 +250,7 @@ async fn serve(
             let turn = await_turn_of_renewals(from, &calls).await;
             let served = replica.send(ServeReplica { from, calls, held }).map(Result::ok);
             let replies = match turn {
-                // The calls keep their memory even if the sender stops waiting.
+                // A separate task holds the renewals' permit even if the sender stops waiting.
                 Some(turn) => spawn_local(served.inspect(|_| drop(turn))).await.ok().flatten(),
                 None => served.await,
             };

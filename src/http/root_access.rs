@@ -40,7 +40,8 @@ impl Gate {
     }
 }
 
-/// The middleware of all listeners. Rare paths are boxed, to keep each request's future small.
+/// Middleware that checks the caller's etcd login before a request, and again after it if needed.
+/// Rare paths are boxed, to keep each request's future small.
 pub(crate) async fn require_root(
     gate: Option<Rc<Gate>>,
     request: ServiceRequest,

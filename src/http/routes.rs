@@ -257,8 +257,8 @@ pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
     routes.iter().for_each(|route| (route.add)(config, route.path));
 }
 
-/// Uses scopes, which match by prefix, so that routing tries no pattern for a v2 key or for a path
-/// outside `/v2`.
+/// Builds the routes below `/v2`. Scopes match by prefix, which spares v2 keys and paths outside
+/// `/v2` any pattern matching.
 fn v2_scope() -> actix_web::Scope {
     let scope = web::scope("/v2")
         .service(web::scope("/keys").default_service(web::to(v2::keys)))
@@ -318,7 +318,7 @@ where
 /// The routes of the peer listener.
 pub fn peer_routes(config: &mut web::ServiceConfig) {
     let version = DefaultHeaders::new().add((WIRE_HEADER, WIRE_VERSION.to_string()));
-    // A scope matches by prefix. A pattern for the ticket would cost each batch a regex search.
+    // A scope matches by prefix. A pattern for the batch ID would cost each batch a regex search.
     let scope = || web::scope(BATCH_PATH).wrap(version.clone());
     let batches = scope().guard(Post()).guard(fn_guard(guard::is_batch));
     config.service(batches.default_service(web::to(peer::batch)));

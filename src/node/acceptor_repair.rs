@@ -42,7 +42,7 @@ impl AcceptorStore for StandIn {
 pub struct Followed {
     store: Protected<EmbeddedStore, SafetyCopies>,
     repair: Option<Repair>,
-    /// The epoch in which the record was last brought up to date.
+    /// The epoch of the acceptor configuration for which `repair.json` was last updated.
     recorded: Option<Epoch>,
     guard: Option<BootstrapGuard>,
     started: Instant,
@@ -84,7 +84,7 @@ impl Followed {
         let epoch = membership.fence.configuration.as_ref()?.epoch;
         let (cluster, members) = (Some(epoch) != self.recorded).then(|| whole_in(membership))??;
         let repair = repair.clone();
-        // This may delete a store that was set aside, so it gets a thread and delays no calls.
+        // Updating the record may delete an old store. A separate thread keeps calls from waiting.
         let note = move || repair.note_whole(cluster, members, false);
         self.recorded = std::thread::Builder::new().spawn(note).ok().map(|_| epoch);
         Some(())

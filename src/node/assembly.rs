@@ -174,7 +174,8 @@ impl<'a> Assembly<'a> {
             if let Some(v3) = v3.clone() {
                 spawn_background(health_checks::scrub_on_request(disk.clone(), v3));
             }
-            // A mismatch stops all writes unless the member is repaired, so it is not the default.
+            // Members compare states only with self-repair or an explicit scrub interval, because
+            // a mismatch stops all writes until the member is repaired.
             let compares = self.repair.is_some() || etcd.scrub_interval.is_some();
             let interval = etcd.scrub_interval.unwrap_or(health_checks::DAILY);
             let node = self.deployment.node.clone();
@@ -216,7 +217,8 @@ impl<'a> Assembly<'a> {
         }
     }
 
-    /// Makes clients wait for a restore or authenticate. Call it before their state is cloned.
+    /// Makes the node reject clients until an awaited restore ends, and enables authentication.
+    /// Call it before the listeners clone the `ClientState`.
     pub fn restrict_clients(&mut self) {
         let Some(state) = &mut self.clients else { return };
         if self.options.await_restore {
@@ -225,7 +227,7 @@ impl<'a> Assembly<'a> {
         state.require_users();
     }
 
-    /// Returns `None` if the node serves no clients.
+    /// Returns the task that reports the node's health, or `None` if the node serves no clients.
     pub fn health_watch(&self) -> Option<HealthWatch> {
         Some(HealthWatch {
             state: self.clients.clone()?,

@@ -94,7 +94,7 @@ pub struct RunningProposer {
     pub clients: ClientState,
     /// The shards, which are notified when other proposers preempt them at this node's acceptor.
     pub proposers: Vec<Recipient<Preempted>>,
-    /// Responds to the inquiries of peers that have restarted.
+    /// The admin handle, through which the peer listener responds to peers that have restarted.
     pub acceptors: AcceptorAdmin,
     /// The event loops of all shards but the first.
     pub arbiters: Vec<Arbiter>,
@@ -191,7 +191,8 @@ pub fn start_proposer(
     Ok(RunningProposer { clients, proposers, acceptors, arbiters })
 }
 
-/// Asks the other nodes for their TTL countdowns, and whether they can reach this node's acceptor.
+/// Asks the other nodes how much of their keys' TTLs is left, and whether they can reach this
+/// node's acceptor.
 fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) {
     let own = deployment.actors.acceptor.as_ref().map(|acceptor| acceptor.id.clone());
     let deployed = Vec::from_iter(deployment.peers.values().map(ToString::to_string));
@@ -291,7 +292,7 @@ fn founding(deployment: &Deployment, proposer: &ProposerActor) -> Configuration 
     Configuration { addresses: addresses.collect(), ..proposer.configuration() }
 }
 
-/// How a proposer reaches acceptors.
+/// The settings from which a proposer builds its link to each acceptor.
 #[derive(Clone)]
 struct Links {
     cluster: String,

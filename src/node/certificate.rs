@@ -44,8 +44,9 @@ pub fn node_names(deployment: &Deployment) -> Vec<String> {
 
 /// Verifies the certificate for a node called `name`, now and on every reload.
 ///
-/// Returns a warning for each other advertised host that it lacks, since clients may use a name
-/// that the deployment does not know. A reload must not lose the hosts that it has.
+/// An advertised host that peers do not dial only causes a warning if the certificate lacks it:
+/// clients may use a name that the deployment does not know. A reloaded certificate must keep the
+/// advertised hosts that the current one has.
 pub fn require(tls: &Tls, deployment: &Deployment, name: &str) -> Result<Vec<String>, TlsError> {
     if !starts_alone(deployment) {
         return require_for(purpose(deployment), tls, deployment, name);
@@ -94,7 +95,7 @@ fn require_for(
     Ok(missing.iter().map(warning).collect())
 }
 
-/// The host that peers connect to, unless they may know this node by an unlisted DNS name.
+/// The host by which peers reach this node. `None` if they may use a DNS name that it cannot know.
 fn dialed_host(deployment: &Deployment) -> Option<String> {
     let uses_addresses = !deployment.listen.peer?.ip().is_unspecified()
         && !deployment.peers.is_empty()

@@ -1,6 +1,6 @@
-//! Reads the facts for a [start](crate::identity::start) from a data directory, and updates it.
-//!
-//! A store is set aside within `store/`, which may be a mount point or a link.
+//! Reads from a data directory the `Facts` that decide how a node [starts](crate::identity::start),
+//! and makes the file changes that follow. A store that is being replaced is *set aside*: its files
+//! move to a subdirectory of `store/`, since `store/` itself may be a mount point or a link.
 
 use std::path::Path;
 use std::time::SystemTime;

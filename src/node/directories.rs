@@ -8,9 +8,11 @@ use rustix::fs::{Access, access};
 
 use crate::config::{Deployment, RaftActor};
 
-/// Where a replica keeps snapshots in transit. The default, next to the data directory, moves
-/// inside it if it is unwritable or would be created outside the data's volume. Snapshot files do
-/// not outlive the process, so the choice may differ between starts.
+/// Returns the directory for the Raft snapshots that a replica sends and receives.
+///
+/// This is the configured directory, with one exception. The default `DATA_DIR-snap` is replaced by
+/// `DATA_DIR/snapshots` if it is unwritable, or if it does not exist and `DATA_DIR` is a mount
+/// point. Snapshot files do not outlive the process, so the choice may differ between starts.
 #[doc(hidden)]
 pub fn snapshot_dir(deployment: &Deployment, actor: &RaftActor) -> PathBuf {
     let (data, configured) = (&deployment.data_dir, &actor.snapshot_dir);

@@ -1,4 +1,5 @@
-//! A node's disk. Its stores share it, and so share one append-only log and each sync.
+//! The storage engine (`Disk`) of a node. An acceptor and a replica on one node share it, so their
+//! writes go to the same append-only log and share each fsync.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ pub struct NodeDisk {
 }
 
 impl NodeDisk {
-    /// The disk in a node's data directory.
+    /// Prepares to use `store/` in the data directory, without opening it yet.
     pub fn new(data_dir: &Path) -> Self {
         let directory = data_dir.join("store");
         let was_there = directory.exists();

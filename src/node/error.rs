@@ -22,7 +22,7 @@ pub enum StartError {
     Listen {
         /// The listener's name.
         listener: &'static str,
-        /// Its address.
+        /// The address that could not be bound.
         address: SocketAddr,
         /// The operating system's error.
         error: io::Error,
@@ -33,17 +33,17 @@ pub enum StartError {
     /// An acceptor's store cannot be opened.
     #[error("acceptor {acceptor}: {error}")]
     Store {
-        /// The acceptor.
+        /// The acceptor that owns the store.
         acceptor: AcceptorId,
-        /// The cause.
+        /// Why opening the store failed.
         error: OpenError,
     },
     /// An acceptor's Redis server is unsafe: it may lose acknowledged writes.
     #[error("acceptor {acceptor}: {error}")]
     Redis {
-        /// The acceptor.
+        /// The acceptor that keeps its data in that Redis server.
         acceptor: AcceptorId,
-        /// The cause.
+        /// Why the Redis server failed the startup check.
         error: RedisError,
     },
     /// The proposer's saved configuration cannot be read.
@@ -60,9 +60,9 @@ pub enum StartError {
     /// A replica's store cannot be opened.
     #[error("replica {id}: {error}")]
     ReplicaStore {
-        /// The replica.
+        /// The replica that owns the store.
         id: ReplicaId,
-        /// The cause.
+        /// Why opening the store failed.
         error: OpenError,
     },
     /// A replica's data is corrupt.
@@ -72,9 +72,9 @@ pub enum StartError {
          never used and no data, which gets everything from its peers"
     )]
     ReplicaData {
-        /// The replica.
+        /// The replica that must be replaced.
         id: ReplicaId,
-        /// The cause.
+        /// The error from reading the replica's store.
         error: StoreError,
     },
     /// A replica's snapshot directory cannot be used.
@@ -86,9 +86,9 @@ pub enum StartError {
     /// A replica failed to start.
     #[error("replica {id}: {error}")]
     Replica {
-        /// The replica.
+        /// The ID of this node's replica.
         id: ReplicaId,
-        /// The cause.
+        /// The error that the Raft layer reported.
         error: raft::StartError,
     },
     /// Data of release 900dea8 has to be migrated first.
@@ -110,12 +110,12 @@ impl StartError {
         }
     }
 
-    /// The exit code, if the system reported an I/O error. Corrupt data keeps the code of earlier
-    /// releases, which scripts rely on.
+    /// Returns exit code 74 if the store failed because of an I/O error. For corrupt data it
+    /// returns `None`, because scripts rely on the exit code that earlier releases used for that.
     #[doc(hidden)]
     pub fn disk_status(&self) -> Option<i32> {
-        // The released `OpenError` and `StoreError` carry only text, so the function that wrote a
-        // system error into it also recognizes it.
+        // `OpenError` and `StoreError` are public and carry only text. So an I/O error is detected
+        // by searching that text for the message of each error number.
         let damage = self.damage()?;
         let mut known = (1..=MAX_ERRNO).map(io::Error::from_raw_os_error);
         known.any(|error| damage.contains(&error.to_string())).then_some(DISK_STATUS)

@@ -16,9 +16,9 @@ pub struct EtcdFront {
     pub options: Arc<EtcdOptions>,
     /// Where the node listens.
     pub listeners: Listeners,
-    /// For the client, metrics and dashboard listeners that use TLS.
+    /// The certificates of the client, metrics and dashboard listeners that use TLS.
     pub client_tls: Option<Tls>,
-    /// For the peer listeners that use TLS.
+    /// The certificates of the peer listeners that use TLS.
     pub peer_tls: Option<Tls>,
     /// How the cluster was bootstrapped, for initial members that start later. Null if unknown.
     pub charter: serde_json::Value,
@@ -35,7 +35,7 @@ pub struct EtcdFront {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listeners {
-    /// Each address appears once.
+    /// The addresses to listen on, without duplicates.
     pub endpoints: Vec<Endpoint>,
     /// Whether client listeners serve the JSON gateway.
     pub has_gateway: bool,
@@ -48,15 +48,15 @@ pub struct Listeners {
 /// One address that the node listens on.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
-    /// What it serves.
+    /// The kind of traffic that this address accepts.
     pub serves: Serves,
     /// An unspecified IP means all IPv4 and IPv6 interfaces, and port 0 means any free port.
     pub address: SocketAddr,
     /// A Unix socket that takes the place of `address`.
     pub path: Option<PathBuf>,
-    /// Whether it uses TLS.
+    /// Whether the listener uses TLS.
     pub is_tls: bool,
-    /// Whether it uses TLS, but also serves clients that do not.
+    /// Whether a TLS listener also serves plaintext clients on the same address.
     pub is_also_plain: bool,
 }
 

@@ -1,4 +1,6 @@
-//! Reports a node's health in its log and to systemd.
+//! Reports a node's health in its log and to systemd. While the node waits for a restore, it also
+//! looks for a *survivor*: a peer that still has another cluster's data, which may be newer than
+//! any backup.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -24,12 +26,12 @@ const START_INTERVAL: Duration = Duration::from_millis(100);
 /// Watches the health of a node that serves clients.
 pub struct HealthWatch {
     pub state: ClientState,
-    /// The node's acceptor, if it runs one.
+    /// The ID of the node's own acceptor, which the startup check does not count as a peer.
     pub acceptor: Option<AcceptorId>,
 }
 
 impl HealthWatch {
-    /// Runs until the node stops.
+    /// Reports to systemd, logs health changes and looks for a survivor, until the node stops.
     pub async fn run(self) {
         tokio::join!(self.await_start(), self.log_changes(), self.look_for_survivor());
     }
@@ -44,7 +46,7 @@ impl HealthWatch {
             sleep(START_INTERVAL).await;
         }
         loop {
-            // An idle CASPaxos node does not notice that it has lost its quorum.
+            // An idle CASPaxos node does not notice a lost quorum, so it has to probe with a read.
             let health = match self.state.acceptors() {
                 Some(_) => self.state.probe_health(quorum_timeout()).await,
                 None => self.state.observe_health(None).await,
@@ -81,8 +83,9 @@ impl HealthWatch {
         }
     }
 
-    /// A leftover `--await-restore` lets an emptied majority start a new cluster. If a member of
-    /// the previous cluster then responds, the operator must learn of its data before a restore.
+    /// While a restore is awaited, polls the peers, and logs an error if one has another cluster's
+    /// data. A leftover `--await-restore` lets a majority that lost its data start a new cluster,
+    /// and the operator must learn of the surviving data before restoring a backup.
     async fn look_for_survivor(&self) -> Option<()> {
         let (state, inquirer) = (&self.state, Inquirer::default());
         let v3 = state.service.v3()?;

@@ -20,7 +20,8 @@ pub enum InitialMembers {
 }
 
 impl InitialMembers {
-    /// Waits until the replica has caught up, because it may have missed the addition of a member.
+    /// Logs the listed members that the cluster has never had. It first waits for the replica to
+    /// catch up, because a lagging replica may have missed the addition of a member.
     pub async fn warn_of_unknown(self, replica: Replica, node: String) {
         while !replica.has_caught_up() {
             tokio::time::sleep(CATCH_UP_INTERVAL).await;

@@ -90,7 +90,7 @@ pub struct Clients<'a> {
 }
 
 impl<'a> Clients<'a> {
-    /// Must be called on the consensus loop.
+    /// Starts the v3 API and sets the connection limit. Must be called on the consensus loop.
     pub fn new(
         deployment: &'a Deployment,
         security: &Security,
@@ -221,7 +221,7 @@ impl Listener {
     }
 }
 
-/// A bounded HTTP server on one listener.
+/// Starts an HTTP server on `socket`, under the TLS settings and connection limit of `entrance`.
 ///
 /// It accepts on the caller's event loop, and serves on the loops of `pool`. With a local pool, a
 /// request never waits for another thread to wake up, which on a small machine takes longer than
@@ -252,7 +252,7 @@ pub fn try_addresses(deployment: &Deployment) -> Result<(), StartError> {
     try_addresses_with(deployment, NodeOptions::default())
 }
 
-/// Like `try_addresses`, but includes the listeners in the node's options.
+/// Checks that the deployment's addresses and the Redis address in `options` can be bound.
 pub fn try_addresses_with(deployment: &Deployment, options: NodeOptions) -> Result<(), StartError> {
     let Listen { client, peer, admin } = deployment.listen;
     let all = [("client", client), ("peer", peer), ("admin", admin), ("redis", options.redis)];

@@ -21,8 +21,9 @@ use crate::store::Disk;
 
 /// How often the other members are polled, and the longest pause between local measurements.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// How often an unchanged warning is repeated, and how long memory must be ample to end it.
+/// How often an unchanged warning about low memory is repeated.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(600);
+/// How long memory must be ample before the shortage is logged as over.
 const CALM_TIME: Duration = Duration::from_secs(10);
 const PROMPT_RELEASE_INTERVAL: Duration = Duration::from_millis(100);
 /// How long after its start a member may still be replaying and compacting its store.
@@ -173,7 +174,7 @@ impl Peer {
         self.report
     }
 
-    /// Drops the report and any request, so that neither outlasts the shortage that prompted it.
+    /// Discards the peer's report and request in flight, so that no stale report is used later.
     fn forget(&mut self) {
         (self.request, self.report) = (None, None);
     }

@@ -19,7 +19,7 @@ use crate::serving::health::quorum_timeout;
 
 const NO_RESPONSE: &str = "it does not respond to this member";
 
-/// Asks the other voters of a Raft cluster.
+/// Returns the URL and the state of each other voter in a Raft cluster.
 pub async fn survey_replicas(inquirer: &Inquirer, replica: &Replica) -> Vec<(String, PeerState)> {
     let peers = replica.identify_voters().await.into_iter().map(async |(url, response)| {
         let state = match (response, url.parse()) {
@@ -32,7 +32,7 @@ pub async fn survey_replicas(inquirer: &Inquirer, replica: &Replica) -> Vec<(Str
     join_all(peers).await
 }
 
-/// Asks the acceptors of a CASPaxos cluster. The result has the peers and this node's cluster.
+/// Asks the acceptors of a CASPaxos cluster. Sets only `peers` and `cluster` in the result.
 pub async fn survey_acceptors(
     inquirer: &Inquirer,
     admin: &AcceptorAdmin,

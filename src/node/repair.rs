@@ -1,4 +1,6 @@
-//! Executes the [plans](crate::identity::start) for a node's store: its start, and its self-repair.
+//! Opens and self-repairs a node's store. Given the latest event (a `Response`) and the repair
+//! record (`repair.json`), the [planner](crate::identity::start) returns actions such as opening
+//! the store, moving it aside or restarting the process. `Repair` executes them.
 
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
@@ -51,8 +53,8 @@ impl Repair {
         lock(&self.record).clone()
     }
 
-    /// Opens the store. Returns none if the disk was replaced with an in-memory placeholder. `open`
-    /// also returns whether the store belongs to a cluster.
+    /// Opens the store with `open`, which also returns whether it belongs to a cluster. The result
+    /// has no store if the node must run on an in-memory placeholder until it is repaired.
     pub fn start<Store>(
         &self,
         disk: &mut NodeDisk,
@@ -118,7 +120,7 @@ impl Repair {
         }
     }
 
-    /// Executes a running member's plan for this response. The plan may restart the process.
+    /// Plans and executes a running member's reaction to an event. This may restart the process.
     pub fn handle(&self, response: Response) {
         assert_eq!(self.execute(response), Ok(None), "only a start asks for more");
     }
@@ -183,7 +185,7 @@ impl Repair {
         let repair = self.clone();
         let retry = move || {
             let began = Instant::now();
-            // A store may pass the verification, and fail again when it is opened.
+            // Back off after recent failures: a store may pass verification and still fail to open.
             let failures = repair.record().recent_failures(read_facts(&repair.data_dir).now);
             let mut pause = RETRY_PAUSES.0 * (1 << failures.min(7));
             loop {
@@ -193,7 +195,7 @@ impl Repair {
                     log::warn!("{}: the store can be read again", repair.name);
                     repair.restart_after(Response::Readable);
                 }
-                // A large store must not keep its disk busy.
+                // Pause for longer after a slow check, so that a large store does not hog the disk.
                 pause = (began.elapsed() / 4)
                     .max(2 * attempt.elapsed())
                     .clamp(RETRY_PAUSES.0, RETRY_PAUSES.1);

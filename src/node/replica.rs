@@ -38,18 +38,19 @@ use crate::store::{ReplicaIdentity, claim};
 
 /// How often peer connections are kept alive. It is shorter than their idle timeout.
 const KEEP_INTERVAL: Duration = Duration::from_secs(5);
-/// The interval for peers with DNS names, so a follower learns a new address while DNS still works.
+/// The shorter keep-alive interval for peers with DNS names, so that a follower learns a peer's new
+/// address while DNS still works.
 const KEEP_NAMED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Handles to a running replica.
 pub struct RunningReplica {
-    /// The replica itself.
+    /// The handle to the Raft replica's state and operations.
     pub replica: Replica,
     /// The state that serves clients and operators.
     pub clients: ClientState,
     /// The recipient of other replicas' calls.
     pub address: (ReplicaId, Recipient<ServeReplica>),
-    /// Its self-repair, and the cluster that its store belonged to at the start.
+    /// With self-repair: its handle, and the cluster that the store belonged to at startup.
     pub repair: Option<(Repair, Option<ClusterId>)>,
 }
 

@@ -1,6 +1,6 @@
-//! The directory in which a node saves acceptors' [safety copies](crate::caspaxos::safety_copy).
-//!
-//! An embedded store is copied as a data directory, and a Redis server as a file of commands.
+//! Saves [safety copies](crate::caspaxos::safety_copy): backups of an acceptor's data, taken before
+//! a repair or a recovery from copies changes it, so that the operator can roll back. An embedded
+//! store is copied as a data directory, and a Redis server as a file of commands.
 
 use std::error::Error;
 use std::fs;

@@ -34,7 +34,7 @@ static OPEN_LISTENERS: LazyLock<IntGauge> = LazyLock::new(|| {
 /// The node logs a warning if its certificate expires within this time.
 const WARNING_TIME: Duration = Duration::from_secs(30 * 86_400);
 
-/// How often `gryadka-etcd` repeats that warning.
+/// How often `gryadka-etcd` repeats the warning that its certificate expires soon.
 const WARNING_INTERVAL: Duration = Duration::from_hours(1);
 
 /// How often `gryadka-etcd` checks for replaced certificate files.
@@ -123,7 +123,7 @@ pub async fn reload_when_replaced(node: String, front: EtcdFront) {
                 Ok(None) | Err(_) => {}
             }
         }
-        // Between the two reloads, the report would warn of a certificate that has been replaced.
+        // Report the expiry only after both reloads, or it could warn of a replaced certificate.
         if has_reloaded {
             due = report();
         }
@@ -201,7 +201,7 @@ impl Security {
         Ok(())
     }
 
-    /// Returns `None` if the node has no users file.
+    /// Returns the users from the users file, or `None` if the node has no such file.
     pub fn users(&self) -> Option<SharedUsers> {
         self.users.as_ref().map(|(_, users)| users.clone())
     }
@@ -213,7 +213,7 @@ impl Security {
         }
     }
 
-    /// Unreadable or invalid files leave the previous contents in use.
+    /// Rereads the certificates and users. After an error, the previous ones stay in use.
     async fn reload(&self) {
         let node = &self.node;
         match self.tls.as_ref().map(Tls::reload) {

@@ -23,10 +23,10 @@ use crate::config::Threads;
 
 /// How often the load of the threads is measured.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
-/// The main thread's stack size, because a single-threaded node runs the same handlers there.
+/// A connection thread's stack size. It equals the main thread's, which may run the same handlers.
 const STACK_BYTES: usize = 8 << 20;
-/// How long a thread for blocking work may be idle. Such threads take turns, and each holds about
-/// 2 MiB of freed memory. With Tokio's 10 s, a few jobs a second keep all threads of a burst alive.
+/// How long a thread for blocking work may be idle before it exits. Each holds about 2 MiB of freed
+/// memory. Jobs rotate among them, so with Tokio's 10 s a few jobs a second would keep all alive.
 const BLOCKING_KEEP_ALIVE: Duration = Duration::from_millis(100);
 
 static CONNECTIONS: LazyLock<IntGaugeVec> = LazyLock::new(|| {

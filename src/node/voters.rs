@@ -10,7 +10,7 @@ use crate::operations::{AcceptorAdmin, Location};
 pub enum Voter {
     Own,
     Peer(String),
-    /// A Redis server.
+    /// An acceptor in a Redis server, or one whose address is unknown.
     External,
 }
 

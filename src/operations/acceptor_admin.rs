@@ -1,5 +1,10 @@
 //! `AcceptorAdmin`, with which operators inspect and change the acceptors through a node's
-//! proposer. Read this file first. The submodules add listings, repairs, readiness and sweeps.
+//! proposer. Read this file first. The submodules add listings, repairs, readiness and tombstone
+//! removal.
+//!
+//! A *rescan* reads every key through the proposer, which leaves each value on a quorum of the
+//! current acceptors. An acceptor's *fence* is the lowest configuration number (epoch) and garbage
+//! collection number (age) that it serves; it rejects calls that carry lower ones.
 
 mod former;
 mod merged;
@@ -40,9 +45,10 @@ pub struct AcceptorAdmin {
     shards: Vec<Addr<Proposer>>,
     view: Arc<ProposerView>,
     service: Service,
-    /// The peer and acceptor addresses in the deployment file.
+    /// Every address in the deployment file, of peers and of acceptors, for `known_addresses`.
     deployed: Arc<[AcceptorAddress]>,
-    /// The acceptors of the deployment file. Links prefer these addresses to stored ones.
+    /// The address of each initial acceptor in the deployment file. It overrides the address that
+    /// the cluster's configuration has for that acceptor.
     founders: Arc<BTreeMap<AcceptorId, AcceptorAddress>>,
     /// Whether a rescan sends each value to all acceptors, even if a quorum holds it.
     rewrites: bool,
@@ -59,7 +65,7 @@ pub struct KeyCopy {
     pub record: Record,
 }
 
-/// The result of rescanning one page of keys.
+/// The result of rescanning one page of keys: reading each, so that a current quorum holds it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rescanned {
@@ -108,7 +114,7 @@ pub type AcceptorPage = Result<ListPage, String>;
 impl AcceptorAdmin {
     /// The timeout of one call to an acceptor.
     const TIMEOUT: Duration = Duration::from_secs(1);
-    /// The most attempts at a call while the acceptor's fence differs from the proposer's.
+    /// The most attempts at a call while acceptor and proposer disagree on the epoch or the age.
     const TRIES: usize = 5;
     /// The timeout of a reconfiguration step.
     const STEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -151,7 +157,7 @@ impl AcceptorAdmin {
         self.founders.get(id)
     }
 
-    /// The service that runs commands through the first shard, whose configuration this shows.
+    /// Returns a service that uses only the first shard, whose state `configuration` reports.
     pub(super) fn service(&self) -> &Service {
         &self.service
     }
@@ -254,7 +260,7 @@ impl AcceptorAdmin {
                 let request = Request::Register(key.clone(), request);
                 self.ask(id.clone(), None, request, Self::TIMEOUT)
             };
-            // No acceptor promises the lowest ballot, so the conflict reveals its current promise.
+            // A prepare with the lowest ballot always fails, and the reply has the current promise.
             let prepare = RegisterRequest::Prepare { ballot: Ballot::ZERO };
             let copy = match futures::join!(ask(RegisterRequest::Read), ask(prepare)) {
                 (
@@ -279,7 +285,7 @@ impl AcceptorAdmin {
     ) -> Result<(), WipeError> {
         let wipe = Request::Membership(MembershipRequest::Wipe);
         let reply = self.ask(id.clone(), address, wipe, Self::WIPE_TIMEOUT).await;
-        // The proposer never sends this request to a member.
+        // The proposer never sends a wipe to a configured acceptor, so that needs its own error.
         let is_member = self.configuration().acceptors().any(|member| *member == id);
         match reply {
             Some(Reply::Wiped) => Ok(()),
@@ -415,8 +421,8 @@ impl AcceptorAdmin {
         Some(shown)
     }
 
-    /// Combines the obstacles of all shards, because each knows only of its own writes. Returns
-    /// `None` if a proposer has stopped.
+    /// Returns what blocks writes, such as full acceptors, merged over all shards because each
+    /// knows only of its own writes. Returns `None` if a shard has stopped.
     pub(crate) async fn obstacles(&self) -> Option<Obstacles> {
         let mut all = Obstacles::default();
         for shard in &self.shards {
@@ -443,7 +449,7 @@ impl AcceptorAdmin {
         loop {
             tries.next()?;
             match self.ask_once(to.clone(), address.clone(), request.clone(), timeout).await {
-                // The proposer adopts the acceptor's fence or sends its own, so a retry may work.
+                // The side with the older epoch or age gets the newer one, so a retry may work.
                 Some(Reply::Fenced(_) | Reply::Behind) if !tries.is_empty() => {}
                 reply => return reply,
             }

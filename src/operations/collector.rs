@@ -50,8 +50,8 @@ pub struct CollectorStatus {
     pub collections: u64,
     /// The highest number of deleted keys on any responding acceptor.
     pub backlog: u64,
-    /// For how long the oldest of them may have waited, in seconds. Near 0 while another node
-    /// collects.
+    /// How long the oldest tombstone may have waited for removal, in seconds. It is near 0 while
+    /// another node collects.
     pub oldest_seconds: u64,
     /// The reason why collection is blocked, if it is.
     pub waits_for: Option<String>,
@@ -84,7 +84,7 @@ pub struct Collector {
 struct Progress {
     /// The number of tombstones at each acceptor; empty while collection has to wait.
     dead: RefCell<Vec<(AcceptorId, u64)>>,
-    /// Signals a new watermark.
+    /// Wakes the loop that removes tombstones after a new watermark has been raised.
     raised: Notify,
     /// The proposer considers the tombstones up to this floor safe to remove.
     due: Cell<Option<TombstoneFloor>>,
@@ -94,7 +94,7 @@ struct Progress {
     reserved: Cell<u64>,
     /// The tombstones from before this time are gone; `None` without a backlog.
     clean_until: Cell<Option<Instant>>,
-    /// Whether the latest sweep was abandoned. Another node's links may be better.
+    /// Whether the latest sweep was abandoned. This node then pauses, so that another can try.
     has_failed: Cell<bool>,
 }
 
@@ -315,7 +315,8 @@ impl Collector {
     }
 }
 
-/// The keys of a page that are due. The next watermark will cover the others.
+/// Returns the tombstones in a page that are old enough to remove. Also records the highest ballot
+/// and index seen, so that the next watermark covers the remaining tombstones.
 fn due_keys(page: ListPage, progress: &Progress) -> impl Iterator<Item = Key> {
     let entries = page.entries.into_iter().filter(|entry| !entry.key.is_reserved());
     entries.filter_map(|entry| {

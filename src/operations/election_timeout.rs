@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-/// Below this many round trips, one late heartbeat or one new connection causes an election.
+/// With an election timeout below this many round trips, one late heartbeat or one new connection
+/// causes an election.
 const MIN_ROUND_TRIPS: u32 = 4;
-/// etcd advises this many.
+/// The election timeout that etcd advises, in round trips.
 const SUGGESTED_ROUND_TRIPS: u32 = 10;
 const STEP_MS: u64 = 500;
 

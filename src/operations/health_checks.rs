@@ -1,4 +1,5 @@
-//! Finds corruption before a read does, by scrubbing the stored bytes and comparing Raft states.
+//! Finds corruption before a client's read does. A *scrub* rereads and verifies the store's files.
+//! A *comparison* checks that the Raft members have the same state at one index of the Raft log.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
@@ -53,7 +54,7 @@ pub(crate) fn start(disk: &Disk, v3: Option<V3>) -> Result<(), String> {
     Ok(())
 }
 
-/// On a leader, starts a comparison and returns its index.
+/// On a leader, has the members compare their states, and returns the Raft log index compared.
 pub(crate) async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
     let can_compare =
         |v3: &V3| v3.replica().leader() == Some(v3.member_id()) && v3.replica().has_repair_level();

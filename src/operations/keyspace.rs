@@ -58,7 +58,7 @@ impl ProposerKeyspace {
         ProposerKeyspace { acceptors, handoffs, published }
     }
 
-    /// Hand-offs for the commands that bypass the keyspace, one per shard.
+    /// Returns a queue into each proposer shard, for commands that are submitted to it directly.
     pub fn open_inboxes(&self) -> Vec<Handoff<Submit>> {
         self.shards().open_inboxes()
     }
@@ -77,7 +77,7 @@ impl ProposerKeyspace {
         let key = key_of(&write)?;
         let mut highest_index = None;
         let result = match self.delete_below(&write, &admission, &mut highest_index).await {
-            // Acceptors with a full disk delete only keys that exist.
+            // Skip the final delete if that key is absent: a full acceptor would reject it.
             Ok(()) if highest_index.is_some() && self.is_absent(&key, &admission).await => {
                 Err(Error::new(ErrorCode::KeyNotFound, key.as_str(), 0).into())
             }
@@ -117,7 +117,7 @@ impl ProposerKeyspace {
         context().accountant.admit_write(cost, exact).await.map(drop)
     }
 
-    /// Sets `highest_index` as soon as any key may have been deleted.
+    /// Deletes every key below `write.name`. Sets `highest_index` once any may have been deleted.
     async fn delete_below(
         &self,
         write: &Write,
@@ -161,7 +161,7 @@ impl Keyspace for ProposerKeyspace {
 
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event> {
         if write.recursive && write.operation == Operation::Delete {
-            // It continues if the client disconnects.
+            // A separate task finishes the recursive delete even if the client disconnects.
             let task = spawn_background(clients::fork(self.clone().delete_tree(write, admission)));
             return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
         }
@@ -260,7 +260,7 @@ impl Proposers for ProposerKeyspace {
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>> {
         Box::pin(async {
             let absent = Key::try_from("\0absent").expect("a constant");
-            // The first shard publishes what it learns.
+            // Read through the first shard, because only that one updates the shared state.
             let first = Shards { proposers: &self.shards().proposers[..1], ..self.shards() };
             first.submit(absent, Command::Get.into(), None).await.map(drop)
         })

@@ -19,8 +19,9 @@ const READ_INTERVAL: Duration = Duration::from_secs(1);
 const READ_TIMEOUT: Duration = Duration::from_secs(3600);
 /// A read is abandoned after this long without a leader. On a busy link, heartbeats may be late.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
-/// How often the timestamp is saved while it advances: with writes, and on an idle cluster.
+/// How often the time up to which the learner has all writes is saved, while writes arrive.
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the learner's time is saved while the cluster has no writes.
 const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// How far a learner lags: it has every write that was acknowledged more than this long ago. It is
@@ -32,7 +33,7 @@ pub fn lag(is_learner: bool) -> Option<Duration> {
     }
 }
 
-/// Tracks that moment and saves it in the store, whenever the replica is a learner.
+/// While the replica is a learner, tracks and saves the time up to which it has all writes.
 pub async fn track_learner(replica: Replica, id: u64, disk: Disk) {
     let is_learner = || replica.state().members().is_learner(id) && replica.doubt().is_none();
     let applied = || replica.state().summary().applied.index();

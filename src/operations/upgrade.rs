@@ -1,4 +1,5 @@
-//! Reads and raises the feature level and the index floor of a cluster, on either protocol.
+//! Reads and raises two cluster-wide numbers, on either protocol: the feature level, which says
+//! which data formats are in use, and the index floor, above which the indices of new keys start.
 
 use futures::future::join_all;
 use requests::Service;
@@ -16,7 +17,7 @@ pub(crate) struct Upgrader<'a> {
     pub cluster: &'a str,
     pub node: &'a str,
     pub service: &'a Service,
-    /// `None` on Raft.
+    /// The handle to the CASPaxos acceptors, or `None` on Raft.
     pub acceptors: Option<&'a AcceptorAdmin>,
 }
 

@@ -13,7 +13,8 @@ use util::lock;
 use crate::kv::Key;
 use crate::serving::outcome::Outcome;
 
-/// A command's name and key. If a write is dropped before it is recorded, its outcome is unknown.
+/// A command's name and key, kept until its outcome is recorded. Dropping it earlier records a
+/// write as having an unknown outcome.
 pub struct Subject {
     pub name: &'static str,
     register: Option<Key>,
@@ -123,7 +124,7 @@ impl Accounting {
         (state.last_command, state.active_at) = (subject.name, ended);
     }
 
-    /// `user` must be a known user, because any other name may be a secret.
+    /// Audits a failed login. Pass `user` only if it exists: an unknown name may be a password.
     pub fn record_failed_login(&self, user: Option<&str>) {
         user.into_iter().for_each(clients::note_login_attempt);
         clients::update_audit(|entry| {

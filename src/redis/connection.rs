@@ -99,7 +99,7 @@ struct Client {
     ticks: Ticks,
     login: Option<Login>,
     outages: OutageWatch,
-    /// Present while the client has subscriptions.
+    /// The source of Sentinel announcements, while the client has subscriptions.
     announcements: Option<Receiver<Announcement>>,
     since: Since,
     /// When the client must have sent what the node is waiting for.
@@ -166,7 +166,8 @@ impl Client {
         }
     }
 
-    /// Reads the input that has arrived, which may belong to the open group, or starts that group.
+    /// Reads input that has already arrived, since it may add to the batch of commands on one key
+    /// that is being collected. If there is none, starts to commit that batch.
     async fn complete_group(&mut self) -> io::Result<Next> {
         let parsed_bytes = self.parsed_bytes() + self.pipeline.open_bytes();
         if !self.socket.read_now(parsed_bytes) {
@@ -256,7 +257,8 @@ impl Client {
         if self.is_revoked() {
             return Ok(self.close_with(Reply::error(REVOKED)).await);
         }
-        // The session looks scripts up immediately, and clients do not wait for a load to finish.
+        // These commands read the script cache immediately, and clients pipeline them right after
+        // a `SCRIPT LOAD`. So earlier loads must finish first.
         let needs_scripts = |name: &Bytes| {
             ["evalsha", "script"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
         };

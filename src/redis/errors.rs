@@ -7,8 +7,8 @@ use crate::serving::outcome::Outcome;
 
 pub(super) const REVOKED: &str = "NOAUTH this connection's user was removed or its token replaced";
 
-/// Some clients resend a command after `TRYAGAIN`, `READONLY`, `LOADING` or `CLUSTERDOWN`. None
-/// knows `UNKNOWN`, so that reaches the application.
+/// Maps a failure to a Redis error. Some clients resend a command after `TRYAGAIN`, `READONLY`,
+/// `LOADING` or `CLUSTERDOWN`, so a command that may have run gets `UNKNOWN`, which none retries.
 pub(super) fn explain(refusal: &Refusal) -> (Outcome, Reply) {
     let (outcome, code) = match refusal {
         Refusal::Unknown(_) | Refusal::Superseded => {

@@ -12,7 +12,7 @@ use resp::{REDIS_VERSION, Reply};
 use super::discovery::Identity;
 use super::server::Api;
 
-/// The sections for one client.
+/// The inputs from which one client's `INFO` reply is rendered.
 pub(super) struct Info<'a> {
     pub api: &'a Api,
     pub is_serving: bool,
@@ -23,7 +23,6 @@ pub(super) struct Info<'a> {
 /// A section's name, and the function that renders its fields.
 type Section<T> = (&'static str, fn(&T) -> String);
 
-/// The statistics of one command.
 #[derive(Default)]
 struct Calls {
     count: u64,

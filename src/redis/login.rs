@@ -14,7 +14,7 @@ const DEFAULT_USER: &[u8] = b"default";
 /// How a client has authenticated.
 pub(super) struct Login {
     name: String,
-    /// `None` for a certificate.
+    /// The token that the client sent, or `None` if it logged in with a certificate.
     token: Option<Token>,
 }
 

@@ -31,8 +31,8 @@ pub(super) struct Scans {
 struct Cursors(BTreeMap<u64, (String, Traits)>);
 
 impl Cursors {
-    /// The numbers start at random, so that another node's cursor is not mistaken for one of these.
-    /// They stay below 2^53, which JavaScript can hold.
+    /// Stores a key name and returns its new cursor. Cursors start at a random number, so that
+    /// another node's cursor is not mistaken for one, and stay below 2^53 for JavaScript clients.
     fn remember(&mut self, after: String, owner: Traits) -> u64 {
         if self.0.len() >= MAX_CURSORS {
             let crowd = Crowd::among(self.0.values().map(|(_, owner)| *owner), owner);

@@ -42,10 +42,10 @@ pub(super) struct Socket {
     /// Whether the stream may hold back bytes, as TLS does.
     needs_flush: bool,
     request_memory: Option<Reservation>,
-    /// Covers the peak size of the output buffer, until that is empty again.
+    /// The memory reserved for the output buffer's peak size, until the buffer is empty again.
     reply_memory: Reservation,
     peak_output_bytes: usize,
-    /// Present while a reply that has a reservation waits for the client.
+    /// Tracks how fast the client reads, while a reply with reserved memory is being sent.
     transfer: Option<Transfer>,
     read_bytes: u64,
     /// Whether the client has reset the connection. What it sent before still runs, as in Redis.
@@ -79,8 +79,8 @@ impl Socket {
         }
     }
 
-    /// Reserves memory before the next read, given what has been parsed but not executed.
-    /// Returns whether it holds any.
+    /// Reserves memory for a large request before the next read. `parsed_bytes` is the input that
+    /// was parsed but not yet executed. Returns whether the socket holds a reservation.
     pub async fn reserve_input(&mut self, parsed_bytes: usize) -> Result<bool, Refusal> {
         let bytes = parsed_bytes + self.input.len();
         if bytes <= SMALL_BYTES {

@@ -36,7 +36,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 type Lines = mpsc::Sender<io::Result<Bytes>>;
 type Parts = mpsc::Receiver<io::Result<Bytes>>;
 
-/// A replica whose applied state is worth saving.
+/// This node's replica as the source of a backup, once it is known to hold a cluster's data.
 pub(crate) struct Local {
     replica: Replica,
     cluster: Option<ClusterId>,
@@ -286,7 +286,7 @@ impl Export {
     }
 }
 
-/// A client that stops reading must not hold a view of the store forever.
+/// Sends one chunk, with a timeout so that a stalled client cannot pin a store snapshot forever.
 fn send(lines: &mut Lines, part: Vec<u8>) -> Result<(), Refusal> {
     let sent = tokio::time::timeout(STALL_TIMEOUT, lines.send(Ok(part.into())));
     block_on(sent).ok().and_then(Result::ok).ok_or_else(|| failed("its client stopped reading"))

@@ -60,7 +60,7 @@ pub async fn read_reserved(
         .await
 }
 
-/// Like `read_reserved`, for a batch from another node, which may arrive more slowly.
+/// Reads a batch from another node within the peers' memory budget. It may arrive more slowly.
 pub async fn read_batch(
     headers: &HeaderMap,
     payload: Payload,
@@ -145,7 +145,7 @@ impl Blocks {
         while !piece.is_empty() {
             let room = self.blocks.last().map_or(0, |last| Self::BYTES - last.len());
             if room == 0 {
-                // Most bodies are small.
+                // Most bodies are small, so the first block is only as large as the first piece.
                 let capacity = if self.blocks.is_empty() { piece.len() } else { Self::BYTES };
                 self.blocks.push(BytesMut::with_capacity(capacity.min(Self::BYTES)));
                 continue;

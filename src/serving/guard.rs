@@ -59,7 +59,7 @@ impl Guard {
         self.check_as(head, false)
     }
 
-    /// Like [`Guard::check`]. With `any_name`, the request may use any name that a GET may.
+    /// Like [`Guard::check`]. With `any_name`, a browser's same-origin write may use a DNS name.
     pub(crate) fn check_as(&self, head: &RequestHead, any_name: bool) -> Result<(), ApiError> {
         let host = host(head);
         // HTTP/1.0 requests may lack a Host, but browsers do not use HTTP/1.0.
@@ -124,7 +124,7 @@ fn host(head: &RequestHead) -> Option<&str> {
 fn is_an_address(host: &str) -> bool {
     let Ok(authority) = host.parse::<Authority>() else { return false };
     let name = authority.host();
-    // Anything before the name is a user name.
+    // Text before the host name would be a user name (`user@host`), which is rejected.
     let Some(port) = host.strip_prefix(name) else { return false };
     let port = port.strip_prefix(':').unwrap_or(port);
     let is_label = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);

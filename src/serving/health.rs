@@ -28,8 +28,8 @@ impl ClientState {
         Facts { read_error, is_probed: true, ..self.health_facts().await }.assess()
     }
 
-    /// The health as far as it is known without a read, so that no report has to wait. An idle
-    /// CASPaxos node knows that it has no quorum only from its acceptors' `redundancy`.
+    /// Assesses the node's health without a read, so it waits for no quorum. An idle CASPaxos node
+    /// can tell that it has no quorum only from `redundancy`, a survey of its acceptors.
     pub(crate) async fn observe_health(&self, redundancy: Option<&Redundancy>) -> Health {
         let facts = self.health_facts().await;
         let outage = self.service.quorum.outage().map(|lag| Refusal::from(lag).to_string());

@@ -131,7 +131,7 @@ impl Metrics {
         self.requests.with_label_values(&labels)
     }
 
-    /// All request latency histograms.
+    /// Returns the request latency histograms of every API, method and outcome.
     pub(crate) fn latencies(&self) -> Vec<MetricFamily> {
         self.requests.collect()
     }

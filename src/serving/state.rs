@@ -37,7 +37,7 @@ pub struct ClientState {
     pub chaos: Chaos,
     /// The nodes into which this node's dashboard may inject faults.
     pub chaos_nodes: Vec<ChaosNode>,
-    /// The node's disk, if it stores anything.
+    /// The node's storage engine, or `None` if it runs neither an acceptor nor a replica.
     pub disk: Option<Disk>,
     /// The node's metrics.
     pub metrics: Metrics,
@@ -89,8 +89,8 @@ impl ClientState {
     /// write under a lower mark can commit any more.
     pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
         loop {
-            // A proposer may learn of a mark from one acceptor. Only a read that begins after
-            // that shows that a quorum has the fence.
+            // A proposer may learn of a restore from a single acceptor. Only a read that begins
+            // afterwards shows that a quorum rejects earlier writes, so retry if the mark changed.
             let mark = self.service.restore_mark();
             self.upgrader().index().await?;
             if self.service.restore_mark() == mark {
@@ -99,7 +99,8 @@ impl ClientState {
         }
     }
 
-    /// The cluster's mark as it applies to the clients of this node, given `--await-restore`.
+    /// Returns the restore state that applies to this node's clients. With `--await-restore`, a
+    /// cluster that has never begun a restore counts as waiting for one.
     pub(crate) fn with_awaited(&self, mark: RestoreMark) -> RestoreMark {
         if self.service.awaits_restore { mark.max(RestoreMark::AWAITED) } else { mark }
     }
@@ -162,8 +163,8 @@ pub enum Configurations {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
-    /// A register per key, without a leader.
+    /// CASPaxos, which replicates each key as a separate register and has no leader.
     Caspaxos,
-    /// A log, with a leader.
+    /// Raft, in which a leader orders all writes in one replicated log.
     Raft,
 }

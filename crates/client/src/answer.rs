@@ -7,7 +7,7 @@ use super::{ErrorKind, StatedOutcome};
 /// A key as the v2 API shows it (a *node* of its tree): the value and its indices.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyNode {
-    /// The value. It is empty in the response to a delete.
+    /// The key's value, as text. It is empty in the response to a delete.
     pub value: String,
     /// The index at which the key was last created.
     pub created_index: u64,
@@ -29,7 +29,7 @@ pub enum Written {
     Conflict(Conflict),
     /// The key is absent, so nothing changed.
     NotFound {
-        /// The store's index at that time.
+        /// The store's index when the server found the key absent.
         index: u64,
     },
 }
@@ -41,7 +41,7 @@ pub struct Conflict {
     pub reason: ConflictReason,
     /// The server's description: `[wanted != found]`, or the key.
     pub cause: String,
-    /// The store's index at that time.
+    /// The store's index when the server checked the precondition.
     pub index: u64,
 }
 

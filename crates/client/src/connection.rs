@@ -57,10 +57,9 @@ pub struct Connection {
     /// Whether the nodes honor `Idempotency-Key`, once that is known.
     heeds_names: Option<bool>,
     pin: Option<ClusterPin>,
-    /// Whether the current node has been confirmed to be in the pinned cluster since the last
-    /// error.
+    /// Whether the current node has reported the expected cluster ID (`pin`) since the last error.
     is_verified: bool,
-    /// The number of consecutive errors at nodes that were not confirmed.
+    /// The number of consecutive errors at nodes whose cluster ID had not been verified.
     unverified_errors: usize,
 }
 
@@ -73,9 +72,9 @@ pub enum Expected<'a> {
     Value(&'a [u8]),
     /// The key has both this index and this value.
     Both {
-        /// Its modified index.
+        /// The modified index that the key must have.
         index: u64,
-        /// Its value.
+        /// The value that the key must have.
         value: &'a [u8],
     },
 }
@@ -186,8 +185,8 @@ impl Connection {
         self
     }
 
-    /// A separate connection to the same nodes, with linearizable reads and no deadline. It is
-    /// always pinned, because watch positions and leases mean nothing in another cluster.
+    /// Returns a separate connection to the same nodes, with linearizable reads and no deadline. It
+    /// always checks the cluster ID: watch positions and leases mean nothing in another cluster.
     fn fork(&self) -> Connection {
         Connection {
             urls: self.urls.clone(),
@@ -200,7 +199,7 @@ impl Connection {
         .with_credentials(self.credentials.clone())
     }
 
-    /// Moves to the node that a fork has failed over to, to avoid repeating its timeouts.
+    /// Moves to the node that another connection has failed over to, to avoid the same timeouts.
     fn follow(&mut self, fork: &Connection) {
         if self.current != fork.current {
             (self.current, self.is_verified) = (fork.current, false);

@@ -57,7 +57,8 @@ impl Endpoint {
     }
 }
 
-/// Uses the HTTP client's own parser, which unlike the URL Standard allows IPv6 zone IDs.
+/// Returns an address's scheme and `HOST:PORT`. It uses the HTTP client's own parser, which unlike
+/// the URL Standard allows IPv6 zone IDs.
 fn parse_address(address: &str) -> Result<(&'static str, Authority), BadEndpoint> {
     let bad = || BadEndpoint::Address { url: address.to_owned() };
     let text = address.strip_suffix('/').unwrap_or(address);

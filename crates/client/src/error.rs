@@ -18,7 +18,7 @@ pub(super) const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
 pub struct ClientError {
     /// The base URL of the node.
     pub endpoint: String,
-    /// What went wrong.
+    /// The kind of failure: in connecting, in waiting for the response, or in the response itself.
     pub kind: ErrorKind,
     /// True when the request would have changed something.
     pub mutation: bool,

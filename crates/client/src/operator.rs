@@ -35,7 +35,7 @@ pub enum OperatorError {
     Silent {
         /// The node's URL.
         url: String,
-        /// What went wrong.
+        /// A description of the failure, such as a timeout or a broken connection.
         why: String,
     },
     /// The node rejected the request.

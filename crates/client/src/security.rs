@@ -121,8 +121,8 @@ impl Credentials {
         self.tcp_client(bounds, Destination::default(), None)
     }
 
-    /// With `nearby_limit`, an attempt to connect ends after that time, unless the host is known
-    /// to be farther away.
+    /// Builds an HTTP client that records each connection's address in `destination`. With
+    /// `nearby_limit`, connecting times out after that long, unless the host is known to be far.
     fn tcp_client(
         &self,
         bounds: Bounds,
@@ -166,13 +166,13 @@ pub fn peer_url(url: &str) -> String {
     }
 }
 
-/// From now on each peer's own URL says whether it speaks TLS, as in etcd.
+/// Makes each peer's own URL scheme decide whether calls to it use TLS, as in etcd.
 #[doc(hidden)]
 pub fn keep_peer_schemes() {
     KEEPS_PEER_SCHEMES.store(true, Ordering::Relaxed);
 }
 
-/// Changes when certificates are reloaded; see [`Tls::generation`].
+/// Returns a number that changes when the process reloads its certificates ([`Tls::generation`]).
 #[doc(hidden)]
 pub fn tls_generation() -> Option<u64> {
     prepared().source.as_ref().map(Tls::generation)
@@ -238,7 +238,7 @@ pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client 
     Credentials::default().tcp_client(bounds, destination.clone(), nearby_limit)
 }
 
-/// A lookup gives up just before the attempt to connect does, so that the error names the host.
+/// Returns the DNS timeout. It is just below the connect timeout, so that the error names the host.
 pub(super) fn lookup_limit(connect_limit: Duration) -> Duration {
     connect_limit.min(MAX_LOOKUP_WAIT).mul_f32(0.9)
 }

@@ -67,7 +67,7 @@ fn check_host(host: &str) -> Result<(), String> {
     }
 }
 
-/// RFC 1123's alphabet and length, and `_`, which container networks use.
+/// Whether the text has RFC 1123's characters and length. `_` is allowed for container networks.
 fn is_host_name(text: &str) -> bool {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     (1..=253).contains(&text.len()) && text.bytes().all(allowed) && !text.starts_with(['-', '.'])
@@ -131,7 +131,7 @@ fn write_authority(f: &mut fmt::Formatter<'_>, host: &str, port: u16) -> fmt::Re
 #[serde(try_from = "String", into = "String")]
 pub struct HttpUrl {
     is_tls: bool,
-    /// `HOST:PORT` names a socket in the working directory. See [`HttpUrl::allow_unix`].
+    /// Whether `HOST:PORT` names a Unix socket in the working directory ([`HttpUrl::allow_unix`]).
     is_unix: bool,
     host: String,
     port: u16,

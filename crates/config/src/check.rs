@@ -22,7 +22,7 @@ impl Deployment {
         self.check_with(None)
     }
 
-    /// Like `check`, for a node that may have a Redis listener.
+    /// Checks that the fields are consistent with each other and with the Redis listener, if any.
     pub(super) fn check_with(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
         self.check_actors()?;
         self.check_serves()?;
@@ -123,7 +123,7 @@ impl Deployment {
         self.open_listeners_with(NodeOptions::default())
     }
 
-    /// Like `open_listeners`, but includes the listeners in `options`.
+    /// The listeners that other machines may use without authentication, including Redis's.
     #[doc(hidden)]
     pub fn open_listeners_with(&self, options: NodeOptions) -> Vec<SocketAddr> {
         let is_open = |(name, address): &(&str, SocketAddr)| {

@@ -33,8 +33,8 @@ impl Deployment {
                 format!("does not list {id}, this replica's own id; add its peer URL"),
             ));
         };
-        // A host name, or a listener on every interface, may be behind a router that changes the
-        // port.
+        // Compare ports only for a direct address. A host name, or a listener on every interface,
+        // may be behind a router that changes the port.
         let is_direct = own.ip().is_some() && !listener.ip().is_unspecified();
         if is_direct && own.port() != listener.port() {
             return Err(Problem::at(

@@ -16,7 +16,6 @@ use super::options::NodeOptions;
 /// A validated cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
-    /// The cluster's name.
     name: String,
     /// The names of its nodes, in the order of the file.
     order: Vec<String>,

@@ -27,7 +27,7 @@ use super::threads::Threads;
 pub(super) struct ClusterFile {
     #[serde(default = "unnamed", deserialize_with = "names::name")]
     pub cluster: String,
-    /// This and the next two fields apply to all nodes.
+    /// The directory of the certificates. Like `users` and `insecure`, it applies to all nodes.
     #[serde(default)]
     pub tls: Option<TlsDirectory>,
     #[serde(default)]
@@ -50,16 +50,16 @@ pub(super) struct ClusterFile {
     pub collection: CollectionSettings,
     #[serde(default)]
     pub loads: BTreeMap<String, LoadFields>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "memory_budget_mib")]
     pub _memory_budget: Option<MemoryBudget>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "threads")]
     pub _threads: Option<Threads>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "self_repair")]
     pub _self_repair: bool,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "redis_order")]
     pub _redis_order: RedisOrder,
 }
@@ -85,16 +85,16 @@ pub(super) struct NodeFields {
     pub chaos: ChaosAccess,
     pub slow_ms: Option<NonZeroU64>,
     pub serves: Option<Serving>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(rename = "memory_budget_mib")]
     pub _memory_budget: Option<MemoryBudget>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(rename = "threads")]
     pub _threads: Option<Threads>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "self_repair")]
     pub _self_repair: bool,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "redis_order")]
     pub _redis_order: RedisOrder,
 }
@@ -110,10 +110,10 @@ struct RawAcceptor {
     storage: Storage,
     #[serde(rename = "isTransient")]
     is_transient: Option<bool>,
-    /// The hash of a Lua script; acceptors load their scripts themselves.
+    /// Gryadka JS's hash of its accept script. Ignored, because acceptors load their own scripts.
     #[serde(rename = "accept")]
     _accept: Option<IgnoredAny>,
-    /// Ignored, like `accept`.
+    /// Gryadka JS's hash of its prepare script, which is ignored too.
     #[serde(rename = "prepare")]
     _prepare: Option<IgnoredAny>,
 }

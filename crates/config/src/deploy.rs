@@ -15,7 +15,7 @@ pub enum DeployError {
     /// A name is neither a node nor an acceptor of the cluster.
     #[error("there is no node or acceptor {name:?}; there are {known}")]
     UnknownName {
-        /// The name.
+        /// The name that matched no node or acceptor.
         name: String,
         /// The valid names, separated by commas.
         known: String,

@@ -121,13 +121,13 @@ impl Deployment {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with name, peer and admin")]
 pub struct ChaosNode {
-    /// Its name.
+    /// The node's name.
     #[serde(deserialize_with = "names::name")]
     pub name: String,
-    /// Its peer listener, if it has one.
+    /// The URL of the node's peer listener, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
-    /// Its admin listener.
+    /// The URL of the node's admin listener, which accepts fault injection requests.
     pub admin: HttpUrl,
 }
 
@@ -135,9 +135,9 @@ pub struct ChaosNode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Serving {
-    /// The proposer.
+    /// The CASPaxos proposer serves the clients.
     Proposer,
-    /// The raft replica.
+    /// The Raft replica serves the clients.
     Raft,
 }
 
@@ -163,7 +163,7 @@ pub struct Actors {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with id and storage")]
 pub struct AcceptorActor {
-    /// Its name.
+    /// The ID by which proposers refer to this acceptor.
     #[serde(deserialize_with = "names::acceptor_id")]
     pub id: AcceptorId,
     /// Where it keeps its registers.
@@ -230,12 +230,12 @@ impl TryFrom<StorageFields> for Storage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with id, acceptors and quorum")]
 pub struct ProposerActor {
-    /// Its name inside ballots, unique in the cluster.
+    /// The proposer's ID, which its ballots carry. It must be unique in the cluster.
     #[serde(deserialize_with = "names::proposer_id")]
     pub id: ProposerId,
     /// The initial acceptors, which apply until the cluster's configuration is changed.
     pub acceptors: Vec<AcceptorRef>,
-    /// How many of them must agree.
+    /// How many acceptors must agree in each phase.
     pub quorum: QuorumSizes,
     /// The number of event loops that share the keys, 1 to 16 (default: 1). More help if cores are
     /// idle.
@@ -276,9 +276,9 @@ pub struct QuorumSizes {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "AcceptorRefFields")]
 pub struct AcceptorRef {
-    /// Its name.
+    /// The acceptor's ID.
     pub id: AcceptorId,
-    /// How it is reached.
+    /// The node or Redis server that holds the acceptor's data.
     #[serde(flatten)]
     pub place: AcceptorPlace,
 }

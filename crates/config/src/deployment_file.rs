@@ -47,16 +47,16 @@ struct DeploymentFile {
     #[serde(default)]
     serves: Option<Serving>,
     actors: Actors,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "memory_budget_mib")]
     _memory_budget: Option<MemoryBudget>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "threads")]
     _threads: Option<Threads>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "self_repair")]
     _self_repair: bool,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(default, rename = "redis_order")]
     _redis_order: RedisOrder,
 }

@@ -296,7 +296,8 @@ fn client_urls(nodes: &Deployments) -> BTreeMap<String, HttpUrl> {
 fn introduce_clients(nodes: &mut Deployments) {
     let is_proposer = |node: &&mut Deployment| node.actors.proposer.is_some();
     let mut all = client_urls(nodes);
-    // Before bootstrap, replicas have no other way to recognize each other's certificates by name.
+    // Replicas with TLS get the list too. Before bootstrap it is their only source of node names,
+    // which they need to recognize each other's certificates.
     let is_secure_replica =
         |node: &&mut Deployment| node.actors.raft.is_some() && node.tls.is_some();
     nodes.values_mut().filter(is_secure_replica).for_each(|node| node.clients.clone_from(&all));

@@ -61,7 +61,7 @@ impl Deployment {
         {
             return Some(OldData::Unmigrated(directory.clone()));
         }
-        // An earlier release may have created a store next to etcd's files.
+        // etcd's files count only without our own data, which an earlier release may have added.
         if !directory.join("store").exists()
             && !directory.join("configuration.json").exists()
             && (has_store || has_proposer)
@@ -83,8 +83,8 @@ impl Deployment {
         is_misplaced.then(|| OldData::Misplaced { old, new: directory.clone() })
     }
 
-    /// The default moved from `data/NODE` to `data/CLUSTER/NODE` for nodes that a cluster file
-    /// implies by a proposer's `port`. Those have only a client listener.
+    /// Returns `data/NODE`, the old default, for a node that now defaults to `data/CLUSTER/NODE`.
+    /// Those are the nodes that a proposer's `port` implies, which have only a client listener.
     fn old_default_directory(&self) -> Option<PathBuf> {
         let root = Path::new("data");
         let is_implied = self.actors.proposer.is_some()
@@ -151,7 +151,7 @@ fn demo_file(base_port: usize, count: usize, data_root: &Path) -> Result<String,
         let at = |offset: usize| format!("127.0.0.1:{}", base_port + offset + number);
         let listen = json!({ "client": at(0), "peer": at(100), "admin": at(200) });
         let node = json!({ "listen": listen, "data_dir": data_root.join(&name) });
-        // As text, because a JSON value would sort p10 before p2.
+        // Built as text to keep the nodes' order, because a JSON value would sort p10 before p2.
         nodes.push(format!("{name:?}: {node}"));
         acceptors[id] = json!({ "node": name, "storage": { "embedded": {} } });
         proposers[&name] = json!({ "node": name, "acceptors": ids, "quorum": quorum });

@@ -28,7 +28,7 @@ impl Listen {
         all.into_iter().filter_map(|(name, address)| Some((name, address?)))
     }
 
-    /// Like `each`, followed by the Redis listener.
+    /// The configured listeners with their names, followed by the Redis listener.
     pub(super) fn each_with(
         &self,
         redis: Option<SocketAddr>,

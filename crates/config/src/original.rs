@@ -40,10 +40,10 @@ struct FlatAcceptor {
     storage: RedisAddress,
     #[serde(default, rename = "isTransient")]
     is_transient: bool,
-    /// The hash of a Lua script; acceptors load their scripts themselves.
+    /// Gryadka JS's hash of its accept script. Ignored, because acceptors load their own scripts.
     #[serde(rename = "accept")]
     _accept: Option<IgnoredAny>,
-    /// Ignored, like `accept`.
+    /// Gryadka JS's hash of its prepare script, which is ignored too.
     #[serde(rename = "prepare")]
     _prepare: Option<IgnoredAny>,
 }

@@ -128,13 +128,13 @@ pub(super) struct RaftSettingsFields {
     keep_entries: Option<u64>,
     keep_bytes: Option<u64>,
     v2_default: Option<ReadDefault>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(rename = "auto_compaction")]
     _auto_compaction: Option<AutoCompaction>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(rename = "implicit_directories")]
     _implicit_directories: Option<bool>,
-    /// Only validated here; `NodeOptions` holds it.
+    /// This field is parsed only to validate it. `NodeOptions` reads the value from the JSON.
     #[serde(rename = "priority")]
     _priority: Option<u32>,
 }

@@ -18,19 +18,19 @@ pub fn parse_id(text: &str) -> Result<ReplicaId, String> {
     parse_replica_id(text)
 }
 
-/// Parses `--name`.
+/// Parses `--name`, which may have letters, digits, `.`, `_`, `-` and `:`.
 pub fn parse_name(text: &str) -> Result<String, String> {
     super::names::check(text).map(|()| text.to_owned())
 }
 
-/// Parses `--host`.
+/// Parses `--host`, which must be an IP address.
 pub fn parse_host(text: &str) -> Result<IpAddr, String> {
     text.parse().map_err(|_| {
         format!("\"{text}\" is not an IP address; write 127.0.0.1, or 0.0.0.0 for every interface")
     })
 }
 
-/// Parses `--port`.
+/// Parses `--port`, which must be 1 to 65535.
 pub fn parse_port(text: &str) -> Result<NonZeroU16, String> {
     text.parse().map_err(|_| format!("\"{text}\" is not a port; use 1 to 65535"))
 }

@@ -31,7 +31,7 @@ impl Threads {
         parsed.transpose().map_err(|why| format!("{}: {why}", Self::VARIABLE))
     }
 
-    /// The number, at least 1.
+    /// The number of threads that serve clients, at least 1.
     pub const fn get(self) -> usize {
         self.0 as usize
     }

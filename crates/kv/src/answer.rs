@@ -35,12 +35,12 @@ pub struct Answer {
 /// The live records under a prefix, in key order.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Listed {
-    /// The records.
+    /// Each live key with its record, in key order.
     pub records: Vec<(Key, Record)>,
-    /// As in [`Answer`]. If the protocol orders each key independently, it is the highest
-    /// modified index among the records.
+    /// The highest modified index that the listing could see, as in [`Answer`]. If the protocol
+    /// orders each key independently, it is the highest modified index among the records.
     pub index: u64,
-    /// As in [`Answer`].
+    /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,
 }
 

@@ -12,8 +12,8 @@ pub struct Applied {
 }
 
 /// Applies a request to a key's record and records the outcome in `requests`, unless `requests`
-/// already has it. `index` is as in [`apply()`]. A command without a request ID is applied and
-/// leaves the table unchanged.
+/// already has it. If the record changes, `index` becomes its modified index. A command without a
+/// request ID is applied and leaves the table unchanged.
 pub fn apply_once(
     record: &Record,
     requests: &mut RequestTable,

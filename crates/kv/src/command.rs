@@ -11,8 +11,7 @@ use serde_json::value::RawValue;
 /// end, gated by a new `identity::FeatureLevel`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Command {
-    /// Reads the record. Gryadka's `read` and `id` are this too; they differ
-    /// only in how an absent value is shown.
+    /// Reads the record. The `read` and `id` functions of Gryadka JS both map to this command.
     Get,
     /// Writes the value unconditionally, and resets the key's created index.
     Set(Bytes),
@@ -29,8 +28,8 @@ pub enum Command {
     /// Adds to the decimal integer in the value; an absent key counts as 0. No API exposes this
     /// command: the simulators use it for counters.
     Add(i64),
-    /// Gryadka's `write`: stores the pair under the next version if the
-    /// stored pair has this version, else leaves it. Absent is version 0.
+    /// The `write` function of Gryadka JS: if the stored version equals the given one, stores the
+    /// value under the next version. Otherwise nothing changes. An absent key has version 0.
     WriteVersion(VersionedJson),
 }
 
@@ -69,9 +68,9 @@ impl Command {
 /// The condition that an existing record must meet. A field that is `None` always matches.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
 pub struct Compare {
-    /// The value.
+    /// The value that the record must have.
     pub value: Option<Bytes>,
-    /// The modified index.
+    /// The modified index that the record must have.
     pub index: Option<u64>,
 }
 
@@ -83,7 +82,7 @@ impl Compare {
     }
 }
 
-/// The value of Gryadka's own clients: `{"ver": 1, "val": ...}`.
+/// A value with a version number, as clients of Gryadka JS store it: `{"ver": 1, "val": ...}`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub struct VersionedJson {
     /// The version that the client has read.
@@ -103,13 +102,12 @@ impl VersionedJson {
     /// The value that `read` returns for an absent key.
     pub const ABSENT: &'static str = r#"{"ver":0,"val":0}"#;
 
-    /// The version of a stored pair; `None` when the value is not a pair.
+    /// The `ver` field of a stored value, or `None` if the value is not in this format.
     pub fn stored_version(value: &[u8]) -> Option<u64> {
         serde_json::from_slice::<StoredPair>(value).ok().map(|pair| pair.ver)
     }
 
-    /// The pair that is stored when the version matched; `None` when the
-    /// version cannot grow any more.
+    /// The JSON to store after a successful write, with `ver` plus one. `None` if that overflows.
     pub fn next(&self) -> Option<Bytes> {
         let ver = self.ver.checked_add(1)?;
         Some(format!(r#"{{"ver":{ver},"val":{}}}"#, self.val).into())

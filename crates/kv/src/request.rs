@@ -10,7 +10,7 @@ use super::Command;
 /// A command with an optional request ID.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Submission {
-    /// The command.
+    /// The operation to apply to the key.
     pub command: Command,
     /// The idempotency key, which is the same in every retry.
     pub request_id: Option<RequestId>,

@@ -12,7 +12,7 @@ use super::{Command, Outcome, Record, RequestId, Submission, Verdict, apply};
 /// numbers its requests has only one entry.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct RequestTable {
-    /// The oldest first.
+    /// The remembered requests, oldest first.
     requests: Vec<Remembered>,
 }
 

@@ -6,9 +6,9 @@ use disk::Owner;
 /// The acceptor whose registers a directory holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AcceptorIdentity {
-    /// The cluster.
+    /// The name of the acceptor's cluster.
     pub cluster: String,
-    /// The acceptor within it.
+    /// The acceptor's ID within that cluster.
     pub acceptor: AcceptorId,
 }
 

@@ -13,7 +13,7 @@ use identity::ClusterId;
 /// A proposer's saved cluster ID and configuration.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct StoredConfiguration {
-    /// The cluster.
+    /// The ID of the cluster to which the configuration belongs.
     #[serde(rename = "clusterId")]
     pub cluster: ClusterId,
     /// The newest configuration that was active at the proposer.
@@ -27,7 +27,7 @@ pub enum ConfigurationFileError {
     /// The file cannot be read.
     #[error("{path}: reading it failed: {error}")]
     Unreadable {
-        /// The file.
+        /// The path of the unreadable file.
         path: String,
         /// The I/O error.
         error: io::Error,
@@ -38,7 +38,7 @@ pub enum ConfigurationFileError {
          configuration from the acceptors"
     )]
     Damaged {
-        /// The file.
+        /// The path of the corrupt file.
         path: String,
         /// The parse error.
         error: serde_json::Error,

@@ -25,7 +25,7 @@ const KNOWN_BYTES: usize = 32 << 20;
 /// The size in bytes at which a group's writes are split into another commit.
 const COMMIT_BYTES: usize = 8 << 20;
 
-/// The name of the membership in [`Space::Acceptor`].
+/// The key under which the acceptor's cluster membership is stored in [`Space::Acceptor`].
 const MEMBERSHIP: &str = "membership";
 
 /// Precedes each key with a TTL in [`Space::Acceptor`]. Nothing else there may sort before it.
@@ -55,8 +55,8 @@ impl EmbeddedStore {
 
 impl EmbeddedStore {
     /// Opens the store on a shared disk, and fails if another acceptor owns the data. `directory`
-    /// is only used in messages. `drawn` is a random number, which becomes the nonce of a new store
-    /// and the tag of the next generation.
+    /// is only used in messages. `drawn` is a random number. It identifies a new store, and tags
+    /// this run of the store so that an outdated copy can be detected later.
     pub fn new(
         disk: Disk,
         directory: &Path,
@@ -102,7 +102,7 @@ impl EmbeddedStore {
         self.acceptor.membership()
     }
 
-    /// The disk, which holds all that the acceptor has replied to.
+    /// The disk, which durably holds every change that the acceptor has acknowledged.
     #[doc(hidden)]
     pub fn disk(&self) -> &Disk {
         &self.acceptor.registers().disk
@@ -126,7 +126,8 @@ impl EmbeddedStore {
         self.acceptor.highest_index()
     }
 
-    /// As [`EmbeddedStore::found_anew`]. Later changes get indices above `index_floor`.
+    /// Makes this acceptor the only member of a new cluster, like [`EmbeddedStore::found_anew`].
+    /// Later changes get indices above `index_floor`.
     pub fn recover(
         mut self,
         cluster: ClusterId,
@@ -172,7 +173,7 @@ impl EmbeddedStore {
     }
 }
 
-/// The registers on the disk, and what the calls of this group have changed.
+/// The registers on the disk, and the uncommitted changes of the current batch of calls.
 struct DiskRegisters {
     disk: Disk,
     /// Where the disk is, for messages.
@@ -364,8 +365,8 @@ impl AcceptorStore for EmbeddedStore {
         if let Some(error) = &self.broken {
             return Err(error.clone());
         }
-        // After a failed sync nobody knows what is on the disk, and a second one would
-        // report success for pages that the first one dropped.
+        // Any error is permanent. After a failed fsync the disk's contents are unknown, and a
+        // second fsync would report success for pages that the first one dropped.
         self.serve_calls(calls).inspect_err(|error| self.broken = Some(error.clone()))
     }
 

@@ -16,7 +16,7 @@ pub struct Protected<Store, Copies> {
     id: AcceptorId,
     store: Store,
     copies: Copies,
-    /// The version of the store that was saved last.
+    /// The store's version at the last saved copy, so that the same version is not saved twice.
     saved: Option<StoreClaim>,
     /// Why the latest batch could not save a copy.
     failure: Option<String>,

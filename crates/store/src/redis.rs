@@ -76,7 +76,7 @@ pub struct RedisStore {
 enum Link {
     Idle,
     Up(Connection),
-    /// Not tried again before `until`.
+    /// Connecting failed with `error`, and is not tried again before `until`.
     Down {
         until: Instant,
         pause: Duration,

@@ -19,7 +19,7 @@ type Algorithms = &'static [&'static dyn SignatureVerificationAlgorithm];
 /// Verifies a signature. Its arguments are the key, the digest and the signature.
 type Verify = fn(&[u8], &[u8], &[u8]) -> Option<()>;
 
-/// Uses ring, because rustls's other provider takes half as long to build as everything else.
+/// Returns rustls's ring provider. The other provider would add about half to the build time.
 #[expect(deprecated, reason = "it has no post-quantum algorithms")]
 pub(crate) fn ring_provider() -> CryptoProvider {
     rustls::crypto::ring::default_provider()
@@ -83,7 +83,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        // The library may reject a digest below half of the curve's size. Zeros keep its value.
+        // The library may reject a digest below half of the curve's size, so pad it with zeros.
         let (digest, mut padded) = (digest::digest(self.hash, message), [0; 64]);
         padded[64 - digest.as_ref().len()..].copy_from_slice(digest.as_ref());
         // Go reads only uncompressed points.

@@ -39,14 +39,14 @@ pub struct Authority {
 pub enum Holder<'a> {
     /// A node, which can both accept and open connections.
     Node {
-        /// Its name.
+        /// The node's name, which becomes the common name and a subject alternative name.
         name: &'a str,
         /// The names and addresses of its host.
         hosts: &'a [String],
     },
     /// A client, which can only open connections.
     Client {
-        /// Its name.
+        /// The user's name, which becomes the certificate's common name.
         name: &'a str,
     },
 }
@@ -107,7 +107,7 @@ impl Authority {
         let purpose = match holder {
             Holder::Node { .. } => Purpose::Peer,
             Holder::Client { .. } => {
-                // The common name alone identifies a user such as system:apiserver.
+                // A name like system:apiserver is not a valid DNS name, so only the CN carries it.
                 names.retain(|name| ServerName::try_from(name.as_str()).is_ok());
                 Purpose::Client
             }

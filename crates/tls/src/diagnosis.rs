@@ -69,7 +69,7 @@ pub fn unusable_authorities(file: &Path) -> Result<(usize, usize), TlsError> {
     let is_unusable = |der: &&CertificateDer<'_>| {
         parse(der).is_none_or(|it| match it.public_key().parsed() {
             Ok(PublicKey::RSA(key)) => !(2048..=8192).contains(&key.key_size()),
-            // A point has a tag and two coordinates.
+            // These are the sizes of an uncompressed point on P-256, P-384 and P-521.
             Ok(PublicKey::EC(point)) => ![65, 97, 133].contains(&point.data().len()),
             _ => false,
         })

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {why}", .path.display())]
 pub struct TlsError {
-    /// The file.
+    /// The certificate, key or CA file that has the problem.
     pub path: PathBuf,
-    /// What is wrong with it.
+    /// What is wrong with that file, often with a remedy.
     pub why: String,
 }
 

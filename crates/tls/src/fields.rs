@@ -36,7 +36,7 @@ impl AltNames {
         found
     }
 
-    /// Whether they cover a host. As in Go, a wildcard stands for the first label, even in `*.etcd`.
+    /// Whether these names cover a host. As in Go, `*` matches the first label, even in `*.etcd`.
     pub fn has(&self, host: &str) -> bool {
         if let Ok(address) = host.parse::<IpAddr>() {
             return self.addresses.iter().any(|it| it.to_canonical() == address.to_canonical());

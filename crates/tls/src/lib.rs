@@ -69,8 +69,8 @@ pub use validation::Purpose;
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<Shared>);
 
-// These traits are in the API since f643916. The watch channel lacks them, but holds only a
-// counter.
+// `Tls` has had these traits since commit f643916. The watch channel inside lacks them, but it
+// holds only a counter, which a panic cannot leave inconsistent.
 impl UnwindSafe for Tls {}
 impl RefUnwindSafe for Tls {}
 
@@ -84,12 +84,12 @@ pub enum Callers {
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Reads the certificates, the key and the trusted CAs from their files.
     pub fn load(files: Files) -> Result<Tls, TlsError> {
         Tls::load_with(files, Policy::default())
     }
 
-    /// As [`Tls::load`], with a custom policy.
+    /// Reads the certificates, the key and the trusted CAs, and applies `policy` to connections.
     #[doc(hidden)]
     pub fn load_with(files: Files, policy: Policy) -> Result<Tls, TlsError> {
         let stamps = Mutex::new(stamps(&files, &policy));
@@ -154,7 +154,7 @@ impl Tls {
             let Some((leaf, others)) = chain.split_first() else {
                 return std::future::pending().await;
             };
-            // The first pass covers a reload during the handshake.
+            // Verify before the first wait, in case a reload happened during the handshake.
             loop {
                 let verifier = shared.loaded().client_verifier.clone();
                 if let Err(error) = verifier.verify_client_cert(leaf, others, UnixTime::now()) {
@@ -175,7 +175,7 @@ impl Tls {
         let builder = builder.expect("the policy was checked when the files were read");
         let builder = builder.dangerous().with_custom_certificate_verifier(self.0.clone());
         let mut config = builder.with_client_cert_resolver(self.0.clone());
-        // A resumed session presents no certificate.
+        // Resumption is off, because a resumed session presents no certificate to verify.
         config.resumption = Resumption::disabled();
         Arc::new(config)
     }

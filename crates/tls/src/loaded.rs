@@ -35,7 +35,7 @@ pub(crate) struct Loaded {
     pub outgoing: Option<Arc<CertifiedKey>>,
     pub trust: Arc<Trust>,
     pub client_verifier: Arc<ClientVerifier>,
-    /// `None` if the process has no certificate.
+    /// The configurations for incoming connections. `None` if the process has no certificate.
     pub servers: Option<Servers>,
 }
 
@@ -76,7 +76,7 @@ impl Loaded {
                 let builder = builder.clone().with_client_cert_verifier(verifier);
                 let mut config = builder.with_cert_resolver(resolver);
                 config.alpn_protocols = vec![b"http/1.1".to_vec()];
-                // A resumed session presents no certificate, which may have expired since.
+                // No resumption: it would skip verifying a certificate that may have expired.
                 config.session_storage = Arc::new(NoServerSessionStorage {});
                 config.send_tls13_tickets = 0;
                 Arc::new(config)

@@ -59,7 +59,7 @@ pub(crate) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsErro
     })
 }
 
-/// Drops indentation and byte order marks, which would hide a certificate of a bundle.
+/// Reads a file without its indentation and byte order marks, which would hide a certificate.
 fn read(path: &Path) -> Result<String, TlsError> {
     let text = String::from_utf8_lossy(&read_bytes(path)?).replace('\u{feff}', "");
     Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())

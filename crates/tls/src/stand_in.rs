@@ -26,12 +26,12 @@ const UTC_TIME: u8 = 0x17;
 /// The start of 1970, encoded as a GeneralizedTime. A UTCTime omits the century.
 const EPOCH: &[u8] = b"19700101000000Z";
 const TRUE: [u8; 3] = [0x01, 0x01, 0xff];
-/// `[0] EXPLICIT INTEGER 2`.
+/// The DER encoding of X.509's version field for version 3: `[0] EXPLICIT INTEGER 2`.
 const VERSION_3: [u8; 5] = [0xa0, 0x03, 0x02, 0x01, 0x02];
 
 #[derive(Debug)]
 pub(crate) struct StandIn<'a> {
-    /// The copy, or the original if webpki reads that.
+    /// The modified copy, or the original certificate if it needs no change.
     pub der: CertificateDer<'a>,
     /// The signed parts of the copy and of the original.
     signed: Option<(Vec<u8>, &'a [u8])>,

@@ -41,7 +41,7 @@ pub(crate) struct Trust {
 
 impl Trust {
     pub fn new(mut certificates: Vec<CertificateDer<'static>>) -> Result<Trust, String> {
-        // A bundle may hold a renewed CA next to the old one, and the first match is used.
+        // Sort by latest expiry: a bundle may hold a CA and its renewal, and the first match wins.
         certificates.sort_by_cached_key(|it| parse(it).map(|it| it.validity().not_after));
         certificates.reverse();
         let anchors = certificates.iter().map(|it| Ok(anchor_from_trusted_cert(it)?.to_owned()));

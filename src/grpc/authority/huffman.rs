@@ -18,7 +18,7 @@ const SYMBOLS: [&[u8]; 13] = [
     b"\0$@[]~",
 ];
 
-/// Returns `None` if a symbol's code is longer than those in `SYMBOLS`. h2 checks the padding.
+/// Decodes a string. Returns `None` if it has a symbol outside `SYMBOLS`. h2 checks the padding.
 pub fn decode(bytes: &[u8]) -> Option<Vec<u8>> {
     let bits =
         bytes.iter().flat_map(|byte| (0..8).rev().map(move |at| usize::from(byte >> at & 1)));

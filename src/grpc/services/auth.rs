@@ -16,8 +16,8 @@ use crate::grpc::error::api_error;
 use crate::raft::AUTH_LEVEL;
 use crate::serving::credentials;
 
-/// With a users file the token holds the name and password, which every node can verify, so there
-/// are no sessions to replicate or expire.
+/// Logs a user in, and returns a token. With a users file the token holds the name and password,
+/// which every node can verify, so there are no sessions to replicate or expire.
 pub async fn authenticate(
     call: Call,
     pb::AuthenticateRequest { name, password }: pb::AuthenticateRequest,
@@ -72,7 +72,8 @@ pub async fn add_user(
     Ok(pb::AuthUserAddResponse { header: change(&call, AuthChange::AddUser(user)).await? })
 }
 
-/// As in etcd, an empty password ends all password logins. An unchanged password ends none.
+/// Sets a user's password. As in etcd, an empty one disables login by password. Setting the
+/// current password again changes nothing, so existing logins stay valid.
 pub async fn change_password(
     call: Call,
     request: pb::AuthUserChangePasswordRequest,
@@ -98,7 +99,7 @@ pub async fn delete_user(
     Ok(pb::AuthUserDeleteResponse { header })
 }
 
-/// A user may see its own roles.
+/// Returns a user's roles. Only root may ask about other users.
 pub async fn get_user(
     call: Call,
     request: pb::AuthUserGetRequest,
@@ -150,7 +151,7 @@ pub async fn delete_role(
     Ok(pb::AuthRoleDeleteResponse { header })
 }
 
-/// A user may see the permissions of its own roles.
+/// Returns a role's permissions. Only root may ask about roles that the caller does not have.
 pub async fn get_role(
     call: Call,
     request: pb::AuthRoleGetRequest,

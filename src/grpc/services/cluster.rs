@@ -75,7 +75,7 @@ pub async fn remove(
     };
     let mut members = listed(&*checked(&call, check).await?);
     let (result, header) = (change(&call, MemberChange::Remove { id }).await, call.header());
-    // A member that has been removed cannot catch up.
+    // `conclude` waits to catch up, which a member that has just removed itself cannot do.
     if result.is_err() || id != header.member_id {
         conclude(&call, result, check, Error::Unhealthy).await?;
     }
@@ -96,7 +96,7 @@ pub async fn update(
     let mut members = listed(&*checked(&call, check).await?);
     require_level(&call, TREE_LEVEL)?;
     let result = change(&call, MemberChange::Update { id, peer_url: url.clone() }).await;
-    // A member that has moved gets no entries until it restarts at its new address.
+    // Skip `conclude` if this member moved: it gets no entries until it restarts at its new URL.
     if result.is_err() || id != call.header().member_id {
         conclude(&call, result, check, Error::Unhealthy).await?;
     }
@@ -135,7 +135,7 @@ async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
     call.state().service.change_members(change).await.expect("v3 runs on Raft").map(drop)
 }
 
-/// A client that leaves does not interrupt the change between its steps.
+/// Submits a membership change, which runs to its end even if the client disconnects.
 async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> {
     call.v3().raft().ask(context().timeout(), |reply| Task::ChangeMembers(request, reply)).await?
 }
@@ -210,7 +210,7 @@ fn checked_urls(urls: &[String]) -> Result<Vec<String>, Error> {
     urls.iter().map(checked).collect()
 }
 
-/// A member has no name or client URLs until it has started.
+/// Lists the members in etcd's format. A member has no name or client URLs until it has started.
 fn listed(members: &Members) -> Vec<Member> {
     let all = members.membership.nodes().map(|(id, member)| {
         let profile = members.profiles.get(id).cloned().unwrap_or_default();

@@ -58,7 +58,7 @@ pub async fn observe(
     Ok(try_unfold(observer, next).boxed_local())
 }
 
-/// Follows the proclamations of one leader, and starts over when its key is deleted.
+/// Follows the values that an election's leader publishes, and starts over when its key is deleted.
 struct Observer {
     call: Call,
     name: Bytes,
@@ -96,7 +96,7 @@ impl Observer {
         }
     }
 
-    /// `None` if the leader's key was deleted or its events were compacted.
+    /// Waits for the leader's next value. `None` if its key was deleted or the events compacted.
     async fn next_proclamation(&mut self) -> Result<Option<KeyValue>, Error> {
         loop {
             for event in self.events.by_ref() {

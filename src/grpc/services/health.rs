@@ -29,7 +29,7 @@ pub async fn check(_: Call, request: HealthCheckRequest) -> Result<HealthCheckRe
     }
 }
 
-/// The status never changes: the stream ends when the node stops.
+/// Sends the status once, and keeps the stream open until the node stops.
 pub async fn watch(
     _: Call,
     request: HealthCheckRequest,

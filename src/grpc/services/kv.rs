@@ -56,13 +56,13 @@ pub async fn txn_reserved(
     Ok(WithMemory(response))
 }
 
-/// Compaction discards the history of all keys, so it needs write access to all of them.
+/// Discards old revisions. That affects all keys, so it needs write access to all of them.
 pub async fn compact(call: Call, request: CompactionRequest) -> Result<CompactionResponse, Error> {
     call.authorize(Write, b"\0", b"\0")?;
     call.v3().compact(request).await
 }
 
-// For the services that are built on KV, whose responses hold a key or two.
+// The next three functions serve locks and elections, whose small responses need no reservation.
 
 pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse, Error> {
     Ok(range_reserved(call, request).await?.0.value.0)

@@ -33,7 +33,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<ExtendedStatusRespon
     let alarms = active_alarms(&call).await.into_iter().map(describe);
     let outage = match leader {
         None => Some(Error::NoLeader.to_string()),
-        // A restore is not a fault of this member.
+        // A restore blocks reads, but is not a fault of this member, so no error is listed.
         Some(_) if call.state().is_restoring() => None,
         Some(_) => call.state().observe_health(None).await.check_reads().err(),
     };

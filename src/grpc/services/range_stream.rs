@@ -15,7 +15,7 @@ pub async fn range_stream(
     call.authorize(Role::Read, &request.key, &request.range_end)?;
     let first = Some(RangeCursor::new(request)?);
     let parts = stream::try_unfold((call, first, None), |(call, cursor, previous)| async move {
-        // A part stays reserved until the transport asks for the next.
+        // Releases the previous part's memory, which was held until the transport asked for more.
         drop(previous);
         let Some(cursor) = cursor else { return Ok(None) };
         let Reserved { value: (part, rest), memory } = call.v3().range_part(cursor).await?;

@@ -20,7 +20,7 @@ pub async fn watch(
     call: Call,
     requests: Messages<WatchRequest>,
 ) -> Result<Messages<Encoded>, Error> {
-    // A member that has just started would mistake an old revision for the current one.
+    // Catch up first: a member that has just started would take an old revision as the current one.
     if !call.v3().replica().has_caught_up() {
         call.v3().catch_up().await?;
     }

@@ -110,13 +110,13 @@ impl Watchers {
             self.release();
             return Ok(true);
         }
-        // Progress would tell a revoked watcher that it has missed nothing.
+        // A revoked watcher gets no events, and no progress notice that would claim it missed none.
         let is_admitted = match id {
             WHOLE_STREAM => self.revoked_count == 0,
             _ => !matches!(self.active.get(&id), Some(None)),
         };
         if was_split && !is_admitted {
-            // The Go client would discard the responses of other watchers while it waits for the rest.
+            // End the stream: the Go client discards other responses while it awaits a fragment.
             let why = "a permission was revoked amid the fragments of a response";
             return Err(Error::new(etcd_proto::Code::Unavailable, why));
         }
@@ -125,7 +125,7 @@ impl Watchers {
     }
 }
 
-/// Clients compare a `cancel_reason` with Go's rendering of the status.
+/// Formats a `cancel_reason` as Go prints a gRPC status, because clients compare that text.
 pub fn reason(error: &Error) -> String {
     format!("rpc error: code = {:?} desc = {error}", error.code())
 }

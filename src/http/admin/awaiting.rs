@@ -1,8 +1,9 @@
 //! `--await-restore`: a new cluster serves no client before its restore has finished.
 //!
-//! The node rejects clients for as long as the cluster's restore mark has never been raised, so
-//! the flag has no effect after a restore. It also makes the hold durable and cluster-wide, but
-//! only in an unused cluster: a stray flag must not take a live one down.
+//! The cluster's *restore mark* is a replicated number that says whether a restore is blocking
+//! clients. A node with the flag rejects clients until the first restore has ended, so the flag has
+//! no effect afterwards. It also raises the mark to block clients on every node, durably, but only
+//! in an unused cluster: a stray flag must not take a live one down.
 
 use std::time::Duration;
 

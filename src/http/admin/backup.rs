@@ -15,7 +15,7 @@ pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError
     Ok(HttpResponse::Ok().content_type("application/x-ndjson").streaming(lines))
 }
 
-/// As [`all`], unless the request asks for etcd's format.
+/// Streams a backup: as lines like [`all`], or as an etcd snapshot if `format` asks for one.
 pub(crate) async fn in_any_format(
     state: web::Data<ClientState>,
     request: HttpRequest,

@@ -1,5 +1,5 @@
-//! The admin listener's fault injection routes: the connection matrix, and real or simulated
-//! crashes.
+//! The admin listener's fault injection routes: real or simulated crashes, and the *connection
+//! matrix*, which gives the loss probability and the delay of messages between each pair of nodes.
 
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpRequest, HttpResponse, web};
@@ -15,7 +15,7 @@ use crate::serving::body;
 
 /// The body limit for a matrix. The largest valid matrix is far smaller.
 const MAX_MATRIX_BYTES: usize = 1 << 20;
-/// The body limit for a `Kill` or an `Order`.
+/// The body limit of `POST /chaos/kill` and `POST /chaos/cluster`.
 const MAX_KILL_BYTES: usize = 1 << 10;
 
 impl From<ChaosError> for ApiError {

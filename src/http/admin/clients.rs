@@ -28,12 +28,12 @@ fn describe(state: &ClientState) -> Value {
     json!({ "node": state.node, "clients": all, "omitted": omitted })
 }
 
-/// Describing thousands of clients takes milliseconds, which would stall the event loop.
+/// Builds the client report on another thread, because it can take milliseconds.
 async fn describe_off_the_loop(state: web::Data<ClientState>) -> Result<Value, String> {
     web::block(move || describe(&state)).await.map_err(|error| error.to_string())
 }
 
-/// `GET /v2/admin/clients`.
+/// `GET /v2/admin/clients`: this node's clients, heaviest first.
 pub async fn of_node(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let report = describe_off_the_loop(state).await.map_err(crate::kv::Refusal::Failed)?;
     Ok(HttpResponse::Ok().json(report))

@@ -23,17 +23,17 @@ use crate::serving::body;
 struct Options {
     /// Whether existing keys are left alone.
     keep: bool,
-    /// The restore mark that identifies this run of a restore.
+    /// The restore mark that this restore set when it began. The batch fails if the mark differs.
     run: Option<RestoreMark>,
     /// Without `run`: the ID of the backup whose restore is blocking clients, if any.
     backup: Option<NonZeroU32>,
-    /// Unused here. It makes releases that would compact during a merge reject the request.
+    /// Unused. Older releases, which would compact during a merge, reject this unknown parameter.
     #[serde(default, rename = "merge")]
     _merge: bool,
     preserve: Option<Preserve>,
 }
 
-/// See [`ImportMode`].
+/// What a merge leaves intact: keys that expire, or the v3 history. It selects an [`ImportMode`].
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Preserve {
@@ -178,7 +178,7 @@ async fn write_directories(
     mut writes: Vec<Write>,
 ) -> Result<(), ApiError> {
     for write in writes.iter_mut().filter(|write| write.ttl_seconds.is_some()) {
-        // The read of the restore mark has brought this node up to date.
+        // A local read is enough: `batch` has just made a linearizable read on this node.
         let found = match state.service.get_node(body::key(&write.name)?, Consistency::Stale).await
         {
             Err(Failure::Rejected(_)) => None,

@@ -40,7 +40,7 @@ pub async fn replace_permanent(
     loaded: &mut Loaded,
 ) -> Result<(), ApiError> {
     loaded.written += remove_superseded(&mut writes);
-    // The read of the restore mark has brought this node up to date.
+    // The first reads may be local, because the caller has just made a linearizable read.
     let mut consistency = Consistency::Stale;
     for _ in 0..MAX_ATTEMPTS {
         let reads = stream::iter(std::mem::take(&mut writes))

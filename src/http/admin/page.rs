@@ -69,7 +69,7 @@ const V3_READS: [&str; 9] = [
     "dashboard/intervals",
 ];
 
-/// The v3 method for the dashboard's writes, since each of them has a condition.
+/// The only v3 method that the dashboard writes with, because all its writes are conditional.
 const V3_WRITE: &str = "kv/txn";
 
 /// Whether the dashboard's listener serves [`V3_WRITE`]. A binary sets it before its node starts.
@@ -154,7 +154,7 @@ async fn own_metrics(state: web::Data<ClientState>) -> Result<String, String> {
 
 /// Returns a client that can call this many nodes concurrently.
 pub(super) fn node_client(nodes: usize) -> awc::Client {
-    // The limit covers all nodes together, and a slow one must not make the rest time out.
+    // One connection per node, so that a slow node cannot make requests to the others time out.
     let connections = nodes.max(1);
     let timeout = fetch_timeout();
     http_client(Bounds { connections, connect: timeout, handshake: timeout, idle: TIMEOUT })

@@ -1,5 +1,6 @@
 //! `/v2/admin/restore`: starts and ends restores, and blocks clients during a restore into an empty
-//! cluster.
+//! cluster. Each step raises the cluster's *restore mark*, a replicated number that says whether a
+//! restore is blocking clients, and which backup it loads.
 
 use std::num::NonZeroU32;
 
@@ -127,7 +128,7 @@ fn backup_of(mark: RestoreMark) -> Option<NonZeroU32> {
     mark.unfinished().filter(|_| mark != RestoreMark::AWAITED)
 }
 
-/// Fails early if the cluster evidently has keys, so that its clients are not blocked briefly.
+/// Fails if the first page of a listing has a key. Checking early avoids blocking a live cluster.
 async fn require_no_key(state: &ClientState) -> Result<(), ApiError> {
     match search(state, String::new()).await?.empty {
         true => Ok(()),

@@ -38,7 +38,7 @@ impl ClientState {
         });
     }
 
-    /// Whether authentication is still off, unless the cause is a restore that root may run.
+    /// Whether authentication still has to be enabled. False during a restore that root can run.
     pub(crate) fn lacks_users(&self) -> bool {
         let Some(v3) = self.service.v3().filter(V3::awaits_users) else { return false };
         self.check_no_restore_began(true).is_ok() || v3.root_password().is_err()

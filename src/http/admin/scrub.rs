@@ -7,12 +7,12 @@ use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
 use crate::operations::health_checks;
 
-/// `GET /v2/admin/scrub`.
+/// `GET /v2/admin/scrub`: the status of this node's store checks and of any repair.
 pub async fn show(state: web::Data<ClientState>) -> HttpResponse {
     HttpResponse::Ok().json(json!(health_checks::describe(state.service.v3().as_ref())))
 }
 
-/// `POST /v2/admin/scrub`.
+/// `POST /v2/admin/scrub`: starts verifying the store in the background, unless that is running.
 pub async fn start(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let Some(disk) = &state.disk else {
         return Err(ApiError::NotFound("this node has no store of its own".into()));

@@ -23,7 +23,7 @@ struct PostedFloor {
     index: u64,
 }
 
-/// `GET /v2/admin/upgrade`.
+/// `GET /v2/admin/upgrade`: the cluster's feature level and index, and the newest level known here.
 pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let upgrader = state.upgrader();
     let index = upgrader.index().await?;
@@ -48,7 +48,7 @@ pub async fn raise_level(
     Ok(HttpResponse::Ok().json(show(feature_level)))
 }
 
-/// `POST /v2/admin/index-floor`.
+/// `POST /v2/admin/index-floor`: makes the indices of new keys start above the given index.
 pub async fn raise_index_floor(
     payload: web::Payload,
     state: web::Data<ClientState>,

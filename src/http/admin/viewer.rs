@@ -85,7 +85,7 @@ impl Caller<'_> {
         self.listed?.user.keys.as_deref()
     }
 
-    /// `key` is the key or directory that the request would be about.
+    /// Whether the caller may GET `path`. `key` is the key or directory that it names, if any.
     fn may_get(&self, path: &str, key: Option<&str>) -> bool {
         self.listed.is_none_or(|it| (it.may_get)(path, key))
             && self.rights.is_none_or(|LoginRights(may_get)| may_get(path, key))

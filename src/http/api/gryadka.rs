@@ -79,7 +79,7 @@ impl Refused {
     }
 }
 
-/// `POST /change {"name", "key", "params"}`.
+/// `POST /change {"name", "key", "params"}`: runs `read`, `write` or `id` on a key.
 pub async fn change(
     request: HttpRequest,
     payload: web::Payload,
@@ -114,7 +114,7 @@ pub async fn change(
     };
     match answered {
         Ok(response) => Ok(response),
-        // Gryadka JS responds with 400 to all three. Its clients distinguish them by the code.
+        // Gryadka JS responds with 400 to the next three errors. Clients tell them apart by `code`.
         Err(Refusal::Failed(why) | Refusal::Full(why)) => {
             Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why))
         }
@@ -185,7 +185,7 @@ fn render(record: &Record, absent: &str) -> String {
     }
 }
 
-/// `POST /register-change {"name", "body"}`.
+/// `POST /register-change {"name", "body"}`: accepts only built-in names, and stores nothing.
 pub async fn register_change(payload: web::Payload) -> Result<HttpResponse, ApiError> {
     let body = body::read(payload, MAX_FUNCTION_BYTES).await?;
     let change: RegisterChange = match serde_json::from_slice(&body) {

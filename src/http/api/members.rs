@@ -22,7 +22,7 @@ use crate::serving::body::{self, MAX_URL_BYTES, peer_url};
 /// A member in etcd 3.4's format. `isLearner` comes from etcd's v3 API, and is omitted for voters.
 #[derive(Serialize)]
 pub struct Member {
-    /// Hexadecimal.
+    /// The member's ID in hexadecimal.
     id: String,
     name: String,
     #[serde(rename = "peerURLs")]
@@ -101,7 +101,7 @@ fn member_id(name: &str) -> Result<ReplicaId, ApiError> {
     })
 }
 
-/// `GET /v2/members`.
+/// `GET /v2/members`: the Raft members or, on CASPaxos, the nodes that serve clients.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
     let members = match state.service.members() {
         Some(members) => members.into_iter().map(Member::from).collect(),
@@ -116,7 +116,7 @@ fn proposer((name, url): (String, String)) -> Member {
     Member { id, name, peer_urls: Vec::new(), client_urls: vec![url], is_learner: false }
 }
 
-/// `GET /v2/members/leader`.
+/// `GET /v2/members/leader`: the Raft leader. It fails during an election, and on CASPaxos.
 pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let leader = check_read(&request).and_then(|()| {
         let members = state.service.members().ok_or_else(leaderless)?;

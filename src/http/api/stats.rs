@@ -10,7 +10,7 @@ use super::members::{answer, check_read, leaderless};
 use super::v2_json::timestamp;
 use crate::http::{ApiError, ClientState};
 
-/// `GET /v2/stats/self`.
+/// `GET /v2/stats/self`: this member's name, ID, Raft role, start time and leader.
 pub async fn own(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let stats = replica(&request, &state).map(|replica| {
         let role = match replica.role.as_deref() {

@@ -47,7 +47,7 @@ pub async fn keys(
 ) -> HttpResponse {
     let answerer = Answerer::new(&state.cluster_id);
     let response = handle(&request, payload, &state, &answerer).await;
-    // Even an error may quote a large value.
+    // Errors count against the memory budget too, because they may quote a large value.
     let response = sending::write(response.unwrap_or_else(|error| answerer.error(&error))).await;
     let mut response = response.unwrap_or_else(|refusal| answerer.error(&refusal.into()));
     indices::complete_term(&mut response, state.protocol);
@@ -135,7 +135,7 @@ async fn apply(
     if !matches!(result, Err(Failure::Refused(_))) {
         state.check_no_restore_began(false)?;
     }
-    // A client that deletes an implicit directory must not conclude that it is gone.
+    // If keys exist below the name, "not found" would wrongly suggest that the directory is gone.
     if let (Err(Failure::Rejected(error)), Some(prefix)) = (&mut result, prefix)
         && error.code == ErrorCode::KeyNotFound
         && state.service.has_any(prefix, Consistency::Linearizable).await?
@@ -163,7 +163,7 @@ async fn get(
     let wants_bytes = request.headers().get(ACCEPT).is_some_and(|media| media == BYTES);
     if !(name.is_empty() || parameters.dir && has_any().await?) {
         let found = service.get_node(body::key(name)?, consistency).await?;
-        // Only a listing yields the cursor from which an empty prefix can be watched.
+        // A recursive read lists even an absent directory, to return a cursor for watching it.
         let needs_cursor = parameters.recursive && state.protocol == Protocol::Caspaxos;
         match &found.value {
             Some(node) if node.dir => {}

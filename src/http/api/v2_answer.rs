@@ -40,7 +40,7 @@ pub enum EtcdError {
     Invalid {
         /// etcd's error code.
         code: u16,
-        /// What is wrong.
+        /// The explanation that the response carries in its `cause` field.
         cause: String,
     },
     /// The root directory cannot be written.

@@ -64,7 +64,7 @@ fn as_path<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> 
 }
 
 impl<'a> NodeJson<'a> {
-    /// `time` is when the node's remaining TTL was measured; the default is now.
+    /// Converts a key or directory. `time` is when its remaining TTL was measured (default: now).
     fn new(node: &'a Node, time: Option<SystemTime>) -> Self {
         let expiration = node.ttl.map(|ttl| {
             let longest = Duration::from_secs(MAX_TTL_SECONDS.into());
@@ -177,7 +177,7 @@ pub fn listing(name: &str, listing: &Listing, shown: Shown) -> String {
 
 #[derive(Default)]
 struct Directory<'a> {
-    /// `None` for an implicit directory, which exists only through its keys.
+    /// The directory's own entry. `None` for an implicit one, which exists only through its keys.
     stored: Option<&'a Node>,
     entries: Vec<Entry<'a>>,
 }
@@ -188,7 +188,7 @@ impl<'a> Directory<'a> {
         if let Some(stored) = self.stored {
             return NodeJson { nodes, ..NodeJson::new(stored, None) };
         }
-        // An implicit directory began with its first key.
+        // An implicit directory takes the creation index of its oldest key.
         let index = self.entries.iter().map(|(_, node)| node.created_index).min().unwrap_or(0);
         let (created_index, modified_index) = (index, index);
         NodeJson { key, dir: true, nodes, created_index, modified_index, ..NodeJson::default() }

@@ -19,7 +19,7 @@ use crate::kv::{Consistency, Listed};
 use crate::operations::health_checks;
 use crate::store::Usage;
 
-/// The variable with the stored pairs. `GET /debug` omits them, because that reads all keys.
+/// The variable that shows keys and values. `GET /debug` omits them, since they need a full scan.
 const LOG: &str = "log";
 
 /// `health` and `redundancy` are measured only on request, because they may wait for other nodes.
@@ -32,7 +32,7 @@ const MAX_PAIRS_BYTES: usize = 2 << 20;
 
 const NO_REPLICA: &str = "no replica runs on this node";
 
-/// `GET /debug`: all variables, without the stored pairs.
+/// `GET /debug`: the node's status as JSON. Each top-level field is called a *variable*.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
     HttpResponse::Ok().json(json!(with_redundancy(&state).await))
 }
@@ -41,7 +41,7 @@ pub(super) async fn with_redundancy(state: &ClientState) -> NodeStatus {
     status(state, redundancy::measure(state).await).await
 }
 
-/// `GET /debug/{variable}`: one variable.
+/// `GET /debug/{variable}`: one top-level field of the node's status.
 pub async fn one(
     variable: web::Path<String>,
     state: web::Data<ClientState>,

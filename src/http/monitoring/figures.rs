@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use super::{debug, health};
 use crate::http::ClientState;
 
-/// `GET /metrics`.
+/// `GET /metrics`: the recorded metrics, plus those that are derived from the node's status.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
     let (server, cluster) = health::etcd_versions(&state);
     let description = complete(debug::with_redundancy(&state).await, (&server, &cluster));
@@ -85,7 +85,7 @@ fn complete(status: NodeStatus, (server, cluster): (&str, &str)) -> Value {
     if let Some(start_ms) = status.v3.and_then(|v3| v3.history_start_ms) {
         all["v3"]["historyAgeMs"] = (context().environment.unix_ms() - start_ms).max(0).into();
     }
-    // The fields of a third-party `LocalView` are only in the JSON.
+    // Read from the JSON, because a third-party `LocalView` does not fill `status.replica`.
     if let ReplicaStatus { id: Some(id), leader, .. } = read(&all) {
         all["hasLeader"] = leader.is_some().into();
         all["isLeader"] = (leader == Some(id)).into();

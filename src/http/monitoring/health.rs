@@ -105,7 +105,7 @@ pub async fn live() -> HttpResponse {
     HttpResponse::Ok().content_type("text/plain; charset=utf-8").body("ok\n")
 }
 
-/// `GET /version`.
+/// `GET /version`: the etcd versions that clients see, and this node's release and identity.
 pub fn version(state: web::Data<ClientState>, listener: &str) -> HttpResponse {
     let (server, cluster) = etcd_versions(&state);
     let mut shown = json!({
@@ -136,12 +136,12 @@ pub(super) fn etcd_versions(state: &ClientState) -> (String, String) {
     let Some(v3) = state.service.v3() else { return v2_only() };
     let version = v3.reported_version();
     let replica = v3.replica();
-    // Read the pending level first: it becomes `None` when it is applied, so the opposite order
-    // could miss it.
+    // Read the feature level that is about to be applied before the applied one. It becomes `None`
+    // when it is applied, so the opposite order could see neither.
     if replica.level_due().unwrap_or_else(|| replica.state().feature_level()) >= TREE_LEVEL {
         (version.to_string(), version.cluster().to_string())
     } else if replica.state().members().membership.nodes().next().is_none() {
-        // As in etcd. A client that starts with its cluster must not settle for v2.
+        // The cluster is still forming. As in etcd, say so, or a client would settle for v2.
         (version.to_string(), "not_decided".into())
     } else {
         v2_only()

@@ -94,7 +94,7 @@ impl Parameters {
     }
 }
 
-/// `GET /health`.
+/// `GET /health`. In etcd's format, it fails on an alarm, without a leader, or if a read fails.
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let parameters = Parameters::of(&request);
     if !state.etcd().is_etcd && parameters.serializable.is_none() && parameters.excluded.is_empty()
@@ -134,7 +134,7 @@ async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<()
     stall.filter(|_| parameters.serializable != Some(true)).map_or(Ok(()), |it| Err(it.message))
 }
 
-/// `GET /readyz`.
+/// `GET /readyz`: the readiness probe, which needs a quorum.
 pub async fn ready(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let parameters = Parameters::of(&request);
     if !state.etcd().is_etcd && parameters.excluded.is_empty() {
@@ -143,7 +143,7 @@ pub async fn ready(request: HttpRequest, state: web::Data<ClientState>) -> HttpR
     report(READINESS, &parameters, &state).await
 }
 
-/// `GET /livez`.
+/// `GET /livez`: the liveness probe, which needs no quorum.
 pub async fn live(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let parameters = Parameters::of(&request);
     if !state.etcd().is_etcd && !parameters.is_verbose {
@@ -152,7 +152,7 @@ pub async fn live(request: HttpRequest, state: web::Data<ClientState>) -> HttpRe
     report(LIVENESS, &parameters, &state).await
 }
 
-/// `GET /readyz/{check}` and `GET /livez/{check}`.
+/// `GET /readyz/{check}` and `GET /livez/{check}`: runs one of etcd's named checks.
 pub async fn one(
     request: HttpRequest,
     name: web::Path<String>,

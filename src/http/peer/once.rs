@@ -12,7 +12,7 @@ pub type Response = (StatusCode, Bytes);
 /// The response when the outcome is unknown: the batch may have been served.
 pub const UNANSWERED: Response =
     (StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(TOO_SLOW.as_bytes()));
-/// The response to an invalid or unknown ticket: the batch was not served.
+/// The response to a batch whose ID (its *ticket*) is invalid or unknown. The batch was not served.
 const UNKNOWN: Response = (StatusCode::NOT_FOUND, Bytes::from_static(b"unknown session\n"));
 /// The largest response that is kept for answering resent copies of its batch.
 const MAX_KEPT_BYTES: usize = 256 << 10;

@@ -42,7 +42,7 @@ pub fn read_status(headers: &HeaderMap, modified_index: u64) -> StatusCode {
 /// The value of `If-Match` or `If-None-Match`. The typed headers of actix-web are not used,
 /// because they silently drop malformed tags.
 pub enum Tags {
-    /// `*`.
+    /// `*`, which matches any key that exists.
     Any,
     /// The modified index that each tag matches.
     Indices(Vec<u64>),

@@ -43,9 +43,9 @@ const PREFIXES: &[&str] = &["lease", "ttl"];
 const FRAGMENTS: &[&str] =
     &["compare", "condition", "exist", "expect", "expir", "idempot", "overwrite"];
 
-/// Prefixes of conditions, but also of ordinary words such as `preview` and `iframe`.
+/// Prefixes that begin the names of conditions, but also ordinary words like `preview` or `iframe`.
 const CONDITION_PREFIXES: &[&str] = &["if", "prev"];
-/// The word stems that follow those prefixes in a condition's name.
+/// The word stems that follow `if` or `prev` in a condition's name.
 const CONDITION_STEMS: &[&str] = &[
     "abs", "chang", "cont", "creat", "cur", "data", "empty", "eq", "etag", "ex", "gen", "hash",
     "id", "ind", "ious", "key", "kv", "lock", "mat", "miss", "mod", "new", "no", "present", "rev",
@@ -54,7 +54,7 @@ const CONDITION_STEMS: &[&str] = &[
 
 /// The things that conditions compare. They also occur in names such as `pageIndex` and `reindex`.
 const SUBJECTS: &[&str] = &["index", "match", "value"];
-/// Words that, together with a subject, indicate a condition or a value to store.
+/// Words that, combined with one of `SUBJECTS`, indicate a condition or a value to store.
 const QUALIFIERS: &[&str] = &[
     "after", "base", "before", "cas", "check", "creat", "cur", "equal", "etag", "exact", "from",
     "if", "ignore", "index", "known", "last", "match", "mod", "must", "new", "none", "old", "only",

@@ -23,8 +23,8 @@ use crate::node::threads::{Placement, Pool};
 
 /// The pause after a failed accept.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How long after the last admitted socket a new socket waits for evicted connections to close,
-/// and its polling interval. After that, sockets over the limit are closed immediately.
+/// At the socket limit, a new socket waits for evicted connections to close, but only until this
+/// long after the last socket was admitted. Later sockets over the limit are closed immediately.
 const DISPLACE_TIME: Duration = Duration::from_secs(1);
 const DISPLACE_POLL: Duration = Duration::from_millis(10);
 /// How many sockets may wait for a thread. The rest of a burst waits in the system's backlog,
@@ -128,7 +128,7 @@ pub fn start(
             }
         }
         drop((listener, is_open));
-        // The connections live as long as the queues.
+        // Keeps the queues open: a thread drops its connections when its queue closes.
         std::future::pending().await
     });
     AcceptLoop { task, closing, closed, cap }
@@ -174,13 +174,13 @@ struct Handshakes {
 }
 
 impl Handshakes {
-    /// A distant client needs round trips, and after an outage all clients connect at once. So
-    /// there is room for nearly as many handshakes as connections.
+    /// Allows 7/8 as many handshakes as connections, and at least 256. The limit is high because
+    /// distant clients are slow to finish, and after an outage all clients connect together.
     fn for_cap(connections: usize) -> Handshakes {
         Handshakes { in_progress: VecDeque::new(), most: (connections / 8 * 7).max(256) }
     }
 
-    /// Counts a handshake until the result is dropped.
+    /// Counts a handshake until the returned receiver is dropped. It resolves on eviction.
     fn begin(&mut self, address: IpAddr) -> oneshot::Receiver<()> {
         if self.in_progress.len() >= self.most {
             self.in_progress.retain(|(_, handshake)| !handshake.is_closed());

@@ -16,7 +16,7 @@ use crate::http::{Connections, Metrics};
 const CAPS: usize = 3;
 /// The descriptors that are kept for the store, the other nodes, Redis and the event loops.
 const RESERVED_DESCRIPTORS: usize = 256;
-/// How many connection threads that reserve covers.
+/// How many connection threads `RESERVED_DESCRIPTORS` covers. Further threads need extra ones.
 const RESERVED_THREADS: usize = 8;
 const DESCRIPTORS_PER_THREAD: usize = 4;
 /// The usual open file limit, assumed if the actual limit cannot be read.
@@ -27,7 +27,7 @@ const USUAL_DESCRIPTORS: u64 = 1024;
 pub struct Descriptors(usize);
 
 impl Descriptors {
-    /// Computes the number for a node with this many connection threads.
+    /// Subtracts the node's own needs from the open file limit. `threads` counts client threads.
     pub fn available(threads: usize) -> Descriptors {
         let allowed = rlimit::Resource::NOFILE.get_soft().unwrap_or(USUAL_DESCRIPTORS);
         let for_threads = threads.saturating_sub(RESERVED_THREADS) * DESCRIPTORS_PER_THREAD;
@@ -35,14 +35,15 @@ impl Descriptors {
         Descriptors(allowed.saturating_sub(RESERVED_DESCRIPTORS + for_threads))
     }
 
-    /// A cap without room for watchers.
+    /// Returns a connection limit with no extra slots for connections that watch keys.
     pub fn cap(self) -> Cap {
         self.cap_with(0, None)
     }
 
-    /// A cap with extra room for watchers. They get the descriptors left after every cap, and after
-    /// one more cap for rejections. Other connections may borrow unused ones if memory allows.
-    /// Fault injection holds a second descriptor per connection.
+    /// Returns a connection limit with extra slots for connections that watch keys. They get the
+    /// descriptors left after all caps, and after one more cap's worth for rejected connections.
+    /// Other connections may borrow unused slots if memory allows. Fault injection (`has_chaos`)
+    /// halves the slots, because it holds a second descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
         let remaining = self.0.saturating_sub((CAPS + 1) * self.connections());
         self.cap_with((remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS), metrics)
@@ -63,8 +64,8 @@ impl Descriptors {
         }
     }
 
-    /// How many connections a cap admits, so that all of them together, with those that are being
-    /// rejected or closed, leave some descriptors.
+    /// How many connections one cap admits. All caps together use at most half of the descriptors,
+    /// which leaves some for connections that are being rejected or closed.
     fn connections(self) -> usize {
         (self.0 / (2 * CAPS)).clamp(1, Connections::MOST)
     }

@@ -63,8 +63,8 @@ pub struct Entrance {
     /// Fault injection, which may close the listener's connections.
     pub chaos: Chaos,
     pub rules: Rules,
-    /// gRPC connections wait for this. Until the server has spoken, a client sends its calls to
-    /// other members or holds them back.
+    /// Becomes true once the member has joined its cluster. New gRPC connections get no response
+    /// until then, which makes a client send its calls to other members or hold them back.
     pub has_joined: Option<watch::Receiver<bool>>,
     rejections: Arc<Mutex<RepeatedWarning>>,
 }
@@ -86,7 +86,7 @@ pub enum Server {
         http1: Http1,
         grpc: Option<Rc<grpc::Server>>,
     },
-    /// Any other protocol.
+    /// A protocol other than HTTP, such as Redis's, whose handler gets the raw stream.
     Streams(Handler),
 }
 
@@ -194,7 +194,7 @@ impl Entrance {
         Some(stream)
     }
 
-    /// Omits the port, so that a client which retries repeats the same line, which is logged rarely.
+    /// Logs a rejected TLS caller. The line omits the port, so retries are throttled as duplicates.
     fn log_rejection(&self, peer: SocketAddr, why: &str) {
         let (name, address) = (self.name, peer.ip().to_canonical());
         let line = format_args!("rejected connection on {name} endpoint from {address}: {why}");
@@ -287,7 +287,8 @@ impl Entrance {
                         () = connection.dismissed() => return,
                         () = sleep(JOIN_TIMEOUT) => return,
                     }
-                    // etcd's client abandons a watch if it reconnects here and cannot log in.
+                    // A stopping member closes the connection, because etcd's client abandons a
+                    // watch if it reconnects here and cannot log in.
                     if server.is_stopping() {
                         return;
                     }
@@ -311,7 +312,7 @@ impl Entrance {
     }
 }
 
-/// Looks at the first bytes without consuming them, unless ALPN has chosen HTTP/2.
+/// Whether the client speaks HTTP/2, judging by ALPN or else by peeking at its first bytes.
 async fn is_http2(stream: &mut Stream) -> io::Result<bool> {
     match stream {
         Stream::Right(tls) if tls.get_ref().1.alpn_protocol() == Some(b"h2") => Ok(true),

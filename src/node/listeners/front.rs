@@ -33,7 +33,7 @@ use crate::tls::Callers;
 
 /// How often a starting member checks whether it has caught up.
 const JOIN_PAUSE: Duration = Duration::from_millis(50);
-/// The timeout of each such check.
+/// The timeout of one attempt by a starting member to catch up with the leader.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A restarted member that hears from no leader for this long serves gRPC anyway.
@@ -127,8 +127,9 @@ pub fn listen_while_founding(
     endpoints.map(listen).collect::<Result<Vec<_>, _>>()
 }
 
-/// The flag becomes permanently true when the replica has caught up with a leader. Before that, it
-/// is true while a replica with data is isolated, so an operator can get its status or a snapshot.
+/// Returns a flag that says when gRPC may be served. It turns true permanently once the replica has
+/// caught up with a leader. Before that, it is true only while a replica with data hears from no
+/// leader, so that an operator can get its status or a snapshot.
 fn watch_joining(replica: Replica, state: ClientState) -> watch::Receiver<bool> {
     let (sender, has_joined) = watch::channel(false);
     spawn_background(async move {
@@ -174,7 +175,7 @@ fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {
     entrance
 }
 
-/// As in etcd, a listener on a loopback address accepts any host name.
+/// Returns a cross-site request check that, like etcd, accepts any `Host` even on loopback.
 fn guard(endpoint: &Endpoint) -> Guard {
     Guard::new((Ipv4Addr::UNSPECIFIED, endpoint.address.port()).into(), endpoint.is_tls)
 }
@@ -227,7 +228,7 @@ pub fn try_endpoints(endpoints: &[Endpoint]) -> Result<(), StartError> {
 fn bind_endpoint(endpoint: &Endpoint) -> Result<Socket, StartError> {
     let Endpoint { serves, address, .. } = *endpoint;
     if let Some(path) = &endpoint.path {
-        // `Listen` needs an IP address, and the public enum cannot gain a variant.
+        // Reported as `Security`: `Listen` needs an IP address, and no variant can be added.
         let why = |error| format!("cannot listen at {}: {error}", path.display());
         return Socket::bind_unix(path).map_err(|error| StartError::Security(why(error)));
     }

@@ -65,14 +65,15 @@ impl Relay {
         };
         let (mut near, far) = UnixStream::pair()?;
         let far = Portions::relayed(Stream::Left(as_tcp(far)?), self.certificates.clone());
-        // The server decides what becomes of a request whose client has left.
+        // The HTTP/1 server runs in its own task, so it decides what happens if the client leaves.
         let serving = requests::clients::fork((self.http1)(far, (self.peer, 0).into()));
         tokio::task::spawn_local(async move {
             serving.await;
             drop(counted);
         });
         let ((head, mut body), (reader, writer)) = (request.into_parts(), near.split());
-        // A watch must not crowd out other clients, with any of its three sockets.
+        // A streamed response, such as a watch, uses three sockets. Counting them as watchers keeps
+        // them from crowding out other clients.
         let join_watchers = || {
             let near = self.cap.connections.track();
             near.set_busy(true);
@@ -122,8 +123,8 @@ async fn send_request(
     body: &mut RecvStream,
 ) -> Result<(), h2::Error> {
     let is_chunked = !body.is_end_stream() && !head.headers.contains_key("content-length");
-    // Frames are taken as they arrive, because h2 needs far more memory for a small one than its
-    // size. The stream's window bounds `unsent`, since it reopens only once that is empty.
+    // Frames are copied out as they arrive, because h2 needs far more memory for a small frame than
+    // its size. Flow control bounds the copy: the window reopens only once `unsent` is empty.
     let (mut unsent, mut taken, mut has_ended) = (encode(head, host, is_chunked), 0, false);
     let mut received = BytesMut::new();
     loop {

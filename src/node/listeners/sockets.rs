@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 pub enum Socket {
     Tcp(TcpListener),
-    /// Its file is removed when it is dropped.
+    /// A Unix socket and its path. Dropping the socket removes the file.
     Unix(UnixListener, PathBuf),
 }
 

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 thread_local! {
-    /// Weak, because the main thread outlives the node, whose store closes with its last handle.
+    /// This thread's values, by `PerThread` ID. The references are weak because the main thread
+    /// outlives the node, and a value that stayed alive could keep the node's store open.
     static BUILT: RefCell<HashMap<u64, Weak<dyn Any>>> = RefCell::default();
 }
 

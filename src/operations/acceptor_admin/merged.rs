@@ -7,7 +7,7 @@ use crate::kv::Key;
 pub struct Scanned {
     pub from: AcceptorId,
     pub page: ListPage,
-    /// One annotation per entry of the page. Empty at feature level 1.
+    /// Extra data, such as the TTL, for each entry of the page. Empty at feature level 1.
     pub annotations: Vec<Option<Annotation>>,
 }
 

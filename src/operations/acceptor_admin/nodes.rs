@@ -35,7 +35,8 @@ impl AcceptorAdmin {
         self.view.feature_level()
     }
 
-    /// As [`AcceptorAdmin::records`], with the remaining TTLs. Deleted keys have no value.
+    /// Returns the page of keys after `after` with their remaining TTLs, and the key to continue
+    /// after. As in [`AcceptorAdmin::records`], deleted keys are included without a value.
     pub async fn nodes(&self, after: Option<Key>) -> Result<(Vec<Node>, Option<Key>), RescanError> {
         let (registers, end) = self.scan("", after).await?;
         let (mut nodes, mut undecided) = (Vec::with_capacity(registers.len()), Vec::new());
@@ -106,7 +107,7 @@ impl AcceptorAdmin {
         while Instant::now() < deadline {
             let configuration = self.configuration();
             match self.scan_quorum(&configuration, request.clone()).await {
-                // The acceptors that replied may no longer be a quorum.
+                // Retry after a reconfiguration: the acceptors that replied may not be a quorum.
                 Some(_) if self.configuration().epoch != configuration.epoch => {}
                 Some(merged) => return Ok(merged.finish()),
                 None => sleep(RETRY_AFTER).await,

@@ -25,7 +25,8 @@ const SPARING_TIMEOUT: Duration = Duration::from_millis(300);
 /// The takeover timeout: how long another proposer may take per step, and per key of a rescan.
 const PATIENCE: Duration = Duration::from_secs(2);
 const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
-/// The longest takeover timeout for a rescan that fills the acceptor, whose progress is visible.
+/// The longest takeover timeout while a rescan copies keys to the acceptor under repair. It is
+/// short because the acceptor's growing key count shows the progress.
 const MAX_FILLING_PATIENCE: Duration = Duration::from_secs(3);
 /// The longest takeover timeout for any other rescan.
 const MAX_PATIENCE: Duration = Duration::from_secs(30);
@@ -102,7 +103,8 @@ impl AcceptorAdmin {
         self.shards.iter().for_each(|shard| shard.do_send(Halt(reason.cloned())));
     }
 
-    /// Sends the fence to these acceptors. Any that miss it get it again after the next poll.
+    /// Sends a new minimum epoch (`fence`) to acceptors that were restored from copies. Any that
+    /// miss it get it again after the next poll.
     async fn resume(&self, acceptors: &[AcceptorId], fence: Fence) {
         let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
         join_all(

@@ -17,7 +17,7 @@ impl AcceptorAdmin {
         self.list(id, None, ListRequest { kind, prefix: String::new(), after, limit_bytes }).await
     }
 
-    /// Raises the watermark. Returns `None` unless all acceptors have raised it.
+    /// Raises the lowest ballot that the acceptors serve. Returns `None` unless all of them did.
     pub(crate) async fn raise_watermark(
         &self,
         floor: TombstoneFloor,

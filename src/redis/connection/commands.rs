@@ -108,7 +108,7 @@ impl Client {
     /// when they renew a lock in the background.
     fn log_unmet_need(&self) {
         let Some(error) = self.session.take_unmet_need() else { return };
-        // The most recently recorded key may belong to another command.
+        // Keep a key out of the log line: the one recorded last may belong to another command.
         clients::note_key(&[]);
         let client = clients::Described;
         let line =
@@ -199,7 +199,7 @@ impl Client {
         self.with_user(|user| login::authorize(request, user))?.unwrap_or(Ok(()))
     }
 
-    /// As in Redis, a failed attempt leaves an earlier login in place.
+    /// Runs `AUTH`. As in Redis, a failed attempt leaves an earlier login in place.
     fn log_in(&mut self, credentials: resp::Login) -> Reply {
         let name = credentials.user.as_deref();
         match &self.server.users {

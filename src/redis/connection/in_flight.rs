@@ -11,9 +11,9 @@ use crate::redis::accounting::Subject;
 
 /// The data needed to record and encode a command's reply.
 pub(super) struct Tag {
-    /// `None` if the command has been recorded already, or is not recorded.
+    /// The command's name and key, for the metrics and logs. `None` if nothing is left to record.
     pub subject: Option<Subject>,
-    /// `HELLO` may change the protocol in the middle of a pipeline.
+    /// The RESP version for the reply. `HELLO` may change it in the middle of a pipeline.
     pub protocol: Protocol,
 }
 

@@ -104,7 +104,7 @@ impl Client {
 
     async fn run_alone(&mut self, number: u64, request: Request) {
         let may_write = !request.is_read_only();
-        // The request may be committing for other connections too, so it must run to its end.
+        // A disconnect is noted but cancels nothing: other connections may share this commit.
         let has_gone = || has_gone(&self.pipeline, &self.socket, self.since);
         let watch = self.ticks.until(has_gone).then(|()| pending());
         let result = tokio::select! {
@@ -154,7 +154,7 @@ impl Client {
     ) -> io::Result<()> {
         loop {
             if let Some((number, Delivery { ended, memory })) = next {
-                // The socket reserves memory for the reply next, and may need this reservation.
+                // Free the result's memory first: buffering the reply may need the same budget.
                 drop(memory);
                 self.pipeline.on_ended(number, ended);
             }

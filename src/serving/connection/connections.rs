@@ -80,7 +80,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Like `join_watchers`, but only if no other connection has to be evicted.
+    /// Moves the connection to the watcher pool, but only if that evicts no other connection.
     pub fn join_watchers_if_free(&self) {
         if !self.is_watching() && self.listed.watching.len() < self.watch_cap() {
             let _ = self.join_watchers();
@@ -154,7 +154,8 @@ impl Connections {
         Self::with_watch_cap(cap, cap, 0, gauge)
     }
 
-    /// Also admits watchers while all listeners together have fewer than `watch_cap`.
+    /// Creates a limit of `cap` ordinary connections, which may also borrow up to `borrowable` idle
+    /// watcher slots. Watchers are admitted while all listeners have fewer than `watch_cap`.
     pub(crate) fn with_watch_cap(
         cap: usize,
         watch_cap: usize,
@@ -190,7 +191,7 @@ impl Connections {
         self.watching_here() + self.0.borrowed.load(Relaxed)
     }
 
-    /// Like `beyond_cap_here`, for all listeners.
+    /// The connections of all listeners that watch, or have borrowed a watcher's slot.
     pub(crate) fn beyond_cap_anywhere(&self) -> usize {
         self.0.watching.len() + self.0.watching.lent.load(Relaxed)
     }

@@ -25,7 +25,7 @@ pub(super) struct Idleness {
 }
 
 impl Idleness {
-    /// A busy connection.
+    /// Creates the state of a new connection, which starts as busy.
     pub fn new() -> Idleness {
         Idleness { state: AtomicU64::new(BUSY), pauses: AtomicU64::new(0), task: Mutex::new(None) }
     }
@@ -36,7 +36,7 @@ impl Idleness {
         let new = idle_until.map_or(BUSY, |until| (until - *EPOCH).as_nanos() as u64);
         match self.state.load(Relaxed) {
             DISMISSED => {}
-            // No other thread changes a busy connection.
+            // A plain store is enough: other threads change the state only while it is idle.
             BUSY => {
                 self.pauses.store(self.pauses.load(Relaxed) + u64::from(new != BUSY), Relaxed);
                 self.state.store(new, Relaxed);

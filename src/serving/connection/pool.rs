@@ -35,7 +35,7 @@ struct Members {
 
 struct Member {
     idleness: Arc<Idleness>,
-    /// `None` for another node's connection.
+    /// The client's session, or `None` for another node's connection.
     session: Option<Arc<Session>>,
 }
 
@@ -78,10 +78,10 @@ impl Pool {
 }
 
 impl Members {
-    /// Makes room for a new connection. The [`Crowd`] is the largest set of connections with the
-    /// same address, client or keys. This evicts the idle connection that is most like it, longest
-    /// idle first. If none is idle, it closes the crowd's newest, provided that far fewer
-    /// connections are like the newcomer.
+    /// Evicts one connection. The [`Crowd`] is the largest set of connections with the same
+    /// address, client or keys. The idle connection that is most like the crowd goes first, longest
+    /// idle first. If none is idle, the crowd's newest connection is closed, but only if far fewer
+    /// connections resemble `newcomer`. Returns `None` if nothing may be evicted.
     fn make_room(&mut self, newcomer: Traits) -> Option<()> {
         let now = Instant::now();
         let members = Vec::from_iter(self.by_number.iter().map(|(n, it)| (*n, it, it.traits(now))));

@@ -68,9 +68,9 @@ pub struct Portions {
     activity: Rc<Activity>,
     timer: Pin<Box<Sleep>>,
     turn: Turn,
-    /// Whether the connection waits for its next turn.
+    /// Whether the connection is queued until a later event loop iteration lets it read again.
     waits: Rc<Cell<bool>>,
-    /// The bytes that were read beyond the limit of a turn.
+    /// Bytes that were read beyond the limit per iteration, and that the HTTP server gets later.
     held: Bytes,
     /// Whether a response waits to be sent.
     is_blocked: bool,
@@ -90,7 +90,7 @@ impl Portions {
             stalled: None,
             activity: Activity::new(),
             timer: Box::pin(sleep(TIMEOUT)),
-            // Connections that arrive together are not all read in the same turn.
+            // Starting with no allowance spreads a burst of new connections over loop iterations.
             turn: Turn::over(),
             waits: Rc::default(),
             held: Bytes::new(),
@@ -326,7 +326,7 @@ impl AsyncWrite for Portions {
             ready!(Pin::new(&mut this.stream).poll_shutdown(cx))?;
             this.is_shut = true;
             if this.activity.is_dismissed() {
-                // No response is in flight.
+                // An evicted connection was idle, so there is no response to protect by draining.
                 return Poll::Ready(Ok(()));
             }
             this.timer.as_mut().reset(Instant::now() + LAST_TIMEOUT);

@@ -23,7 +23,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(25);
 /// Whether the other side has closed the connection, even if unread input remains. It makes no
 /// system call.
 pub(crate) fn has_closed(tcp: &TcpStream) -> bool {
-    // Nothing else satisfies this interest, for which the socket is not registered.
+    // The socket is not registered for `PRIORITY`, so only a closed connection makes this ready.
     matches!(tcp.ready(Interest::PRIORITY).now_or_never(), Some(Ok(ready)) if ready.is_read_closed())
 }
 
@@ -52,7 +52,7 @@ impl Since {
 pub(crate) struct Ticks(Option<Pin<Box<Sleep>>>);
 
 impl Ticks {
-    /// Like [`until`].
+    /// Resolves soon after `is_abandoned` becomes true, like [`until`], but reuses this timer.
     pub async fn until(&mut self, is_abandoned: impl Fn() -> bool) {
         let timer = self.0.get_or_insert_with(|| Box::pin(sleep(CHECK_INTERVAL)));
         loop {

@@ -1,4 +1,4 @@
-//! Fair scheduling of connections that have more input than one turn may read.
+//! Fair scheduling of reads. A connection reads a limited amount of input at a time, its *turn*.
 //!
 //! A command passes through several tasks, and at each step waits behind all runnable tasks. A few
 //! hundred connections that are always runnable would delay it at every step. So such connections
@@ -42,8 +42,8 @@ pub async fn next_turn() {
     poll_fn(|_| if waits.get() { Poll::Pending } else { Poll::Ready(()) }).await;
 }
 
-/// Empties the queue when its task is dropped. Otherwise no task would serve the queue in the next
-/// event loop of this thread.
+/// Empties the queue when the task that serves it is dropped. That task is spawned only for an
+/// empty queue, so leftover entries would never be served if this thread ran another event loop.
 struct Emptying;
 
 impl Drop for Emptying {
@@ -102,7 +102,7 @@ impl Turn {
     /// line, after which the turn consumes at most one more line, which may be the body.
     pub fn take(&mut self, bytes: &[u8], is_head: bool) -> usize {
         let mut length = 0;
-        // A line may be a large body.
+        // `memchr` is used for speed, because a line may be a large body.
         while let Some(end) = memchr::memchr(b'\n', &bytes[length..]) {
             self.is_blank &= is_blank(&bytes[length..length + end]);
             length += end + 1;

@@ -62,7 +62,7 @@ impl Events {
             let headers = response.headers();
             Ok(Events {
                 began_at: Position::from_headers(headers),
-                // Nodes send neither header.
+                // gryadka nodes send neither header, so either one reveals a proxy.
                 is_proxied: headers.contains_key(header::VIA)
                     || headers.contains_key(header::SERVER),
                 may_be_buffered: false,

@@ -19,7 +19,7 @@ const RAW_CLOCK: ClockId = ClockId::MonotonicRaw;
 #[cfg(not(target_os = "linux"))]
 const RAW_CLOCK: ClockId = ClockId::Monotonic;
 
-/// A reading of both clocks.
+/// A point in time, read from both the monotonic clock and the unadjusted hardware clock.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Moment {
@@ -28,7 +28,7 @@ pub struct Moment {
 }
 
 impl Moment {
-    /// Reads both clocks.
+    /// Reads the monotonic clock and the unadjusted hardware clock.
     pub fn now() -> Moment {
         let raw = clock_gettime(RAW_CLOCK).try_into().expect("the clock is not negative");
         Moment { instant: Instant::now(), raw }
@@ -90,7 +90,7 @@ impl Lease {
             while let left = self.time_to_stop()
                 && !left.is_zero()
             {
-                // A slowed timer must not oversleep.
+                // Wake up early and check again, because a time daemon may have slowed the timer.
                 sleep(left - left / 8).await;
             }
         };

@@ -18,7 +18,7 @@ use super::tenure::Tenure;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
 
-/// The value of a lock's key.
+/// The JSON value of a lock's key: the holder's published value, and a random ID of the contender.
 #[derive(Serialize, Deserialize)]
 struct Claim {
     holder: String,
@@ -50,14 +50,14 @@ impl From<&Entry> for Leader {
 /// Dropping it stops the renewal and leaves the key to expire.
 #[derive(Debug)]
 pub struct Lock {
-    /// Reads and watches, with the caller's retries.
+    /// The connection for reads and watches, which uses the caller's retry policy.
     reader: Connection,
-    /// Sends each write once, because a lease counts from the attempt that succeeded.
+    /// The connection for writes. It never retries, since a lease starts when its request is sent.
     writer: Connection,
     key: String,
     claim: String,
     ttl: Duration,
-    /// Whether a write of the claim has or may have taken effect.
+    /// Whether this contender has tried to create the lock's key, and so may have to delete it.
     may_hold: bool,
     tenure: Tenure,
 }
@@ -155,8 +155,8 @@ impl Lock {
     async fn start_renewal(&mut self, mut lease: Lease) -> Option<Lease> {
         let limit = self.ttl / 2;
         let mut renewer = Renewer::new(&self.writer, &self.key, &self.claim, self.ttl, lease);
-        // After a slow grant, an equally slow renewal would come too late. Work then starts with
-        // the first renewal, when the next ones are already in flight.
+        // If acquiring was slow, an equally slow renewal would come after the lease ends. So wait
+        // for the first renewal before work starts; by then the next ones are already in flight.
         if lease.sent.elapsed() >= self.ttl / 4 {
             lease = timeout(limit, renewer.renew()).await.ok()?.ok()?;
         }

@@ -17,7 +17,7 @@ pub struct Pages {
     hidden: bool,
     values: bool,
     limit: Option<u64>,
-    /// `None` after the last page.
+    /// The position from which the next page continues, or `None` after the last page.
     cursor: Option<String>,
     has_directory: bool,
     omits_hidden: bool,
@@ -122,7 +122,7 @@ impl Connection {
             let failed = |kind| self.error(&Method::GET, kind);
             match response.and_then(|response| pages.advance(&response).map_err(failed)) {
                 Ok(entries) => return Ok(Some(entries)),
-                // Earlier releases reject the parameter.
+                // Earlier releases reject the `after` parameter, so retry without paging.
                 Err(ClientError { kind: ErrorKind::Status { status: 400, .. }, .. })
                     if cursor == Some("") =>
                 {

@@ -5,7 +5,7 @@ use awc::http::header::HeaderMap;
 /// The point after which a watch resumes.
 pub(super) enum Position {
     Index(u64),
-    /// For directories on CASPaxos, where indices are per key.
+    /// An opaque position from the server, for directories on CASPaxos, whose indices are per key.
     Cursor(String),
 }
 
@@ -18,7 +18,7 @@ impl Position {
         }
     }
 
-    /// Always false for cursors, which have no order.
+    /// Whether this position is before `other`. Always false for cursors, which have no order.
     pub(super) fn precedes(&self, other: &Position) -> bool {
         matches!((self, other), (Position::Index(own), Position::Index(other)) if own < other)
     }

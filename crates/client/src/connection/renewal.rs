@@ -1,8 +1,9 @@
-//! Extends a lease.
+//! Renews a lock's TTL, sending hedged requests to several nodes.
 //!
-//! An attempt that is slow may still succeed, and one at a frozen node never ends. So a slow
-//! attempt stays open while the next begins at another node, and whichever is confirmed counts
-//! from the moment it was sent. Responses may thus take up to half of the TTL.
+//! A slow request may still succeed, but a frozen node never responds. So a slow request stays open
+//! while another is sent to the next node. When a request succeeds, the new lease starts at the
+//! time that request was sent, because the server cannot have restarted the TTL any earlier. The
+//! lock survives responses that take up to half of the TTL.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -28,7 +29,7 @@ struct Attempt {
 }
 
 pub(super) struct Renewer {
-    /// A template that is only forked. Its current node gets the next attempt.
+    /// The settings that each attempt's connection copies. Its current node gets the next attempt.
     nodes: Connection,
     key: String,
     claim: String,
@@ -81,9 +82,9 @@ impl Renewer {
     fn begin_attempt(&mut self) {
         let node = self.nodes.current;
         self.nodes.current = (node + 1) % self.nodes.urls.len();
-        // Start the next attempt within a sixth of the TTL. Half of it is available, so two
-        // unresponsive nodes leave time for a third. Doubling the wait bounds the number of open
-        // attempts if the TTL is long.
+        // Start the next attempt within a sixth of the TTL. A renewal may take half of the TTL, so
+        // two unresponsive nodes leave time for a third. Doubling the wait bounds the number of
+        // open attempts if the TTL is long.
         let patience = self.nodes.request_timeout.saturating_mul(1 << self.open.len().min(31));
         self.next_attempt = Instant::now() + patience.min(self.ttl / 6);
         let mut connection = self.connection_to(node);

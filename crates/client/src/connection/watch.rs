@@ -19,7 +19,7 @@ const HISTORY_CLEARED: u16 = 401;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChangeKind {
-    /// It was written.
+    /// The key was created or updated.
     Set,
     /// It was deleted, or it disappeared while the watcher was disconnected.
     Delete,
@@ -41,7 +41,7 @@ impl fmt::Display for ChangeKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Change {
-    /// What happened.
+    /// Whether the key was set, deleted or expired.
     pub kind: ChangeKind,
     /// The key as written or, after a removal, as it was last seen.
     pub entry: Entry,
@@ -59,10 +59,10 @@ pub struct Watcher {
     pub(super) connection: Connection,
     name: String,
     is_recursive: bool,
-    /// Reflects exactly the changes that were returned.
+    /// The watched keys, as of the last change that `next` returned.
     keys: BTreeMap<String, Entry>,
     pending: VecDeque<Change>,
-    /// `None` if the keys must be read again.
+    /// The point after which the watch resumes, or `None` if the keys must be read again.
     position: Option<Position>,
     events: Option<Events>,
     /// Whether each response ends after one event, which makes a buffering proxy pass it on.
@@ -182,9 +182,9 @@ impl Watcher {
         Ok(())
     }
 
-    /// `None` if the node works, but the watch must be opened again.
+    /// Starts a watch request. Returns `None` if the node works but the request must be repeated.
     async fn open(&mut self, position: &str) -> Result<Option<Events>, ClientError> {
-        // An etcd stream that starts in the past stalls after its first event.
+        // Stream only from gryadka: an etcd stream that starts in the past stalls after one event.
         let stream = !self.is_polling && self.connection.heeds_names().await == Some(true);
         let (key, recursive) = (path(&self.name), self.is_recursive);
         let path = format!("{key}?wait=true&recursive={recursive}&stream={stream}&{position}");
@@ -200,7 +200,7 @@ impl Watcher {
         });
         let events = if is_doubtful {
             self.is_polling |= events.is_none();
-            // The read needs the connection.
+            // Close the watch first: the client has one connection, and the check needs it.
             drop(events);
             self.check_position().await?;
             None

@@ -21,7 +21,7 @@ use super::transport::Transport;
 use crate::security::{Credentials, Security};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-/// The same limit as etcd's own client.
+/// The largest response that is accepted, as in etcd's own client.
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 /// How many requests a [`Duplex`] buffers before `send` waits.
 const QUEUED_REQUESTS: usize = 16;
@@ -42,7 +42,7 @@ impl Client {
         Self::dial(url, Credentials::default()).await
     }
 
-    /// Connects with these credentials instead. The token is sent only over TLS or loopback.
+    /// Connects with the given credentials. The token is sent only over TLS or loopback.
     pub async fn connect_with(url: &str, credentials: &Security) -> Result<Client, Status> {
         Self::dial(url, Credentials::own(credentials)).await
     }
@@ -79,8 +79,8 @@ impl Client {
         Ok(self)
     }
 
-    /// The user name and password, if its token has the form `NAME:PASSWORD`. gryadka accepts such
-    /// a token as it is, whereas etcd needs a [login](Client::authenticate).
+    /// Returns the user name and password, if the client's token has the form `NAME:PASSWORD`.
+    /// gryadka accepts such a token as it is, whereas etcd needs a [login](Client::authenticate).
     #[doc(hidden)]
     pub fn login(&self) -> Option<(String, String)> {
         let header = str::from_utf8(self.metadata.get("authorization")?.as_bytes()).ok()?;

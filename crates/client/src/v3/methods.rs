@@ -66,7 +66,7 @@ methods! {
 
 /// The `key` and `range_end` that select the keys with a prefix; all keys if it is empty.
 pub fn prefix_range(prefix: impl AsRef<[u8]>) -> (Bytes, Bytes) {
-    /// As a start, the lowest key; as an end, no upper bound.
+    /// etcd's `\0`, which means the lowest key as a range start, and no limit as a range end.
     const OPEN: &[u8] = b"\0";
     let prefix = prefix.as_ref();
     let end = match prefix.iter().rposition(|byte| *byte < u8::MAX) {

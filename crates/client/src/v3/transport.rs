@@ -23,7 +23,7 @@ use super::counted::Counted;
 use crate::security::AUTHORITIES_VARIABLE;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pings end the streams of a dead node. etcd allows one every five seconds.
+/// How often the client pings, to detect a dead node. etcd allows one ping every five seconds.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// h2 closes a connection whose unread frames, at about 256 bytes each, exceed half of this
 /// window. It is the largest possible, so only each stream's window limits unread responses.
@@ -37,7 +37,7 @@ pub(super) struct Transport {
 }
 
 impl Transport {
-    /// Boxed, so that HTTP/2 is compiled here and not again in each crate that connects.
+    /// Opens a connection. The future is boxed so that calling crates do not compile HTTP/2 again.
     #[inline(never)]
     pub(super) fn connect(
         origin: &Uri,
@@ -75,7 +75,7 @@ impl Transport {
         builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         builder.initial_stream_window_size(STREAM_WINDOW_BYTES);
         let (sender, connection) = builder.handshake(TokioIo::new(socket)).await?;
-        // The connection's failure reaches each request in flight.
+        // The task's result is not needed: if it fails, each request in flight gets the error.
         tokio::spawn(connection);
         Ok(Transport { sender, received_bytes })
     }

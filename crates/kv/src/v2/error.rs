@@ -36,9 +36,9 @@ pub struct Error {
     pub code: ErrorCode,
     /// etcd's `cause`, usually the path.
     pub cause: String,
-    /// As in [`Answer`].
+    /// The highest modified index that the request could see, as in [`Answer`].
     pub index: u64,
-    /// As in [`Answer`].
+    /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,
     /// The modified index of the key that failed a condition, for its entity tag.
     pub found_index: Option<u64>,

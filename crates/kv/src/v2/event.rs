@@ -1,11 +1,11 @@
-//! Nodes, and the events that change them.
+//! *Nodes*, which in the v2 API are keys and directories, and the events that change them.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::{Key, LogPosition, Outcome, Record};
 
-/// The time that a node has left.
+/// The remaining time to live of a key or directory.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Ttl {
@@ -36,7 +36,7 @@ impl Ttl {
 pub struct Node {
     /// The node's name.
     pub key: Key,
-    /// `None` for a directory and for a deleted key.
+    /// The key's value. `None` for a directory and for a deleted key.
     pub value: Option<Bytes>,
     /// Whether it is a directory.
     pub dir: bool,
@@ -44,7 +44,7 @@ pub struct Node {
     pub created_index: u64,
     /// The index of its last change.
     pub modified_index: u64,
-    /// `None` if it is permanent.
+    /// The remaining time to live, or `None` if the node never expires.
     pub ttl: Option<Ttl>,
 }
 
@@ -102,7 +102,7 @@ impl Action {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Event {
-    /// What happened.
+    /// The kind of change, such as a set, a delete or an expiry.
     pub action: Action,
     /// The node afterwards.
     pub node: Node,
@@ -179,11 +179,11 @@ impl Cursor {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Indexed<T> {
-    /// The result.
+    /// What the request returned, such as an event or a listing.
     pub value: T,
-    /// As in [`Answer`](crate::Answer).
+    /// The highest modified index that the request could see, as in [`Answer`](crate::Answer).
     pub index: u64,
-    /// As in [`Answer`](crate::Answer).
+    /// The replica's position in the Raft log. `None` if the protocol has no log.
     pub position: Option<LogPosition>,
     /// Where a prefix watch can resume, if `index` cannot express it.
     pub cursor: Option<Cursor>,

@@ -20,7 +20,7 @@ pub struct History {
 impl History {
     /// How many events are kept, as in etcd.
     pub const MAX_EVENTS: usize = 1000;
-    /// Fewer events are kept if they would exceed this size.
+    /// The size limit of all kept events, in bytes. The oldest are dropped to stay below it.
     pub const MAX_BYTES: usize = 16 << 20;
 
     /// An empty history of a store that has reached `index`.
@@ -34,7 +34,7 @@ impl History {
         last.max(self.gaps.back().map(|gap| *gap.end())).unwrap_or(0).max(self.cleared_index)
     }
 
-    /// Continues above an index floor, and keeps the events.
+    /// Records that the index jumps to `floor` without any events. The earlier events are kept.
     #[doc(hidden)]
     pub fn skip_to(&mut self, floor: u64) {
         self.gaps.push_back(self.index() + 1..=floor);
@@ -57,7 +57,7 @@ impl History {
 
     /// The events at or above `index`, or error 401 if some are no longer kept.
     pub fn since(&self, index: u64) -> Result<impl Iterator<Item = &(Event, SystemTime)>, Error> {
-        // A client that saw an index in a gap saw changes that this cluster has lost.
+        // An index in a skipped range comes from changes that this cluster has lost, so it fails.
         let gap = self.gaps.iter().find(|gap| *gap.start() < index && index <= *gap.end());
         let cleared_index = self.cleared_index.max(gap.map_or(0, |gap| *gap.end()));
         if index <= cleared_index {

@@ -7,7 +7,7 @@
 use super::Node;
 use crate::Key;
 
-/// Selects a page.
+/// A request for one page of a directory listing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct PageRequest {

@@ -5,11 +5,11 @@ use super::{Cursor, Event};
 /// Where a watch starts.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Since {
-    /// With the next change.
+    /// The watch starts with the next change.
     Now,
-    /// With the first change at or above this index, which is at least 1.
+    /// The watch starts with the first change at or above this index, which is at least 1.
     Index(u64),
-    /// With the first change after this cursor.
+    /// The watch starts with the first change after this cursor.
     Cursor(Cursor),
 }
 
@@ -25,7 +25,7 @@ pub struct Watch {
     pub hidden: bool,
     /// Whether it continues after the first event.
     pub stream: bool,
-    /// Where it starts.
+    /// The point in the history from which the watch reports changes.
     pub since: Since,
     /// Identifies the client's connection; 0 if unknown. If indices are per key, it determines
     /// which listing or event [`Since::Index`] refers to.

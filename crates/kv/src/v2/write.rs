@@ -69,9 +69,10 @@ impl Operation {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Write {
-    /// A valid [`Key`](crate::Key). Only [`Operation::CreateInOrder`] may name the root.
+    /// The name to write, which is a valid [`Key`](crate::Key). Only [`Operation::CreateInOrder`]
+    /// may name the root.
     pub name: String,
-    /// What to do.
+    /// The kind of write, with its condition.
     pub operation: Operation,
     /// The new value. Empty for deletes, directories and refreshes.
     pub value: Bytes,

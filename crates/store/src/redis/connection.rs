@@ -24,7 +24,7 @@ pub enum RedisError {
     Unreachable {
         /// The address of the server.
         server: String,
-        /// How it failed.
+        /// A description of the failure, such as a timeout or a wrong password.
         why: String,
     },
     /// The server may lose acknowledged writes. It is rejected until an operator changes its
@@ -35,7 +35,7 @@ pub enum RedisError {
         server: String,
         /// The setting, its value, and what it leads to.
         why: String,
-        /// What to do about it.
+        /// The command or setting that fixes the problem.
         remedy: String,
     },
     /// The server holds data of the JavaScript Gryadka, which this store would silently ignore.
@@ -47,7 +47,7 @@ pub enum RedisError {
     Original {
         /// The address of the server.
         server: String,
-        /// One of the keys.
+        /// One of the JavaScript Gryadka's keys, as an example for the message.
         key: String,
         /// The address as redis-cli takes it.
         options: String,
@@ -162,7 +162,7 @@ pub fn connect_to_any(
     Err(unreachable(address, failure.unwrap_or_default()))
 }
 
-/// Sends the commands as one pipeline; one answer or error each.
+/// Sends the commands as one pipeline, and returns a reply or an error for each.
 pub fn run(
     connection: &mut Connection,
     commands: impl Iterator<Item = redis::Cmd>,

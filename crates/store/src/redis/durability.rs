@@ -16,7 +16,7 @@ use super::connection::{RedisError, reason, run, unreachable};
 use super::settings;
 use config::RedisAddress;
 
-/// Guards the replies of one server, across reconnections.
+/// Withholds a Redis server's replies unless it is known to be durable. It outlives connections.
 pub struct Durability {
     address: RedisAddress,
     /// Whether the server is allowed to lose data.
@@ -60,7 +60,8 @@ impl Counters {
         }
     }
 
-    /// `None` after a reset, or after a role change, which may restart the AOF.
+    /// How many settings may have changed since `earlier`. `None` if that is unknown: after a
+    /// statistics reset, or after a role change, which may restart the AOF.
     fn changes_since(&self, earlier: &Counters) -> Option<u64> {
         let is_comparable = self.reset == earlier.reset
             && self.info_calls >= earlier.info_calls
@@ -117,18 +118,18 @@ impl Durability {
         if number("aof_enabled") != Some(1) {
             return Ok(false);
         }
-        // Redis reschedules a first rewrite that failed.
+        // With no rewrite running or scheduled, the AOF exists: a failed first one is rescheduled.
         if ["aof_rewrite_in_progress", "aof_rewrite_scheduled"].map(number) == [Some(0); 2] {
             return Ok(true);
         }
         let version: String = info.get("redis_version").unwrap_or_default();
         if matches!(version.split('.').next().map(str::parse::<u32>), Some(Ok(..7))) {
-            // These versions log SCRIPT LOAD, and use the buffer only once the AOF exists.
+            // Before Redis 7, SCRIPT LOAD is logged, and fills the buffer only once the AOF exists.
             let load = redis::cmd("SCRIPT").arg("LOAD").arg("return").clone();
             let (_, info) = self.run_with_info(connection, std::iter::once(load), "persistence")?;
             return Ok(info.get::<u64>("aof_buffer_length") > Some(0));
         }
-        // Turning the AOF off and on again takes two changes.
+        // Turning the AOF off and on takes two changes, so after at most one it has stayed on.
         let counters = Counters::of(info);
         let since_verified = self.verified().as_ref().is_some_and(|verified| {
             verified.run_id == info.get("run_id")

@@ -28,7 +28,7 @@ impl RedisStore {
         if ["epoch", "run"].iter().any(|field| before.get(*field) != after.get(*field)) {
             return Err("the acceptor has moved on during the export".into());
         }
-        // Without the ID of the server's run, the loaded store must be confirmed like any other copy.
+        // Omit Redis's `run_id`, so that the loaded store counts as a copy that must be confirmed.
         after.remove("run");
         // The membership goes last, so that a part of the file does not pass for a store.
         let command =

@@ -18,7 +18,7 @@ use kv::Key;
 pub struct ScriptReply {
     /// The reply to the call.
     pub reply: Reply,
-    /// Whether two values arrived under one ballot.
+    /// Whether two different values arrived under one ballot, which violates the protocol.
     pub is_alarm: bool,
 }
 
@@ -112,7 +112,7 @@ pub fn is_wiping(answer: &RedisValue) -> bool {
 struct Fields(std::vec::IntoIter<RedisValue>);
 
 impl Fields {
-    /// `None` for Lua's `false`: a field of the register that is missing.
+    /// Takes the next field. `None` stands for Lua's `false`, which means that a field is missing.
     fn bytes(&mut self) -> Result<Option<Vec<u8>>, String> {
         match self.0.next() {
             Some(RedisValue::BulkString(bytes)) => Ok(Some(bytes)),

@@ -28,7 +28,6 @@ pub struct Scripts {
     status: LuaScript,
 }
 
-/// A script's text and its hash.
 struct LuaScript {
     text: &'static str,
     script: Script,
@@ -50,11 +49,11 @@ pub struct Names {
     registers: String,
     /// The sorted set of the keys with an accepted value.
     index: String,
-    /// The membership of the acceptor.
+    /// The hash that holds the acceptor's cluster membership.
     membership: String,
     /// The sorted set of the keys without a live record.
     dead: String,
-    /// The acceptor that keeps its registers there.
+    /// The ID of the acceptor that owns these keys.
     acceptor: String,
 }
 
@@ -87,7 +86,7 @@ impl Names {
 }
 
 impl Scripts {
-    /// The scripts of this version.
+    /// Assembles each script from its files in `lua/`.
     pub fn new() -> Self {
         macro_rules! step {
             ($($file:literal),*) => {{
@@ -118,7 +117,7 @@ impl Scripts {
         }
     }
 
-    /// Loads all of them, so that they can be named by their hashes.
+    /// Loads all scripts into the server, so that commands can name them by their hashes.
     pub fn load(&self, connection: &mut Connection) -> RedisResult<()> {
         let registers = [&self.prepare, &self.accept, &self.read, &self.list, &self.remove];
         let cluster = [&self.raise, &self.admit, &self.wipe, &self.status, &self.feed];

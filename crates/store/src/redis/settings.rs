@@ -19,7 +19,7 @@ const NEEDED: [(&str, &str, &str); 4] = [
     ("maxmemory-policy", "noeviction", "a full server would drop registers"),
 ];
 
-/// Offered only where it helps: a transient server must still be a master and permit `INFO`.
+/// Advice for errors that `isTransient` avoids. A transient server must still permit `INFO`.
 const OR_TRANSIENT: &str = "; or set \"isTransient\": true if losing its data is fine";
 
 /// Rejects a server whose settings would let it lose data. Returns its `INFO`, which was

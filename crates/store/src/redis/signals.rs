@@ -5,7 +5,7 @@
 
 use nix::sys::signal::{SigSet, SigmaskHow};
 
-/// While it lives, signals go to other threads or wait.
+/// Blocks all signals on this thread until it is dropped. They go to other threads, or wait.
 pub struct BlockedSignals {
     previous: Option<SigSet>,
 }

@@ -39,13 +39,13 @@ pub struct ChangesResponse {
     #[prost(int64, tag = "3")]
     #[serde(serialize_with = "quoted")]
     next: i64,
-    /// Newest first. With `count_only`, only the one with the most deletions.
+    /// The revisions found, newest first. With `count_only`, only the one with the most deletions.
     #[prost(message, repeated, tag = "4")]
     revisions: Vec<Revision>,
-    /// Empty unless the page ends within the revision `next`.
+    /// The cursor for the next request. Empty unless the page ends within the revision `next`.
     #[prost(string, tag = "5")]
     resume: String,
-    /// The totals of all revisions that were read.
+    /// The number of puts in all revisions that were read. `deletes` counts the deletions.
     #[prost(uint64, tag = "6")]
     puts: u64,
     #[prost(uint64, tag = "7")]

@@ -31,7 +31,7 @@ pub struct IntervalsResponse {
 struct Bound {
     #[prost(int64, tag = "1")]
     time_ms: i64,
-    /// The first revision from that time on.
+    /// The first revision that was written at `time_ms` or later.
     #[prost(int64, tag = "2")]
     #[serde(serialize_with = "quoted")]
     revision: i64,
@@ -42,7 +42,8 @@ pub fn oldest_change(reader: &Reader) -> i64 {
     reader.compacted().max(1) + 1
 }
 
-/// The bounds are multiples of the step, so that a later call repeats most of the intervals.
+/// Divides the history into intervals of equal length. Their bounds are multiples of that length,
+/// so that a later call repeats most of the intervals.
 pub fn divide(reader: &Reader, request: IntervalsRequest) -> IntervalsResponse {
     let mut clock = Clock::new(reader);
     let mut revision = clock.first_since(i64::MIN, oldest_change(reader));
@@ -66,7 +67,7 @@ pub fn divide(reader: &Reader, request: IntervalsRequest) -> IntervalsResponse {
     IntervalsResponse { bounds: (end - INTERVALS..=end).map(bound).collect() }
 }
 
-/// Looks up the times of revisions. It caches the last page of time marks for nearby revisions.
+/// Looks up when revisions were written. It caches the last page of stored times that it read.
 pub struct Clock<'a> {
     reader: &'a Reader,
     marks: Vec<TimeMark>,
@@ -77,7 +78,7 @@ impl<'a> Clock<'a> {
         Clock { reader, marks: Vec::new() }
     }
 
-    /// `None` for a revision from before a conversion or an upgrade.
+    /// Returns a revision's time, or `None` if it predates a conversion or an upgrade.
     pub fn time_ms(&mut self, revision: i64) -> Option<i64> {
         let ends = self.marks.first().zip(self.marks.last());
         if !ends.is_some_and(|(first, last)| (first.revision..=last.revision).contains(&revision)) {

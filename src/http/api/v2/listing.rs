@@ -28,7 +28,7 @@ pub async fn whole(
             exists.then(|| v2_json::listing(&own, &listing, shown))
         })
     };
-    // The limit counts the keys of all levels.
+    // `limit` counts keys at every depth, so a limited listing must read recursively.
     pages.recursive |= parameters.limit.is_some();
     // Only a complete listing yields a cursor for watches on CASPaxos, so that is tried first.
     if parameters.limit.is_none() || !service.has_pages() {

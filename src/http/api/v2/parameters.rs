@@ -53,7 +53,7 @@ impl Parameters {
         }
         let no_value_on_success = flag(form, "noValueOnSuccess")?.unwrap_or(false);
         let ttl_seconds = ttl(form)?;
-        // etcd does not quote these two names.
+        // etcd's errors for `prevExist` and `refresh` do not put the name in quotes.
         let unquoted =
             |name| flag(form, name).map_err(|_| invalid(209, &format!("invalid value for {name}")));
         let exists = unquoted("prevExist")?;
@@ -181,7 +181,7 @@ fn reject_any<const N: usize>(rules: [(bool, &str); N]) -> Result<(), EtcdError>
 
 fn after(form: &Form) -> Result<Option<String>, EtcdError> {
     let Some(cursor) = form.get("after") else { return Ok(None) };
-    // A directory's cursor ends with a slash.
+    // The extra byte is for the slash that ends a directory's cursor.
     let text = str::from_utf8(cursor).ok().filter(|text| text.len() <= Key::MAX_BYTES + 1);
     text.map(|text| Some(text.into())).ok_or_else(|| invalid(209, "invalid value for \"after\""))
 }
@@ -198,7 +198,7 @@ fn since(form: &Form) -> Result<Since, EtcdError> {
     }
 }
 
-/// An empty `ttl` is etcd's documented way to remove one.
+/// Parses `ttl` in seconds. An empty value means no TTL, which is how etcd's clients remove one.
 fn ttl(form: &Form) -> Result<Option<u32>, EtcdError> {
     if form.is_ambiguous("ttl") {
         return Err(invalid(202, "\"ttl\" is repeated with different values"));
