@@ -61,7 +61,8 @@ pub struct MethodMetrics {
     labels: [&'static str; 3],
     /// The histogram's `api` label; `None` if the client decides how long a call lasts.
     api: Option<&'static str>,
-    /// Started calls. Always exported: etcd's dashboard subtracts `succeeded` to count streams.
+    /// Started calls. This and `succeeded` are always exported, because etcd's dashboard subtracts
+    /// them to count open streams.
     started: IntCounter,
     succeeded: IntCounter,
     /// The number of request messages. `sent` counts responses. A stream may have many of each.

@@ -174,8 +174,8 @@ impl<'a> Assembly<'a> {
             if let Some(v3) = v3.clone() {
                 spawn_background(health_checks::scrub_on_request(disk.clone(), v3));
             }
-            // Members compare states only with self-repair or an explicit scrub interval, because
-            // a mismatch stops all writes until the member is repaired.
+            // The periodic check compares states only with self-repair or an explicit scrub
+            // interval, because a mismatch stops all writes until the member is repaired.
             let compares = self.repair.is_some() || etcd.scrub_interval.is_some();
             let interval = etcd.scrub_interval.unwrap_or(health_checks::DAILY);
             let node = self.deployment.node.clone();
@@ -217,8 +217,8 @@ impl<'a> Assembly<'a> {
         }
     }
 
-    /// Makes the node reject clients until an awaited restore ends, and enables authentication.
-    /// Call it before the listeners clone the `ClientState`.
+    /// Makes the node reject clients until an awaited restore ends. With `--root-password-file`,
+    /// it also enables authentication. Call it before the listeners clone the `ClientState`.
     pub fn restrict_clients(&mut self) {
         let Some(state) = &mut self.clients else { return };
         if self.options.await_restore {

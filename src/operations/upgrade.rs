@@ -1,5 +1,5 @@
 //! Reads and raises two cluster-wide numbers, on either protocol: the feature level, which says
-//! which data formats are in use, and the index floor, above which the indices of new keys start.
+//! which data formats are in use, and the index floor, which the index of any later change exceeds.
 
 use futures::future::join_all;
 use requests::Service;

@@ -37,7 +37,7 @@ pub struct ClientState {
     pub chaos: Chaos,
     /// The nodes into which this node's dashboard may inject faults.
     pub chaos_nodes: Vec<ChaosNode>,
-    /// The node's storage engine, or `None` if it runs neither an acceptor nor a replica.
+    /// The node's storage engine, or `None` if it runs no replica and no embedded acceptor.
     pub disk: Option<Disk>,
     /// The node's metrics.
     pub metrics: Metrics,

@@ -128,7 +128,8 @@ fn backup_of(mark: RestoreMark) -> Option<NonZeroU32> {
     mark.unfinished().filter(|_| mark != RestoreMark::AWAITED)
 }
 
-/// Fails if the first page of a listing has a key. Checking early avoids blocking a live cluster.
+/// Fails if the cluster has v3 keys, or if the first page of a listing has a key. Checking early
+/// avoids blocking a live cluster.
 async fn require_no_key(state: &ClientState) -> Result<(), ApiError> {
     match search(state, String::new()).await?.empty {
         true => Ok(()),

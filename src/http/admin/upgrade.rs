@@ -48,7 +48,7 @@ pub async fn raise_level(
     Ok(HttpResponse::Ok().json(show(feature_level)))
 }
 
-/// `POST /v2/admin/index-floor`: makes the indices of new keys start above the given index.
+/// `POST /v2/admin/index-floor`: gives every later change an index above the given one.
 pub async fn raise_index_floor(
     payload: web::Payload,
     state: web::Data<ClientState>,

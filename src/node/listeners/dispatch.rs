@@ -63,8 +63,8 @@ pub struct Entrance {
     /// Fault injection, which may close the listener's connections.
     pub chaos: Chaos,
     pub rules: Rules,
-    /// Becomes true once the member has joined its cluster. New gRPC connections get no response
-    /// until then, which makes a client send its calls to other members or hold them back.
+    /// True once the member has caught up with a leader, or while it is isolated. New gRPC
+    /// connections wait for that, so a client sends its calls to other members or holds them back.
     pub has_joined: Option<watch::Receiver<bool>>,
     rejections: Arc<Mutex<RepeatedWarning>>,
 }

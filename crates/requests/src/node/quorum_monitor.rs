@@ -36,7 +36,7 @@ pub(crate) trait Monitored {
     /// Fails unless a quorum responds and this node keeps up with it.
     async fn probe(&self) -> Result<(), Lag>;
 
-    /// Ends the node's watches. It is called after each probe that fails during an outage.
+    /// Ends the node's v2 watches. It is called after each probe that fails during an outage.
     fn end_watches(&self);
 }
 

@@ -53,8 +53,8 @@ impl V3 {
         loop {
             let memory = steps.reserve(Some(deadline)).await.map_err(v3_error)?;
             // A large read takes one of the slots for listings, and may then scan many keys. So
-            // does a read that needs most of a small pool, which could otherwise never run a long
-            // scan.
+            // does a read that takes most of its share or all of a small pool, which could
+            // otherwise never run a long scan.
             let turn = match steps.wanted_bytes > LARGE_BYTES || steps.is_huge() {
                 true => Some(self.member.admitter.admit_large_read().await.map_err(v3_error)?),
                 false => None,

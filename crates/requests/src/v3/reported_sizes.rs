@@ -6,7 +6,8 @@
 use super::V3;
 
 impl V3 {
-    /// Returns etcd's `dbSize` and `dbSizeInUse`: the data's size with and without garbage.
+    /// Returns etcd's `dbSize` and `dbSizeInUse`. Only the first includes garbage, and only up to a
+    /// total of half the quota.
     #[doc(hidden)]
     pub fn reported_sizes(&self) -> (u64, u64) {
         let (allocated_bytes, used_bytes) = self.sizes();
