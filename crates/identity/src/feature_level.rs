@@ -7,7 +7,7 @@
 //! | 3 | 7 | 12 | restores that are checked where commands are ordered |
 //! | 4 | 8 | 13 | v3 requests beyond etcd's default limits |
 //! | 5 | 9 | 14 | IDs of forwarded writes in the Raft log; leader priorities |
-//! | 6 | 10 | 15 | extensible messages between replicas; two-byte row prefixes; the times of revisions; absolute deadlines |
+//! | 6 | 10 | 15 | extensible messages; two-byte row prefixes; revision times; absolute deadlines |
 //!
 //! A release behaves like its predecessor until the level is raised, so a node can be rolled
 //! back until then. Anything that the predecessor cannot read needs a new level.

@@ -28,8 +28,8 @@ impl RestoreMark {
         (self.0 >> 32) as u32
     }
 
-    /// Whether a write may take effect. A batch of the restore `run` needs this to be that
-    /// restore's mark. A client's write or an expiry (`None`) needs no restore to be unfinished.
+    /// Whether a write may take effect. A batch of the restore `run` may only while this is that
+    /// restore's mark. A client's write or an expiry (`None`) may unless a restore is unfinished.
     /// Both protocols check this where they order the write.
     pub fn admits(self, run: Option<RestoreMark>) -> bool {
         run.map_or(self.unfinished().is_none(), |run| run == self)

@@ -153,7 +153,8 @@ impl Collector {
         require(found.bytes <= self.budget_bytes, over_budget())
     }
 
-    /// Scans the next rows, until `TURN_BYTES` had no match. Returns whether the page is complete.
+    /// Scans rows until it has passed `TURN_BYTES` of rows that do not match. Returns whether the
+    /// page is complete.
     fn add_rows(
         &mut self,
         rows: &mut impl Iterator<Item = Result<HistoryRow, Error>>,

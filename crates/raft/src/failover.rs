@@ -36,7 +36,8 @@ use util::lock;
 const RECHECK: Duration = Duration::from_millis(8);
 /// The gap between two followers' campaigns, in addition to their round trips.
 const TURN: Duration = Duration::from_millis(15);
-/// How many extra `TURN` gaps a member waits if it has priority 0, or has granted a pre-vote.
+/// How many extra gaps between campaigns a member waits if it has priority 0, or has granted a
+/// pre-vote.
 const DEFERRED_TURNS: u32 = 6;
 
 /// Watches the connections of a follower's leader.

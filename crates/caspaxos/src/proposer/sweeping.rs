@@ -13,8 +13,9 @@
 //!
 //! A watermark is *due*, so that its tombstones may go, only after [`GRACE_WATERMARKS`] later ones.
 //! The latest floor must cover the tombstone's index, so that the key's indices keep rising. A
-//! write that has been unresolved for more watermarks than that fails as unknown, because the
-//! register that recorded its attempt may be gone. A watcher's cursor expires in the same way.
+//! write that has been unresolved for more watermarks than that fails as unknown unless the lineage
+//! includes its attempt, because the register that recorded the attempt may be gone. A watcher's
+//! cursor expires after as many watermarks.
 //!
 //! Keys are independent, and every step can be lost or repeated: a lost message leaves one key for
 //! the next sweep.

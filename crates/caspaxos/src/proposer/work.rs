@@ -68,7 +68,8 @@ pub struct Work {
     pub waiting: Waiting,
     /// The number of consecutive failed rounds.
     pub failures: u32,
-    /// How many rounds have timed out since the last success. It lengthens the round timeout.
+    /// How many rounds have timed out without a conflict since the last success. It lengthens the
+    /// round timeout.
     pub timeouts: u32,
     /// When the deadlines were first [extended](super::prolonging) since the last successful round.
     pub prolonged_since: Option<Instant>,

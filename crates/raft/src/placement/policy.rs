@@ -148,7 +148,7 @@ pub struct Policy {
     /// Since when some voter has been in contact with more voters than the leader.
     outreached_since: Option<Instant>,
     failed_transfers: BTreeMap<ReplicaId, Incidents>,
-    /// The best successor, if its priority exceeds the leader's, and since when it has been best.
+    /// The best successor, if it is fit and has a higher priority than the leader, and since when.
     preferred: Option<(ReplicaId, Instant)>,
     /// This member's handovers because of a slow disk.
     slow_handovers: Incidents,

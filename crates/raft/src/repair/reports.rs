@@ -167,7 +167,8 @@ impl Report {
 /// The report of each member.
 pub type Reports = BTreeMap<ReplicaId, Report>;
 
-/// The term to enter and the log position to reach, for a member that returns without a leader.
+/// The term to enter and the log position to reach, for a member that rejoins with its own store
+/// and needs no leader to readmit it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Resumption {
     pub term: u64,

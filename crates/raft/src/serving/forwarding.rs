@@ -136,7 +136,7 @@ impl Replica {
         attempts
     }
 
-    /// The term in which `leader` leads, for the write IDs. It is asked if we do not follow it yet.
+    /// The term of `leader`, for the write IDs. Asks `leader` unless this replica follows it.
     async fn term_of(
         &self,
         (leader, url): (ReplicaId, &str),

@@ -21,8 +21,8 @@ use util::lock;
 
 /// How long a deposed leader may take to respond to calls that it has already served.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
-/// A replica with a full disk records another member's store generation only once it has advanced
-/// by more than this, which takes about ten minutes.
+/// A replica with a full disk records another member's store generation only if its tag has
+/// changed, or its count has advanced by more than this, which takes about ten minutes.
 const MARKS_MISSED: u64 = 600;
 /// How long recording a member's publication may take.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);

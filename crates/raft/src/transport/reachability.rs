@@ -4,7 +4,7 @@
 //! forward their clients' requests to it. So each voter regularly probes all the others
 //! ([`Call::Probe`](crate::Call::Probe)). A response shows that the prober can call that member,
 //! and says whether the member can call the prober. Unlike heartbeats, probes do not renew the
-//! leader's lease. A member is *eligible* to lead if it has two-way contact with a quorum.
+//! leader's lease. A member is *eligible* to lead only if it has two-way contact with a quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;

@@ -16,7 +16,8 @@ use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 /// The last state that a watcher has seen.
 #[derive(Clone)]
 pub enum Position {
-    /// The index of the key's last write that the watcher has seen; `None` if it has not seen it.
+    /// The index of the last write that the watcher has seen of its key; `None` if it has yet to
+    /// see the current version.
     Key(Option<u64>),
     /// The client may not have seen this written index. Unless the key changes soon after the
     /// given time, its current version is reported. The delay keeps clients from spinning.
