@@ -1,4 +1,4 @@
-//! Shows and raises the feature level of a cluster, and the minimum index of its later changes.
+//! Shows and raises a cluster's feature level, and raises the minimum index of its later changes.
 
 use serde_json::json;
 

@@ -195,7 +195,8 @@ pub fn shown(text: Result<String, LabError>) -> ExitCode {
 const INSIDE: &str = "PERSEUS_HAS_NAMESPACES";
 
 /// Runs this command again in private namespaces, where it may create hosts, and returns its exit
-/// code. Returns `None` if this process is already inside. All that it starts ends with it.
+/// code. Returns `None` if this process is already inside. Whatever the command starts ends with
+/// this process.
 pub fn go_inside() -> Option<ExitCode> {
     if env::var_os(INSIDE).is_some() {
         return None;

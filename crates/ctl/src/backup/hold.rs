@@ -72,7 +72,8 @@ pub struct Status {
     pub authentication: Option<Authentication>,
     /// The restore state, which is also the ID of any current run. Old releases lack it.
     mark: Option<RestoreMark>,
-    /// The cluster's v3 revisions. `None` without a v3 keyspace, or if a merge would compact it.
+    /// The cluster's v3 revisions. `None` without a v3 keyspace, or if the server is of an earlier
+    /// release, which would compact the history in a merge.
     pub merges: Option<Merges>,
     /// Whether a node takes the `preserve` parameter with a batch.
     #[serde(default, rename = "canPreserve")]

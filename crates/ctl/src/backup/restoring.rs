@@ -2,7 +2,7 @@
 //! and writes them. Every check comes before the first write. Start at `restore_input`.
 //!
 //! A restore into an empty cluster normally takes a *hold*: the cluster rejects client requests
-//! until the restore ends. A *merge* writes into a cluster that keeps serving clients.
+//! until the restore ends. A *merge* into a cluster that has keys takes no hold.
 
 use std::path::Path;
 

@@ -109,7 +109,7 @@ impl Keys {
                     match deleter.until_done(async |it| Ok(it.connection.delete(key).await?)).await
                     {
                         Ok(Written::Done { .. }) => deleted.set(deleted.get() + 1),
-                        // Another client has deleted or changed the key since it was listed.
+                        // Another client has deleted the key since it was listed.
                         Ok(Written::NotFound { .. } | Written::Conflict(_)) => {}
                         Err(error) => drop(failure.set((key.to_owned(), error))),
                     }

@@ -29,7 +29,8 @@ pub struct Start {
     has_earlier: bool,
 }
 
-/// Finds the revision that was current at `time`. The inner error: no stored time is that old.
+/// Finds the revision that was current at `time`. The inner error means that `time` precedes the
+/// oldest stored timestamp.
 pub async fn find(
     nodes: &mut Nodes,
     key: &Bytes,

@@ -20,8 +20,8 @@ impl Upkeep {
         segment: u32,
         mut content: Unindexed,
     ) -> Result<DeletesFile, Error> {
-        // Record the durable end first, so that losing the frames that replace its puts is
-        // detected.
+        // Record the log's durable end in the manifest first, so that a loss of the frames that
+        // replace the segment's puts is detected.
         self.mark()?;
         let directory = &*self.shared.directory;
         // A segment leaves this list only once its removal is durable.

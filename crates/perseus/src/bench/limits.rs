@@ -34,7 +34,7 @@ impl Handler<Write> for Nothing {
 }
 
 const PORT: u16 = 28_900;
-/// The number of HTTP worker threads, so the result is the upper bound for one thread.
+/// The number of HTTP worker threads. The measured bound is therefore for a single thread.
 const WORKERS: usize = 1;
 
 impl Limits {

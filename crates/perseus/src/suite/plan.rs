@@ -27,7 +27,7 @@ pub struct SuitePlan {
     pub workload: Workload,
     /// The number of clients; at least 1.
     pub clients: usize,
-    /// The number of requests per client and round, or of pairs if the workload pairs put and get.
+    /// The requests per client and round. `PutsThenGets` and `PutThenGet` send twice as many.
     pub requests: usize,
     /// The number of keys; at least 1.
     pub keys: usize,

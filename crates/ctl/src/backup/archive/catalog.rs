@@ -89,7 +89,7 @@ impl Chain {
         self.segments.last().or(self.fulls.last()).unwrap_or(self.first())
     }
 
-    /// The IDs of the chain's last file and newest full backup, from which the next file's derive.
+    /// Returns the IDs that the next file continues: the last file's, and the newest full backup's.
     pub fn link(&self) -> Link {
         let full = self.files().map(|file| file.link().full).max().unwrap_or(0);
         Link { full, ..self.tip().link() }

@@ -5,7 +5,7 @@ use crate::v3_data::changes::WatchEnd;
 use client::v3::Status;
 
 pub enum Stop {
-    /// The cluster cannot supply the next changes, so the archive needs a new full backup.
+    /// The cluster's history does not continue the archive's, so a new full backup is needed.
     Broken(String),
     Denied(String),
     /// A segment cannot be written.

@@ -15,7 +15,7 @@ use super::super::table::{KEYS, VALUE_BYTES};
 use super::super::{BenchError, RunningCluster};
 use super::sample::{Meter, Outcome, Usage};
 
-/// The requests in a warm-up. Keys are random, so it takes this many to be sure of writing each.
+/// The requests in a warm-up. Keys are random, so it takes this many to write each almost surely.
 const WARM_UP_REQUESTS: u64 = 20 * KEYS;
 /// The placeholder that `redis-benchmark` replaces with a random number of twelve digits.
 const RANDOM: &str = "__rand_int__";
