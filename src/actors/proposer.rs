@@ -1,5 +1,6 @@
-//! The proposer actor: runs the effects of the pure
-//! [`Proposer`](crate::caspaxos::Proposer). Clients' commands enter in `proposer/commands.rs`.
+//! The proposer actor, which does the I/O for the [`Proposer`](crate::caspaxos::Proposer) state
+//! machine (the *core*). `handle_events` feeds it replies and timers, and executes its effects.
+//! Clients' commands enter in `proposer/commands.rs`.
 
 mod admin;
 pub(crate) mod commands;
@@ -40,8 +41,8 @@ use crate::kv::{Answer, Key, Outcome, Refusal};
 use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, LargeValueLink, RepeatedWarning, Replies};
 
-/// How often acceptors that were written to get a new generation mark. A copy of a store that is
-/// older than this is detected as stale.
+/// How often the acceptors that were written to are asked to advance their store's generation. A
+/// copy of a store that is older than this interval can then be detected as stale.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
@@ -72,7 +73,7 @@ struct ListingUnderWay {
     timeout: Duration,
     /// When the listing fails, unless a page arrives first.
     deadline: Duration,
-    /// When it began, or got its latest page.
+    /// When the listing began, or received its latest page.
     page_at: Duration,
     /// Until this time, the listing restarts if too many acceptors fail to respond.
     retries_until: Duration,
@@ -95,7 +96,7 @@ pub struct Proposer {
     operators: HashMap<CommandId, Operator>,
     /// The other shards of this node.
     siblings: Vec<Recipient<Follow>>,
-    /// Present on the one shard that saves the configuration for all.
+    /// Saves the configuration on disk. Only one of the node's shards has it.
     keeper: Option<ConfigurationKeeper>,
     view: Arc<ProposerView>,
     clients: foldhash::HashMap<CommandId, Client>,
@@ -107,9 +108,9 @@ pub struct Proposer {
     listings: HashMap<u64, ListingUnderWay>,
     /// The last ID assigned to a command, a listing, an inquiry or an operator's request.
     serial: u64,
-    /// The core times TTLs with it. A wake-up that comes early by this clock is set again.
+    /// The clock for TTLs. If a timer fires early by this clock, it is set again.
     clock: Clock,
-    /// Present on the shard that expires keys.
+    /// Reads the acceptors' wall clocks. Only the shard that expires keys has it.
     clock_reader: Option<ClockReader>,
     timers: Timers<CallId>,
     /// The timers of long-lived tasks. In `timers`, they would block the cleanup of later timers.
@@ -122,10 +123,10 @@ pub struct Proposer {
     halted: Option<String>,
     /// The time of the next scheduled timer check, if any.
     wakes_at: Option<Duration>,
-    /// When it next looks for abandoned writes.
+    /// The time of the next check for writes whose clients have disconnected.
     withdraws_at: Duration,
     stalls: WriteStalls,
-    /// Whether the log has said that writes are stalled.
+    /// Whether the warning about stalled writes has been logged for the current stall.
     is_stalled: bool,
 }
 
@@ -187,7 +188,8 @@ impl Proposer {
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
             ctx.run_interval(MARK_EVERY, |proposer, ctx| {
-                // The marks then show whether the others are full too, even if nobody writes.
+                // Report a full local acceptor first. `MarkDue` then sends all acceptors a small
+                // write, which shows whether they are full too, even if no client writes.
                 let full = proposer.view.store_problems.own_if_full();
                 let full = full.map(|by| Event::TurnedAway { by, reply: caspaxos::Reply::Full });
                 proposer.handle_events(full.into_iter().chain([Event::MarkDue]), ctx);
@@ -253,7 +255,8 @@ impl Proposer {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Send { to, token, call, may_wait } => {
-                    // Watchers here suggest watchers at the other nodes, which wait for this accept.
+                    // Do not delay the call if this node has watchers. Other nodes then probably
+                    // have some too, and those wait for this accept.
                     let may_wait = may_wait && self.watchers.is_empty();
                     self.stalls.note_call(now, &to, &call);
                     self.send(&to, token, call, may_wait);
@@ -277,7 +280,7 @@ impl Proposer {
         }
         self.effects = effects;
         self.publish(ctx);
-        // Nearly all rounds end long before their timers, which would wake the node for nothing.
+        // Drop the timers of finished rounds, which would wake the node for nothing.
         self.task_timers.drop_while(|token| !self.core.is_under_way(token));
         self.timers.drop_while(
             |call_id| matches!(call_id, CallId::Round(token) if !self.core.is_under_way(token)),
@@ -294,7 +297,8 @@ impl Proposer {
         }
     }
 
-    /// Each key is ordered independently, so a response's index is the key's modified index.
+    /// Converts a command's result for its client. There is no cluster-wide index, so the
+    /// response's index is the key's modified index.
     fn answer(&self, result: Result<Outcome, Failure>) -> Result<Answer, Refusal> {
         let outcome = result.map_err(|failure| self.explain(failure))?;
         Ok(Answer { index: outcome.after.modified_index, outcome, position: None })

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::socket::Socket;
 use crate::config::EtcdOptions;
 
-/// As in etcd, a shorter interval is raised to this.
+/// The shortest ping interval. As in etcd, a shorter setting is raised to it.
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// When to ping a client, and how long to wait for it.
@@ -43,10 +43,10 @@ impl Keepalive {
             loop {
                 match timeout(self.timeout, &mut pong).await {
                     Ok(Ok(_)) => break,
-                    // The connection has ended, and reports why.
+                    // The connection has ended, and its own future reports why.
                     Ok(Err(_)) => return std::future::pending().await,
                     Err(_) if socket.silence() >= self.timeout => return,
-                    // The response may be behind a large request.
+                    // Data still arrives, so the pong may be queued behind a large request.
                     Err(_) => {}
                 }
             }

@@ -61,13 +61,14 @@ pub struct MethodMetrics {
     labels: [&'static str; 3],
     /// The histogram's `api` label; `None` if the client decides how long a call lasts.
     api: Option<&'static str>,
-    /// This and `succeeded` always exist: etcd's dashboard subtracts them to count open streams.
+    /// Started calls. This and `succeeded` are always exported, because etcd's dashboard subtracts
+    /// them to count open streams.
     started: IntCounter,
     succeeded: IntCounter,
-    /// This and `sent` count messages, of which a stream may have many.
+    /// The number of request messages. `sent` counts responses. A stream may have many of each.
     received: IntCounter,
     sent: IntCounter,
-    /// Only with extensive metrics.
+    /// The duration of calls. Present only if `extensive_metrics` is set.
     handling: Option<Histogram>,
     latency: OnceCell<Histogram>,
     /// The latencies of failed calls and of successful calls, in that order.
@@ -202,7 +203,7 @@ impl Drop for Measurement {
     }
 }
 
-/// The same outcomes as on the HTTP APIs.
+/// Maps an error to the `outcome` label that the metrics of the HTTP APIs also use.
 fn outcome(error: &Error) -> &'static str {
     match (error, error.code()) {
         (Error::Timeout | Error::Stopped, _) => "unknown",

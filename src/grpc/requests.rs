@@ -1,6 +1,6 @@
 //! Splits the body of a gRPC call into messages, within the limits on size and memory.
 //!
-//! h2 needs about 256 bytes for each frame that it buffers, and a renewal takes 16. So a call
+//! h2 needs about 256 bytes for each frame that it buffers, and a lease renewal is 16. So a call
 //! moves its frames into one buffer as they arrive, even while its handler is busy, and opens the
 //! flow-control window only for bytes that the handler has taken or that have a reservation.
 
@@ -28,12 +28,12 @@ use super::method::{Method, REQUEST_TIMEOUT, Shape, not_one_message, too_slow};
 use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
 
-/// The most that a call receives while it waits for memory.
+/// A stream's flow-control window, which bounds what a call receives while it waits for memory.
 pub const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// A longer compressed message is inflated off the event loop.
 const INLINE_GZIP_BYTES: usize = 512;
 
-/// A burst waits here for its turn. A client's own deadline ends the wait earlier.
+/// Waits for memory for a large request. The client's own deadline may end the wait earlier.
 async fn reserve(bytes: usize) -> Result<Reservation, Error> {
     let deadline = Instant::now() + MAX_TIMEOUT;
     context().memory().requests.reserve(bytes, deadline).await.map_err(v3_error)
@@ -48,7 +48,8 @@ pub fn too_large(max_bytes: usize) -> Error {
     Error::new(Code::ResourceExhausted, why)
 }
 
-/// The requests of a call and, unless they are all there, the inbox that must receive them.
+/// Returns the requests of a call. Unless they have all arrived, it also returns the inbox that the
+/// caller must drive to receive the rest.
 pub fn open(
     mut body: RecvStream,
     method: &Method,
@@ -89,16 +90,16 @@ pub struct Inbox(Rc<RefCell<State>>);
 struct State {
     body: RecvStream,
     max_message_bytes: usize,
-    /// The unread bytes are those from `start` on.
+    /// The received bytes, of which those from `start` on are unread.
     buffer: Vec<u8>,
     start: usize,
     /// How many unread bytes the window has already been opened for.
     released_bytes: usize,
-    /// How many unread bytes, present or to come, `message` covers.
+    /// How many unread bytes, present or still to come, the reservation in `message` pays for.
     covered_bytes: usize,
     /// The reservation for the large message that is arriving, or was taken last.
     message: Option<Reservation>,
-    /// Present while that message is arriving.
+    /// Tracks the client's speed while a large message is arriving.
     transfer: Option<Transfer>,
     /// The reservation for all other unread bytes.
     backlog: Reservation,
@@ -107,7 +108,7 @@ struct State {
 }
 
 impl Inbox {
-    /// The call fails if its unread bytes do not fit into `backlog`.
+    /// Creates an empty inbox. The call fails if its unread bytes exceed the `backlog` budget.
     fn new(body: RecvStream, backlog: &Arc<Budget>, max_message_bytes: usize) -> Inbox {
         Inbox(Rc::new(RefCell::new(State {
             body,
@@ -150,7 +151,7 @@ impl Inbox {
     }
 
     async fn next(&self, shape: Shape, is_gzip: bool) -> Result<Option<Bytes>, Error> {
-        // Only a stream of requests may pause.
+        // Only a bidirectional stream may wait for input without a timeout.
         let receive = async |bytes| match shape {
             Shape::Duplex => self.wait_for(bytes).await,
             _ => self.wait_briefly_for(bytes).await,
@@ -177,11 +178,12 @@ impl Inbox {
         }
     }
 
-    /// Unless the result is small, the largest possible one is reserved first.
+    /// Decompresses a message. Unless the result is small, memory for the largest allowed message
+    /// is reserved first.
     async fn decompress(&self, compressed: Bytes, is_reserved: bool) -> Result<Bytes, Error> {
         let max_bytes = self.0.borrow().max_message_bytes;
         if !is_reserved {
-            // Blocks that inflate to nothing take time too, so the input's size decides.
+            // Choose the thread by the compressed size, because even empty blocks take time.
             let (input, is_cheap) = (compressed.clone(), compressed.len() <= INLINE_GZIP_BYTES);
             let attempt = move || inflate(&input, SMALL_BYTES);
             if let Some(small) = if is_cheap { attempt() } else { offload(attempt).await }? {
@@ -212,7 +214,7 @@ impl Inbox {
         arrived.map(drop)
     }
 
-    /// Like [`Inbox::wait_for`], for bytes that the client must send without a pause.
+    /// Waits for this many unread bytes like [`Inbox::wait_for`], but at most `REQUEST_TIMEOUT`.
     async fn wait_briefly_for(&self, bytes: usize) -> Result<bool, Error> {
         timeout(REQUEST_TIMEOUT, self.wait_for(bytes)).await.map_err(|_| too_slow())?
     }
@@ -249,7 +251,7 @@ impl State {
             has_changed = true;
             self.accept(frame);
         }
-        // This task polls the handler next anyway.
+        // Wake the reader only if it is another task. This task polls the handler next anyway.
         if let Some(reader) = self.reader.take_if(|_| has_changed)
             && !reader.will_wake(context.waker())
         {
@@ -280,8 +282,8 @@ impl State {
         Ok(())
     }
 
-    /// Makes room at once for all that a large message can send while it waits. Growing in steps would
-    /// leave as much garbage as the backlog holds.
+    /// Grows the buffer in one step to all that a large message can send while it waits for memory.
+    /// Growing gradually would leave as many bytes in freed buffers as the backlog holds.
     fn grow_for(&mut self, more_bytes: usize) {
         let (unread_bytes, room_bytes) =
             (self.unread().len(), self.buffer.spare_capacity_mut().len());
@@ -340,7 +342,7 @@ impl State {
         self.buffer.drain(..std::mem::take(&mut self.start));
     }
 
-    /// Lets the client replace the first `bytes` unread bytes.
+    /// Opens the flow-control window for the first `bytes` unread bytes, so the client sends more.
     fn open_window(&mut self, bytes: usize) {
         let more = bytes.min(self.unread().len()).saturating_sub(self.released_bytes);
         if more > 0 {
@@ -350,7 +352,7 @@ impl State {
         }
     }
 
-    /// What counts against the backlog. A call that holds no more than a small message is free.
+    /// The unread bytes that count against the backlog budget. Up to one small message is free.
     fn backlog_bytes(&self, unread_bytes: usize) -> usize {
         let bytes = unread_bytes.saturating_sub(self.covered_bytes);
         if bytes > SMALL_BYTES { bytes } else { 0 }

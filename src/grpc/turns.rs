@@ -18,7 +18,7 @@ pub const MAX_LONG_CALLS: u32 = 10_000;
 
 /// One connection's limits on concurrent calls.
 pub struct Turns {
-    /// No more than the member admits, so that a burst does not overload it.
+    /// Limits unary calls to the number that the member admits, so that a burst cannot overload it.
     unary: Semaphore,
     long: Semaphore,
 }
@@ -45,7 +45,7 @@ impl Turns {
     }
 }
 
-/// Only long calls time out here: they might wait forever, whereas unary calls always end.
+/// Waits for a permit. Only long calls time out, because the calls ahead of them may never end.
 async fn wait(turns: &Semaphore, shape: Shape) -> Result<SemaphorePermit<'_>, Error> {
     let turn = async { turns.acquire().await.expect("it is never closed") };
     if shape == Shape::Unary {

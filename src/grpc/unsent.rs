@@ -29,19 +29,19 @@ pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reserva
 /// The large responses of one connection.
 #[derive(Default)]
 pub struct Unsent {
-    /// Cleared whenever a chunk is sent. Each response holds a reference.
+    /// Set by each stall check, and cleared when a chunk is sent. Each response holds a reference.
     is_waiting: Arc<AtomicBool>,
 }
 
 impl Unsent {
-    /// Makes [`Self::check_stalled`] cover a response while the result, or a chunk that has passed
-    /// through it, is held.
+    /// Returns a function to pass a response's chunks through. [`Self::check_stalled`] counts the
+    /// response as waiting for as long as that function or any such chunk is alive.
     pub fn track(&self) -> impl Fn(Bytes) -> Bytes + use<> {
         tracker(self.is_waiting.clone())
     }
 
-    /// Makes [`Self::check_stalled`] cover a stream. Its chunks are not counted: watchers share
-    /// them, or the watch hub has counted them.
+    /// Makes [`Self::check_stalled`] cover a stream. No memory is reserved for its chunks: watchers
+    /// share them, or the watch hub has already accounted for them.
     pub fn follow(&self, chunks: Messages<Bytes>) -> Messages<Bytes> {
         let is_waiting = Arc::downgrade(&self.is_waiting);
         let split = move |mut bytes: Bytes| {

@@ -67,7 +67,7 @@ pub struct PeerState {
     pub chaos: Chaos,
 }
 
-/// `POST /peer/v1/batch`.
+/// `POST /peer/v1/batch`: checks the sender, and passes its calls to the acceptor or the replica.
 pub async fn batch(
     request: HttpRequest,
     payload: web::Payload,
@@ -142,7 +142,8 @@ async fn process(
         state.chaos.note_received(&batch.sender, batch.calls.count());
         let answer = serve(batch, held, &state, request.app_data()).await;
         silent_if_dead(&state.chaos).await;
-        // The level may have risen meanwhile, and the sender must not act on what it would learn.
+        // Check again, because the feature level may have risen meanwhile. A sender that does not
+        // support the new level must not act on the replies.
         check_release(&request, version).map_err(|why| (StatusCode::CONFLICT, why))?;
         answer.map_err(|why| (StatusCode::MISDIRECTED_REQUEST, why))
     };
@@ -239,7 +240,7 @@ async fn serve(
             let acceptor = wanted("acceptor", &to, &state.acceptor, &sender, &state.node)?;
             match acceptors {
                 Some(acceptors) => overhear(&calls, acceptors.shards().proposers),
-                // A program that assembles its own node supplies only the public state.
+                // Embedding programs have no `AcceptorAdmin`, so use the shards in `PeerState`.
                 None => announce_ballots(&calls, &state.proposers),
             }
             ServeAcceptor::ask(acceptor, calls, held).await.map(BatchReplies::Acceptor)
@@ -249,7 +250,7 @@ async fn serve(
             let turn = await_turn_of_renewals(from, &calls).await;
             let served = replica.send(ServeReplica { from, calls, held }).map(Result::ok);
             let replies = match turn {
-                // The calls keep their memory even if the sender stops waiting.
+                // A separate task holds the renewals' permit even if the sender stops waiting.
                 Some(turn) => spawn_local(served.inspect(|_| drop(turn))).await.ok().flatten(),
                 None => served.await,
             };
@@ -258,7 +259,7 @@ async fn serve(
     })
 }
 
-/// Waits until there is memory for the renewals among the calls. Members take turns.
+/// Waits until there is memory for the lease renewals among the calls. Members take turns.
 async fn await_turn_of_renewals(from: ReplicaId, calls: &[Message]) -> Option<Grant> {
     let renews = |it: &&Message| match &it.call {
         raft::Call::Execute { command, .. } => command.is_renewal(),

@@ -1,4 +1,5 @@
-//! Finds corruption before a read does, by scrubbing the stored bytes and comparing Raft states.
+//! Finds corruption before a client's read does. A *scrub* rereads and verifies the store's files.
+//! A *comparison* checks that the Raft members have the same state at one index of the Raft log.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
@@ -53,7 +54,7 @@ pub(crate) fn start(disk: &Disk, v3: Option<V3>) -> Result<(), String> {
     Ok(())
 }
 
-/// On a leader, starts a comparison and returns its index.
+/// On a leader, has the members compare their states, and returns the Raft log index compared.
 pub(crate) async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
     let can_compare =
         |v3: &V3| v3.replica().leader() == Some(v3.member_id()) && v3.replica().has_repair_level();
@@ -86,7 +87,8 @@ fn scrub(disk: &Disk, state: &Mutex<Scrub>, report: impl Fn(&Scrub)) {
     report(&scrub);
 }
 
-/// Checks once in each interval, at a time that depends on the node's name and not on its start.
+/// Scrubs the store once per interval and, with `compares`, then compares the members' states. The
+/// time within the interval depends on the node's name, not on when it started.
 pub(crate) async fn repeat(
     node: String,
     interval: Duration,

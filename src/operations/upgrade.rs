@@ -1,4 +1,5 @@
-//! Reads and raises the feature level and the index floor of a cluster, on either protocol.
+//! Reads and raises two cluster-wide numbers, on either protocol: the feature level, which says
+//! which data formats are in use, and the index floor, which the index of any later change exceeds.
 
 use futures::future::join_all;
 use requests::Service;
@@ -16,7 +17,7 @@ pub(crate) struct Upgrader<'a> {
     pub cluster: &'a str,
     pub node: &'a str,
     pub service: &'a Service,
-    /// `None` on Raft.
+    /// The handle to the CASPaxos acceptors, or `None` on Raft.
     pub acceptors: Option<&'a AcceptorAdmin>,
 }
 
@@ -83,7 +84,7 @@ impl Upgrader<'_> {
         let Some(acceptors) = self.acceptors else { return self.service.raise(raise).await };
         let Some(step) = acceptors.configuration().step_to_raise(raise) else { return Ok(()) };
         match acceptors.reconfigure(step).await {
-            // Any call updates the acceptors that missed the step, which then stamp their stores.
+            // Any call updates the acceptors that missed the step, which then record the new level.
             Ok(_) => drop(acceptors.copies(&Key::configuration()).await),
             Err(error @ ReconfigurationError::Unknown) => Err(Refusal::Unknown(error.to_string()))?,
             Err(error) => Err(Refusal::Failed(error.to_string()))?,

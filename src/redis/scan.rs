@@ -16,7 +16,7 @@ use crate::kv::v2::{Failure, Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
 
 const MAX_CURSORS: usize = 4096;
-/// A smaller page would cost the acceptors as much.
+/// The smallest page to request. A smaller one would cost the acceptors just as much.
 const MIN_PAGE_KEYS: usize = 500;
 /// Bounds the reply, and the work of matching a pattern.
 const MAX_PAGE_BYTES: usize = 256 << 10;
@@ -31,8 +31,8 @@ pub(super) struct Scans {
 struct Cursors(BTreeMap<u64, (String, Traits)>);
 
 impl Cursors {
-    /// The numbers start at random, so that another node's cursor is not mistaken for one of these.
-    /// They stay below 2^53, which JavaScript can hold.
+    /// Stores a key name and returns its new cursor. Cursors start at a random number, so that
+    /// another node's cursor is not mistaken for one, and stay below 2^53 for JavaScript clients.
     fn remember(&mut self, after: String, owner: Traits) -> u64 {
         if self.0.len() >= MAX_CURSORS {
             let crowd = Crowd::among(self.0.values().map(|(_, owner)| *owner), owner);

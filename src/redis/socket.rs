@@ -42,10 +42,10 @@ pub(super) struct Socket {
     /// Whether the stream may hold back bytes, as TLS does.
     needs_flush: bool,
     request_memory: Option<Reservation>,
-    /// Covers the peak size of the output buffer, until that is empty again.
+    /// The memory reserved for the output buffer's peak size, until the buffer is empty again.
     reply_memory: Reservation,
     peak_output_bytes: usize,
-    /// Present while a reply that has a reservation waits for the client.
+    /// Tracks how fast the client reads, while a reply with reserved memory is being sent.
     transfer: Option<Transfer>,
     read_bytes: u64,
     /// Whether the client has reset the connection. What it sent before still runs, as in Redis.
@@ -79,8 +79,8 @@ impl Socket {
         }
     }
 
-    /// Reserves memory before the next read, given what has been parsed but not executed.
-    /// Returns whether it holds any.
+    /// Reserves memory for a large request before the next read. `parsed_bytes` is the input that
+    /// was parsed but not yet executed. Returns whether the socket holds a reservation.
     pub async fn reserve_input(&mut self, parsed_bytes: usize) -> Result<bool, Refusal> {
         let bytes = parsed_bytes + self.input.len();
         if bytes <= SMALL_BYTES {
@@ -89,8 +89,8 @@ impl Socket {
             }
             return Ok(false);
         }
-        // The protocol does not announce a request's size. Growing step by step would let many
-        // incomplete requests use up the share, so each takes enough for the largest.
+        // The protocol does not announce a request's size, so reserve enough for the largest.
+        // Growing step by step would let many incomplete requests use up the budget.
         let bytes = bytes.max(MAX_REQUEST_BYTES);
         let deadline = Instant::now() + MEMORY_TIMEOUT;
         self.request_memory = Some(match self.request_memory.take() {
@@ -100,7 +100,8 @@ impl Socket {
         Ok(true)
     }
 
-    /// Frees what is reserved beyond a complete request of this size. The next one queues again.
+    /// Frees the memory reserved beyond a complete request of this size. The next large request
+    /// must wait for its own reservation.
     pub fn shrink_input(&mut self, request_bytes: usize) {
         if let Some(memory) = &mut self.request_memory {
             memory.shrink_to(request_bytes + self.input.len());

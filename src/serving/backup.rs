@@ -36,7 +36,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 type Lines = mpsc::Sender<io::Result<Bytes>>;
 type Parts = mpsc::Receiver<io::Result<Bytes>>;
 
-/// A replica whose applied state is worth saving.
+/// This node's replica as the source of a backup, once it is known to hold a cluster's data.
 pub(crate) struct Local {
     replica: Replica,
     cluster: Option<ClusterId>,
@@ -239,7 +239,7 @@ struct Export {
 }
 
 impl Export {
-    /// Returns the log index. Without `stored` there is no v3 keyspace.
+    /// Writes all lines, and returns their Raft log index. Without `stored`, v3 keys are omitted.
     fn run(mut self, view: &dyn LocalView, stored: Option<State>) -> Result<u64, Refusal> {
         let is_extended = self.writer.format() >= Format::Extended;
         let mut sent = Ok(());
@@ -253,7 +253,7 @@ impl Export {
             None => (view.export_nodes(&mut take)?, None),
         };
         sent?;
-        // In the plain format, any v3 write is later than the start of the backup.
+        // The plain format can omit v3 keys, because any v3 write came after the backup began.
         if let Some(reader) = v3.filter(|_| is_extended) {
             self.v3(&reader)?;
         }
@@ -286,7 +286,7 @@ impl Export {
     }
 }
 
-/// A client that stops reading must not hold a view of the store forever.
+/// Sends one chunk, with a timeout so that a stalled client cannot pin a store snapshot forever.
 fn send(lines: &mut Lines, part: Vec<u8>) -> Result<(), Refusal> {
     let sent = tokio::time::timeout(STALL_TIMEOUT, lines.send(Ok(part.into())));
     block_on(sent).ok().and_then(Result::ok).ok_or_else(|| failed("its client stopped reading"))

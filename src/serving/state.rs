@@ -37,7 +37,7 @@ pub struct ClientState {
     pub chaos: Chaos,
     /// The nodes into which this node's dashboard may inject faults.
     pub chaos_nodes: Vec<ChaosNode>,
-    /// The node's disk, if it stores anything.
+    /// The node's storage engine, or `None` if it runs no replica and no embedded acceptor.
     pub disk: Option<Disk>,
     /// The node's metrics.
     pub metrics: Metrics,
@@ -85,11 +85,12 @@ impl ClientState {
         self.check_mark(self.service.restore_mark()).is_err()
     }
 
-    /// The restore mark, confirmed by a quorum. No write under a lower mark can commit any more.
+    /// The restore mark, which says whether a restore is running, as confirmed by a quorum. No
+    /// write under a lower mark can commit any more.
     pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
         loop {
-            // A proposer may learn of a mark from one acceptor. Only a read that begins after
-            // that shows that a quorum has the fence.
+            // A proposer may learn of a restore from a single acceptor. Only a read that begins
+            // afterwards shows that a quorum rejects earlier writes, so retry if the mark changed.
             let mark = self.service.restore_mark();
             self.upgrader().index().await?;
             if self.service.restore_mark() == mark {
@@ -98,7 +99,8 @@ impl ClientState {
         }
     }
 
-    /// The cluster's mark as it applies to the clients of this node, given `--await-restore`.
+    /// Returns the restore state that applies to this node's clients. With `--await-restore`, a
+    /// cluster that has never begun a restore counts as waiting for one.
     pub(crate) fn with_awaited(&self, mark: RestoreMark) -> RestoreMark {
         if self.service.awaits_restore { mark.max(RestoreMark::AWAITED) } else { mark }
     }
@@ -111,8 +113,9 @@ impl ClientState {
         }
     }
 
-    /// Call this after a request completes, because a lagging node may have learned of a restore
-    /// through it. That covers reads, and writes that a leader of an older release let through.
+    /// Fails if a restore is running. Call this after a request completes, because a lagging node
+    /// may have learned of the restore through it. That covers reads, and writes that a leader of
+    /// an older release let through.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
         let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
         self.check_mark(self.service.restore_mark()).map_err(refusal)
@@ -160,8 +163,8 @@ pub enum Configurations {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Protocol {
-    /// A register per key, without a leader.
+    /// CASPaxos, which replicates each key as a separate register and has no leader.
     Caspaxos,
-    /// A log, with a leader.
+    /// Raft, in which a leader orders all writes in one replicated log.
     Raft,
 }

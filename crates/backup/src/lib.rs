@@ -11,9 +11,9 @@
 //!
 //! Key lines without a header or checksums can be read too, for hand-written or filtered input.
 //!
-//! Binary values are base64-encoded. Each part is followed by a line with the XXH3 checksum of
-//! everything before it, which detects and locates corruption. The last such line marks the backup
-//! as complete. Keys are sorted.
+//! Binary values are base64-encoded. Each *part* (a run of lines) is followed by a line with the
+//! XXH3 checksum of everything before it, which detects and locates corruption. The last such line
+//! marks the backup as complete. Keys are sorted.
 //!
 //! Format 2 adds `"ttl"` (seconds left), `"dir":true` and `"lossy":true`. It has its own number
 //! because readers of format 1 ignore unknown fields and would make expiring keys permanent.
@@ -77,12 +77,12 @@ struct Heading {
     cluster: String,
     cluster_id: String,
     protocol: String,
-    /// The index that the cluster had reached, which its live keys may not show.
+    /// The v2 index that the cluster had reached. It can exceed the index of every live key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     index: Option<u64>,
 }
 
-/// Writes a backup, part by part.
+/// Encodes a backup as chunks of lines, each with a checksum. The caller writes out the bytes.
 pub struct Writer {
     checksum: Xxh3,
     keys: u64,
@@ -196,7 +196,7 @@ pub enum BackupError {
     BadLine {
         /// The line number, starting at 1.
         line: u64,
-        /// The reason.
+        /// Why the line was rejected.
         why: String,
     },
     /// The backup is corrupt.
@@ -227,10 +227,10 @@ pub struct Reader<R> {
 #[derive(Default)]
 #[doc(hidden)]
 pub struct Origin {
-    /// `None` for plain lines.
+    /// The source cluster's ID. `None` for input that has only key lines and no header.
     pub cluster_id: Option<String>,
     pub highest_index: u64,
-    /// Identifies the contents.
+    /// A checksum of the backup's lines, by which a resumed restore recognizes the same backup.
     pub digest: u64,
 }
 
@@ -300,7 +300,8 @@ impl<R: BufRead> Reader<R> {
         Ok(None)
     }
 
-    /// Like [`Reader::next_key`], with directories and TTLs. It fails rather than drop a v3 key.
+    /// Returns the next v2 key or directory with its TTL, or `None` at the end. As with
+    /// [`Reader::next_key`], a later error may invalidate it. It fails rather than drop a v3 key.
     pub fn next_item(&mut self) -> Result<Option<Item>, BackupError> {
         while let Some(entry) = self.next_entry()? {
             match entry {

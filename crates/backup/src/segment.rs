@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// The version of the archive's file names and segments.
 pub const ARCHIVE_FORMAT: u32 = 2;
-/// Far more than a writer puts into a part of format 2.
+/// The size limit when reading a part of format 2. Writers produce far smaller parts.
 const MAX_PART_BYTES: u32 = 1 << 30;
 const HEADING: &[u8] = b"gryadka-changes 1\n";
 
@@ -31,13 +31,14 @@ pub struct Segment {
     /// The changes, in the order in which they happened. A deletion has version 0.
     #[prost(message, repeated, tag = "3")]
     pub changes: Vec<KeyValue>,
-    /// The times of the revisions. The first mark covers the first change.
+    /// Timestamps, each of which applies from its revision on. The first covers the first change.
     #[prost(message, repeated, tag = "4")]
     pub times: Vec<TimeMark>,
-    /// The granted TTLs of the changes' leases, in seconds, unless they had ended already.
+    /// The granted TTL in seconds of each lease that the changes use. Ended leases are missing.
     #[prost(btree_map = "int64, int64", tag = "5")]
     pub leases: BTreeMap<i64, i64>,
-    /// Set if `times` are only arrival times. The changes may then be as old as this Unix time.
+    /// Set if the segment began while its writer was catching up, and some changes lack the
+    /// cluster's times. They may then be older than `times` say, and as old as this Unix time.
     #[prost(int64, optional, tag = "6")]
     pub late_since_ms: Option<i64>,
     /// The ID in the name of its file; 0 in format 1.
@@ -49,7 +50,7 @@ pub struct Segment {
     /// Whether another part follows.
     #[prost(bool, tag = "9")]
     pub has_more: bool,
-    /// Whether its times are known to be the cluster's own.
+    /// Whether `times` are known to come from the cluster, rather than being arrival times.
     #[prost(bool, tag = "10")]
     pub has_cluster_times: bool,
 }

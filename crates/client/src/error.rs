@@ -18,7 +18,7 @@ pub(super) const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
 pub struct ClientError {
     /// The base URL of the node.
     pub endpoint: String,
-    /// What went wrong.
+    /// The kind of failure: in connecting, in waiting for the response, or in the response itself.
     pub kind: ErrorKind,
     /// True when the request would have changed something.
     pub mutation: bool,
@@ -143,7 +143,8 @@ impl ClientError {
         }
     }
 
-    /// Turns a mismatch at one node into a rejection, with the status that an operator gets.
+    /// Turns a cluster ID mismatch from a transient connection error into a permanent 409, the
+    /// status that an `Operator` reports for it.
     pub(super) fn make_mismatch_permanent(&mut self) {
         if let ErrorKind::Connect(message) = &self.kind
             && self.is_cluster_mismatch()

@@ -1,4 +1,4 @@
-//! Shows who uses the cluster, and closes a client's connections.
+//! Lists the clients of all members by the load that they cause, and closes a client's connections.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ use client::{Operator, OperatorError};
 pub const CLIENTS_PATH: &str = "/v2/admin/clients";
 const TIMEOUT: Duration = Duration::from_secs(5);
 const SHOWN_PREFIXES: usize = 3;
-/// The metrics of a client, each with the amount that weighs as much as one request per second.
+/// The metrics that rank clients, each with the amount that counts like one request per second.
 const FIGURES: [(&str, f64); 7] = [
     ("connections", 1.0),
     ("requestsPerSecond", 1.0),
@@ -32,14 +32,14 @@ fn figure(client: &Value, name: &str) -> f64 {
     client[name].as_f64().unwrap_or(0.0)
 }
 
-/// Puts the heaviest clients first.
+/// Sorts clients by the load that they cause, highest first.
 pub fn sort_clients(clients: &mut [Value]) {
     let weight =
         |it: &Value| FIGURES.iter().map(|(name, unit)| figure(it, name) / unit).sum::<f64>();
     clients.sort_by_cached_key(|client| std::cmp::Reverse((weight(client) * 1000.0) as u64));
 }
 
-/// Adds up the reports of nodes, or lists why one is missing.
+/// Merges the nodes' client reports into one, and lists the nodes that failed with their errors.
 pub fn merge_clients(reports: Vec<(String, Result<Value, String>)>) -> Value {
     let (mut each, mut failures, mut omitted) = (Vec::new(), Vec::new(), 0);
     for (node, report) in reports {
@@ -80,7 +80,7 @@ fn add(sum: &mut Value, client: &Value) {
     }
 }
 
-/// The given nodes and the other members that they name, each with its own report.
+/// Gets the client report of each given node, and of the other members that they list.
 async fn ask_all(cluster: &ClusterHandle) -> Vec<(String, Operator, Result<Value, String>)> {
     let named = |name: &str, node: &Operator, report: Result<Value, OperatorError>| {
         let name = report.as_ref().ok().and_then(|it| it["node"].as_str()).unwrap_or(name);

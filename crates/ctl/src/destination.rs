@@ -51,7 +51,7 @@ impl FileKind {
         )))
     }
 
-    /// Opens the destination, after [`FileKind::check`].
+    /// Opens the destination for writing. Fails if it holds a file of another kind.
     pub fn create(self, path: &Path) -> Result<Box<dyn Write>, ControlError> {
         self.check(path)?;
         if is_stream(path) {
@@ -90,7 +90,7 @@ impl FileKind {
         if saved.is_ok() || staged.exists() {
             let mut file = File::open(&staged).map_err(|error| failed("$TMPDIR", error))?;
             drop(directory);
-            // A pipe may block, which must not keep Ctrl-C from being noticed.
+            // Copy on another thread, so that a blocking pipe does not delay Ctrl-C.
             let copy =
                 move || io::copy(&mut file, &mut io::stdout()).and_then(|_| io::stdout().flush());
             let copied = tokio::task::spawn_blocking(copy).await.expect("copying does not panic");
@@ -120,7 +120,7 @@ impl FileKind {
             FileKind::EtcdSnapshot => etcd_files::is_snapshot(start),
             FileKind::Deployment => match serde_json::from_slice::<Value>(start) {
                 Ok(file) => file.get("actors").or(file.get("quorum")).is_some(),
-                // Deploying again repairs a bad edit.
+                // Accept invalid JSON, so that deploying again repairs a bad edit.
                 Err(_) => String::from_utf8_lossy(start).contains(r#""actors""#),
             },
             FileKind::Plot => {
@@ -135,7 +135,7 @@ impl FileKind {
     }
 }
 
-/// Ignores whitespace.
+/// Whether `text`, with all whitespace removed, starts with one of the prefixes.
 fn starts_with_any(text: &[u8], prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| {
         let text = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace());

@@ -23,7 +23,7 @@ use crate::error::ControlError;
 use client::{ClusterPin, Connection, Endpoint, Operator, OperatorError};
 
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// Exceeds the time that a node spends on a request.
+/// The default request timeout. It is longer than a node spends on any one request.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The code of [`OperatorError::Refused`] for a node of another cluster.
 const OTHER_CLUSTER: &str = "OtherCluster";
@@ -31,7 +31,7 @@ const OTHER_CLUSTER: &str = "OtherCluster";
 #[doc(hidden)]
 #[derive(Clone, Copy)]
 pub struct Timeouts {
-    /// How long the first check waits for a node.
+    /// How long the initial check of the cluster ID waits for a node.
     pub dial: Duration,
     /// How long a request is retried.
     pub request: Duration,
@@ -50,7 +50,7 @@ impl Timeouts {
     }
 }
 
-/// The nodes of one command. Clones share what is known about them.
+/// The nodes to which one command sends requests. Clones share what is known about them.
 #[doc(hidden)]
 #[derive(Clone)]
 pub struct ClusterHandle {
@@ -63,16 +63,16 @@ pub struct ClusterHandle {
 
 #[derive(Default)]
 struct Identity {
-    /// For the clients of the HTTP API, which expect every node to repeat its ID.
+    /// The cluster ID that the first responding node reported. HTTP clients reject any other.
     pin: ClusterPin,
-    /// Also holds the ID of an etcd that reports it only over gRPC.
+    /// The expected cluster ID, including an ID that etcd reports only over gRPC.
     any_pin: ClusterPin,
     id: OnceCell<String>,
     is_checked: Cell<bool>,
 }
 
-/// Fails if the nodes that respond report different cluster IDs. Give the pin to every
-/// client, so that nodes that respond only later are checked too.
+/// Fails if the nodes that respond report different cluster IDs. Returns the expected ID (a *pin*).
+/// Give it to every client, so that nodes that respond only later are checked too.
 pub async fn require_one_cluster(
     urls: impl IntoIterator<Item = impl AsRef<str>>,
 ) -> Result<ClusterPin, ControlError> {
@@ -90,13 +90,13 @@ impl ClusterHandle {
         ClusterHandle { timeouts, ..self }
     }
 
-    /// The nodes at these URLs.
+    /// Creates a handle for the nodes at these URLs, without sending a request.
     pub fn at(urls: impl IntoIterator<Item = impl AsRef<str>>) -> ClusterHandle {
         let node = |url: &str| (url.to_owned(), Operator::new(url));
         ClusterHandle::of(urls.into_iter().map(|url| node(url.as_ref()))).with_new_pin()
     }
 
-    /// Named nodes that have credentials or a pin of their own.
+    /// Creates a handle for named nodes, which keep their own credentials and expected cluster ID.
     pub(crate) fn of(nodes: impl Iterator<Item = (String, Operator)>) -> ClusterHandle {
         ClusterHandle {
             nodes: nodes.map(|(name, operator)| Node::new(name, operator)).collect(),
@@ -123,7 +123,7 @@ impl ClusterHandle {
         ClusterHandle { nodes, identity, ..self.clone() }
     }
 
-    /// Only the nodes with these indices.
+    /// Returns a handle for only the nodes with these indices.
     pub(crate) fn only(&self, indices: &[usize]) -> ClusterHandle {
         let nodes = indices.iter().map(|index| self.nodes[*index].clone()).collect();
         ClusterHandle { nodes, current: Rc::default(), ..self.clone() }
@@ -209,7 +209,7 @@ impl ClusterHandle {
         node.observe(self.timeouts.dial, identified).await
     }
 
-    /// Longer than in the first check, so that a slow node can still be used.
+    /// The timeout for checking one node. It is at least `dial`, so that a slow node is usable.
     fn probe_timeout(&self) -> Duration {
         self.share_of(self.timeouts.request).max(self.timeouts.dial)
     }
@@ -319,7 +319,7 @@ impl ClusterHandle {
         response.map_err(|error| unknown.unwrap_or(error))
     }
 
-    /// Like [`Self::request`], but treats a conflict (409) as a permanent error.
+    /// Sends a request with [`Self::request`], and treats a conflict (409) as a permanent error.
     pub(crate) async fn ask(&self, path: &str, body: Option<Value>) -> Result<Value, ControlError> {
         self.request(path, body).await.map_err(|error| match error {
             OperatorError::Refused { status: 409, message, .. } => ControlError::Refused(message),

@@ -71,7 +71,7 @@ pub fn hold_lock(
     contend(lock, key, wait, command)
 }
 
-/// [`hold_lock`] for any kind of lock.
+/// Acquires a v2 or v3 lock, runs `command` and releases the lock, as [`hold_lock`] describes.
 pub(crate) fn contend(
     lock: impl Future<Output = Result<impl Contender, KeyError>>,
     key: &str,
@@ -136,7 +136,8 @@ async fn hold(
     }
     let plan = launcher::plan(&signals.blocked_here, command);
     let guard = Guard::spawn(&plan, key, lease, lock.variables()).map_err(failed)?;
-    // In this order, whatever the witness sees has also reached the guard or the command.
+    // The witness process detects signals for the whole process group. Start it last, so any signal
+    // that it sees also reached the guard or the command.
     let mut witness = Witness::spawn();
     let exit = supervise(lock.tenure(), guard, signals, &mut witness).await;
     witness.stop().await;
@@ -161,12 +162,12 @@ async fn supervise(
     signals: &mut Signals,
     witness: &mut Witness,
 ) -> io::Result<Exit> {
-    // As a stream, a query to the witness neither delays a renewal nor is canceled by one.
+    // A stream keeps queries to the witness from delaying a renewal or being canceled by one.
     let mut arrivals = pin!(
         stream::unfold((signals, witness), |(signals, witness)| async move {
             let signal = signals.next().await.ok()?;
             sleep(SIGNAL_SPREAD).await;
-            // The witness cannot count, so a repetition within that time is merged here too.
+            // The witness process cannot count signals, so merge repeats within `SIGNAL_SPREAD`.
             signals.take(signal);
             let has_reached_group = witness.has_seen(signal).await;
             Some(((signal, has_reached_group), (signals, witness)))
@@ -181,7 +182,7 @@ async fn supervise(
             }
             renewed = tenure.renewed() => match renewed {
                 Ok(lease) => guard.extend(lease),
-                // The guard has reached the same deadline.
+                // The guard has the same deadline, and stops the command itself.
                 Err(LockLost::NotRenewed) => return guard.wait().await,
                 Err(_) => {
                     guard.stop();
@@ -192,7 +193,7 @@ async fn supervise(
     }
 }
 
-/// Fails if the lock was not held to the end. Returns the signal that interrupted the release.
+/// Releases the lock, and fails if it was lost earlier. Returns any signal that interrupted this.
 async fn release(
     mut lock: impl Contender,
     signals: &mut Signals,

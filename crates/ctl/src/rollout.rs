@@ -1,7 +1,8 @@
 //! Plans the next step of a Helm install, scale or upgrade, without I/O or a clock.
 //!
-//! A hook reads [`Facts`], asks [`next_step`], executes that step, and repeats. It stores nothing, so
-//! another hook resumes where one was killed. Members are identified by their pod's ordinal.
+//! A Helm hook (a job that Helm runs) reads [`Facts`], asks [`next_step`], executes that step, and
+//! repeats. It stores nothing, so another hook resumes where one was killed. Members are identified
+//! by their pod's ordinal. A pod is *outdated* if it runs an earlier pod template.
 //!
 //! Members are removed last, because everything before that can still fail. Until then the
 //! StatefulSet keeps their pods.
@@ -19,7 +20,7 @@ pub use self::removal::next_removal;
 
 pub type Ordinal = u32;
 
-/// How long a pod may be unhealthy because it is just restarting.
+/// How long a pod may be unhealthy before it is no longer assumed to be restarting.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The settings that the pods of a running cluster cannot change.
@@ -38,14 +39,14 @@ pub struct Wanted {
     pub kind: Kind,
     pub replicas: Ordinal,
     pub min_ready: Duration,
-    /// The release whose upgrade is to be finished.
+    /// The release for which the hook finishes the upgrade, by raising the feature level.
     pub finished_release: String,
 }
 
 /// The observed state of a pod, which may not exist.
 #[derive(Clone, Debug, Default)]
 pub struct Pod {
-    /// Also false while it is being deleted.
+    /// Whether the pod exists and is not being deleted.
     pub exists: bool,
     pub kind: Kind,
     pub is_outdated: bool,
@@ -57,7 +58,7 @@ pub struct Pod {
     pub is_ready: bool,
     /// Whether it has the label that the clients' Service selects.
     pub is_serving: bool,
-    /// Whether it has just passed `/readyz`.
+    /// Whether the pod has just passed `/readyz`, which is more current than `is_ready`.
     pub is_healthy: bool,
     /// For how long this hook has seen the same container with the same health.
     pub since: Duration,
@@ -65,7 +66,7 @@ pub struct Pod {
     pub version: Option<(String, u64)>,
     /// The ID of its cluster, if it has reported one.
     pub cluster: Option<String>,
-    /// The size that its volume claim requests.
+    /// The size that the pod's PersistentVolumeClaim requests.
     pub claim_bytes: u64,
 }
 
@@ -76,6 +77,7 @@ pub struct Members {
     pub all: BTreeSet<Ordinal>,
     /// The members that are being added or removed.
     pub unsettled: BTreeSet<Ordinal>,
+    /// Whether CASPaxos must rewrite every key (a *rescan*) to complete a change of acceptors.
     pub needs_rescan: bool,
 }
 
@@ -85,7 +87,7 @@ pub struct Facts {
     pub replicas: Ordinal,
     /// Whether a hook is the field manager of `replicas`, which would block Helm's next apply.
     pub owns_replicas: bool,
-    /// By ordinal, for each wanted pod and each member.
+    /// The state of each wanted pod and each member's pod, indexed by ordinal.
     pub pods: Vec<Pod>,
     pub members: Members,
 }
@@ -101,13 +103,14 @@ pub enum Step {
     Serve(Ordinal, bool),
     /// Deletes a pod, and waits until its successor exists.
     Replace(Ordinal, Reason),
-    /// Gives a pod's claim the size of another pod's.
+    /// Enlarges the first pod's PersistentVolumeClaim to the size of the second pod's.
     Enlarge(Ordinal, Ordinal),
     ApplyUsers,
-    /// Waits until a CASPaxos pod has loaded the users of the values.
+    /// Waits until a CASPaxos pod has loaded the users that the Helm values define.
     ConfirmUsers(Ordinal),
     Add(Ordinal),
     Remove(Ordinal),
+    /// Rewrites every CASPaxos key, so that a quorum of the current acceptors has each value.
     Rescan,
     FinishUpgrade,
     Done,
@@ -116,15 +119,16 @@ pub enum Step {
 /// Why a pod is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reason {
-    /// It is outdated and does not run, typically after a bad image.
+    /// The pod is outdated and does not run, typically after a bad image.
     IsDown,
-    /// It is outdated and no pod is ready, so no client can lose anything.
+    /// The pod is outdated and no pod is ready, so the restart cannot disrupt any client.
     NoneIsReady,
-    /// It is not a member, and may run on stale data that only a restart sets aside.
+    /// The pod is not a member, and may run on stale data that only a restart sets aside.
     HasLeftovers,
-    /// A restart moves its clients: a stopping server closes connections between requests.
+    /// The restart moves its clients to other pods. A stopping server closes connections cleanly.
     MovesClients,
-    /// An eviction respects the disruption budget, so it never coincides with the drain of a node.
+    /// The pod is outdated. With `evicts`, it is evicted rather than deleted. That respects the
+    /// disruption budget, so it never coincides with the drain of a Kubernetes node.
     Update { evicts: bool },
 }
 
@@ -136,7 +140,7 @@ impl Facts {
         &self.pods[n as usize]
     }
 
-    /// How many replicas give each member a pod.
+    /// The smallest replica count at which the StatefulSet has a pod for every member.
     pub fn needed_replicas(&self) -> Ordinal {
         self.members.all.last().map_or(0, |n| n + 1)
     }
@@ -211,7 +215,8 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
     if facts.members.are_confirmed {
         return None;
     }
-    // Their settings may be at fault. An update that keeps a server from starting stops at one pod.
+    // If every pod has started but none is ready, their old settings may be at fault, so update
+    // them. An update that keeps a server from starting then stops after one pod.
     let is_stuck = |n| facts.pod(n).has_started && !facts.pod(n).is_ready;
     let is_due = |n: &Ordinal| facts.pod(*n).is_outdated && facts.pod(*n).since >= PATIENCE;
     Some(match (0..facts.replicas).find(is_due).filter(|_| (0..facts.replicas).all(is_stuck)) {
@@ -220,7 +225,8 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
     })
 }
 
-/// Each CASPaxos pod has its own copy of the users. An outdated pod may not be able to confirm it.
+/// Returns the next check that a CASPaxos pod has loaded the users: each has its own copy. This
+/// runs after the updates, because an outdated pod may be unable to confirm them.
 fn confirm_users(wanted: &Wanted, tried: &Tried) -> Option<Step> {
     let pending = (0..wanted.replicas).map(Step::ConfirmUsers).find(|it| !has_done(tried, it));
     pending.filter(|_| wanted.kind.has_users && !wanted.kind.is_raft)
@@ -233,6 +239,9 @@ fn finish_removal(wanted: &Wanted, Facts { members, .. }: &Facts) -> Option<Step
     unwanted.map(|n| Step::Remove(*n)).or(needs_rescan.then_some(Step::Rescan))
 }
 
+/// Returns the next step in making the wanted pods members, one pod at a time. It finishes or
+/// awaits the previous addition, restarts any new pod that may have stale data, and then adds the
+/// lowest missing pod. `None` if no pod is missing, or if the members must be updated first.
 fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let (members, is_raft) = (&facts.members, wanted.kind.is_raft);
     let wait = |n, why| Some(Step::Wait(format!("{}-{n} {why}", wanted.name)));
@@ -265,7 +274,8 @@ fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     if !is_raft && has_other_release && !facts.outdated(wanted).is_empty() {
         return None;
     }
-    // The claim template cannot change, so it has the size from before any enlargement.
+    // A StatefulSet's volume template cannot change, so a new pod's volume lacks any later
+    // enlargement. Give it the size of the largest member's volume.
     let largest = members.all.iter().copied().max_by_key(|it| facts.pod(*it).claim_bytes);
     let enlarge = largest.filter(|it| facts.pod(*it).claim_bytes > pod.claim_bytes);
     let enlarge = enlarge.map(|like| Step::Enlarge(n, like)).filter(|it| !tried.contains_key(it));
@@ -278,11 +288,13 @@ fn is_updated(tried: &Tried, n: Ordinal) -> bool {
         .any(|&evicts| has_done(tried, &Step::Replace(n, Reason::Update { evicts })))
 }
 
+/// Returns the next step in replacing the outdated members' pods, one at a time. It waits until the
+/// updated pods are stable and the other members are healthy. `None` if nothing is left.
 fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     let (name, members, outdated) = (&wanted.name, &facts.members.all, facts.outdated(wanted));
     for &n in members.range(..wanted.replicas) {
         let pod = facts.pod(n);
-        // A hook that was killed may have updated it just now.
+        // An earlier hook may have updated this pod just before it was killed.
         let may_be_new = !outdated.is_empty() && !pod.is_outdated && pod.is_healthy;
         let is_stable = pod.is_healthy && pod.since >= wanted.min_ready;
         if (is_updated(tried, n) || may_be_new) && !is_stable {
@@ -304,7 +316,8 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
             Step::Wait(format!("{name}-{next} is not replaced while another member is unhealthy"))
         }
         None => {
-            // An unready non-member pod exhausts the disruption budget, which blocks drains too.
+            // An unready non-member pod exhausts the disruption budget, so delete instead of
+            // evicting. Drains are blocked in that case too.
             let evicts = (0..facts.replicas).all(|n| members.contains(&n) || facts.pod(n).is_ready);
             Step::Replace(next, Reason::Update { evicts })
         }

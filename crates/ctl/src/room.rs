@@ -38,7 +38,8 @@ impl Members {
         Members(members)
     }
 
-    /// Describes the first member that lacks space, if any. See [`Member::shortage`].
+    /// Describes the first member that lacks space for `growth`, if any. `frees_history` means that
+    /// the writes also discard the history, whose space then counts as free.
     pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         self.find(|member| member.shortage(growth, frees_history))
     }
@@ -48,7 +49,8 @@ impl Members {
         self.0.iter().any(|(_, member)| member.discards(growth))
     }
 
-    /// Says which member would discard a revision, given the changes `since` that revision.
+    /// Describes a member at which the writes would push a revision out of the history, if any.
+    /// `since` is the size of the changes after that revision.
     pub fn push_out(&self, growth: Growth, since: Growth) -> Option<String> {
         self.find(|member| member.pushes_out(growth, since))
     }

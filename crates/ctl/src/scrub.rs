@@ -20,10 +20,10 @@ const NO_STORE: &str = "no store of its own";
 const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acceptors serve";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
-/// A comparison may take this long, plus twice the duration of the scrub.
+/// How long the members may take to compare states, on top of twice the scrub's duration.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Waits for the result of each node. Fails unless all are intact.
+/// Makes every node verify its store, and prints the results. Fails unless all are intact.
 pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     let (nodes, body) = (cluster.nodes(), json!({}));
     let started = cluster.ask_all(async |node| node.post(PATH, &body, TIMEOUT).await).await;
@@ -36,7 +36,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     });
     let began = Instant::now();
     let (names, mut results) = futures::join!(names(cluster), join_all(scrubs));
-    // A comparison reads the values, which would stop members with corrupt data.
+    // Compare only intact stores: reading corrupt values would stop a member.
     if results.iter().all(Result::is_ok) {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
         let started = join_all(started).await;
@@ -64,7 +64,7 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
     }
 }
 
-/// Checks that a node's acceptors serve. A node without a store, as with Redis, can report no more.
+/// Checks that a node's acceptors serve. That is the only check for a node without a store (Redis).
 async fn check_acceptors(node: &Operator) -> Result<(), String> {
     let status = endpoint::describe(node, TIMEOUT).await.map_err(|error| error.to_string())?;
     match summary::problems(&[Report { status, ..Report::default() }]).first() {

@@ -68,7 +68,7 @@ pub struct StatusOptions {
     pub timeout: Duration,
 }
 
-/// Like [`show_status`], for a loaded cluster file.
+/// Prints the status of each node in a loaded cluster file, as [`show_status`] describes.
 pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result<(), ControlError> {
     let nodes: Vec<&Deployment> = cluster.in_order().collect();
     let survey = async || {
@@ -80,7 +80,7 @@ pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result
     show(survey, options).await
 }
 
-/// Like [`show_status`], for client addresses.
+/// Prints the status of the nodes at these client addresses, as [`show_status`] describes.
 pub async fn show_status_at(
     endpoints: &[Endpoint],
     options: StatusOptions,
@@ -100,7 +100,8 @@ async fn show(
         let waits_for = Vec::from_iter(away.map(|it| it.node.as_str()));
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
-        // A failed health check may stop a node that still serves, and that the quorum needs.
+        // A health check of one node ignores repairs and corruption. Failing it may stop a node
+        // that still serves, and that the quorum needs.
         let is_health_check = statuses.len() == 1 && within.is_zero();
         let mut checked = statuses.iter().filter(|_| !is_health_check);
         let is_repairing = checked.clone().any(|it| it.status.repair.is_under_way);
@@ -211,7 +212,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout:
             _ => "",
         };
         let shown = &mut statuses[index];
-        // This is more precise than what the node says about its own acceptor.
+        // The proposers' finding is more precise than what the node says about its own acceptor.
         if !trouble.is_empty() && (shown.ready != Some(false) || shown.has_store_problem) {
             shown.reason = format!("acceptor {id} {trouble}").into();
         }
@@ -244,7 +245,7 @@ async fn status(node: &Deployment, timeout: Duration) -> Report {
     complete(shown, &Operator::new(&url), timeout, told).await
 }
 
-/// A node that was given no name is shown under its own.
+/// Collects the report of a client address. Unless the user named the node, its own name is shown.
 async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
     let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
     let client = Operator::new(node.url());
@@ -258,7 +259,8 @@ async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
     shown
 }
 
-/// Builds a report from the client listener's responses and from `told`, in the format of `/debug`.
+/// Builds a node's report from its client listener's responses and from `told`, a future that
+/// yields the node's status in the format of `/debug`.
 async fn complete(
     mut shown: Value,
     client: &Operator,
@@ -329,7 +331,7 @@ async fn complete(
     shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let mut troubles = Vec::from_iter(refused);
-    // The other faults have lines with more details.
+    // Show only these causes here. The others get more detailed lines elsewhere.
     let is_shown = |cause| match cause {
         Cause::DiskLow => !status.is_disk_full(),
         _ => {
@@ -372,7 +374,7 @@ async fn complete(
     }
 }
 
-/// etcd's probe names an alarm even to a caller who may not read the details.
+/// Reads the alarm from etcd's health probe, which names it even to an unauthorized caller.
 async fn alarm_of_probe(client: &Operator, timeout: Duration) -> Value {
     match client.get("/health?serializable=true", timeout).await {
         Err(OperatorError::Refused { message, .. }) => {

@@ -8,7 +8,7 @@ use super::writes::Space;
 
 #[doc(hidden)]
 impl Disk {
-    /// The node's account, updated with whether the disk is full now.
+    /// The node's memory and disk usage, updated with whether the disk is full now.
     pub fn account(&self) -> Account {
         Account { is_disk_full: self.is_full(), ..self.ledger().account() }
     }
@@ -18,7 +18,7 @@ impl Disk {
         self.account().shortage().is_some()
     }
 
-    /// Why it [rejects growth](Disk::rejects_growth).
+    /// Names what is full, disk or memory, if the store [rejects growth](Disk::rejects_growth).
     pub fn why_full(&self) -> &'static str {
         match self.account().shortage() {
             Some(Shortage::Disk) => "no space is left on its disk",
@@ -42,8 +42,9 @@ impl Disk {
         Some(free_bytes.saturating_sub(self.reserve_bytes()))
     }
 
-    /// The disk's part of the account, given the size of the keyspaces and of their history. All
-    /// other records, such as the Raft log, count like the files of other programs.
+    /// The disk usage for the node's account, given the size of the keyspaces and of their history.
+    /// All other records, such as the Raft log, count as `others_bytes`, like other programs'
+    /// files.
     pub fn occupancy(&self, data_bytes: u64, history_bytes: u64) -> room::Usage {
         let log = self.log();
         let capacity_bytes = log.capacity_bytes();

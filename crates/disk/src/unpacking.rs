@@ -5,7 +5,8 @@ use super::error::StoreError;
 use super::snapshot_content::read_block;
 use super::writes::{Space, Writes};
 
-/// Rows take memory until they are written, and the new state may need nearly all of it.
+/// Unpacking syncs after this many bytes. Rows take memory until they are written, and the new
+/// state may need nearly all of the memory.
 const MAX_UNSYNCED_BYTES: usize = 4 << 20;
 
 impl Disk {
@@ -17,7 +18,7 @@ impl Disk {
         let damaged = |why| StoreError::Broken { path: "snapshot".into(), why };
         let mut unsynced_bytes = 0;
         for number in self.log().keys(packed.number()) {
-            // On a tight disk, the rows need the space of the earlier blocks.
+            // If space is short, first reclaim the space of the blocks that are already unpacked.
             while !self.has_space_for(self.cleaning_bytes()) && self.log().tidy().map_err(broken)? {
             }
             let block = self.get(packed, &number)?.unwrap_or_default();

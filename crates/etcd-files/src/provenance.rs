@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Lets every member restore a snapshot with the same members, however far it lagged.
+/// The cluster and the members at the time of a snapshot. It lets every member restore with the
+/// same member list, however far that member lagged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// The ID of the cluster.
@@ -20,7 +21,7 @@ pub struct Provenance {
 pub struct Listed {
     /// The member's ID.
     pub id: u64,
-    /// Never empty.
+    /// The URLs at which other members reach this one. Never empty.
     #[serde(rename = "peerURLs")]
     pub peer_urls: Vec<String>,
     /// Whether the member is a learner, which has no vote.

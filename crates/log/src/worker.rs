@@ -12,7 +12,7 @@ use crate::upkeep::{Done, Upkeep, lock};
 /// How often the manifest records the durable end of the log.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
-/// How often it checks whether the views that block cleaning have ended.
+/// How often the thread checks whether the read snapshots that block cleaning have ended.
 const POLL_VIEWS_EVERY: Duration = Duration::from_millis(10);
 
 /// A handle to the thread, which stops when this is dropped.
@@ -22,7 +22,6 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Starts the thread.
     pub fn start(shared: Arc<Shared>, upkeep: Arc<Mutex<Upkeep>>) -> std::io::Result<Worker> {
         let is_ending = Arc::new(AtomicBool::new(false));
         let ends = is_ending.clone();
@@ -79,7 +78,7 @@ impl Worker {
 fn pause_factor(state: &State, has_readers: bool) -> u32 {
     let has_writers = state.idle_marks == 0;
     match has_readers {
-        // Nothing adds garbage, and nobody has asked for space.
+        // Only readers are active and no defragmentation was requested, so there is no hurry.
         true if !has_writers && state.cleans_upto.is_none() => 19,
         false if state.is_idle() => 0,
         _ => 2,

@@ -21,7 +21,7 @@ use crate::rpc::RepeatedWarning;
 const ANEW: &str =
     "unless self-repair does so, remove it and add it again: gryadkactl acceptors shrink";
 
-/// For this long, a round that has succeeded shows that there is a quorum.
+/// How long a successful round counts as evidence that there is a quorum.
 const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// Rate-limits the warnings about an acceptor that does not serve this proposer.
@@ -29,7 +29,7 @@ const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
 pub(super) struct Refusals {
     cause: RepeatedWarning,
     remedy: RepeatedWarning,
-    /// The number of successful rounds at the acceptor's previous rejection, and its time.
+    /// The proposer's count of successful rounds when the acceptor last rejected it, and the time.
     successes: Option<(u64, std::time::Instant)>,
 }
 

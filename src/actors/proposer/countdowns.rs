@@ -1,4 +1,5 @@
-//! Exchanges running countdowns with other nodes, so that a restart does not start TTLs again.
+//! Exchanges the keys' remaining TTLs (*countdowns*) with other nodes, so that restarting a node
+//! does not reset them.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::rpc::{CountdownPage, InquiryClient};
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 const LONGEST_RETRY: Duration = Duration::from_secs(10);
 
-/// The countdowns of this node, which its first shard keeps.
+/// A handle to the shard that times this node's TTLs, for exporting and importing them.
 #[derive(Clone)]
 pub(crate) struct Countdowns([Addr<Proposer>; 1]);
 

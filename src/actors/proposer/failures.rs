@@ -22,7 +22,7 @@ impl Proposer {
                 let generic = |rest| format!("{}, or in memory", Failure::Full(rest));
                 Refusal::Full(self.with_reasons(full, generic))
             }
-            // Blame the restore mark only if a quorum responds. Otherwise, report the lost quorum.
+            // Blame an unfinished restore only if a quorum responds, or it would hide an outage.
             (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum(MAX_SILENCE) => {
                 Refusal::Failed(mark.rejection().into())
             }
@@ -57,7 +57,7 @@ impl Proposer {
         refusal(parts.join("; ")).naming_silent("acceptor", others)
     }
 
-    /// Each store's own reason, and a `generic` message for those that gave none.
+    /// Joins the error that each acceptor's store gave, and a `generic` message for the others.
     fn with_reasons(&self, ids: &[AcceptorId], generic: fn(Vec<AcceptorId>) -> String) -> String {
         let (mut parts, mut rest) = (Vec::new(), Vec::new());
         for id in ids {

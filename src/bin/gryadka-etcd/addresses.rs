@@ -10,12 +10,12 @@ use crate::given::{Given, invalid};
 
 const DASHBOARD: &str = "listen-dashboard-urls";
 
-/// A URL that no other member calls. So it may have port 0, or name a Unix socket by its path.
+/// A URL that other members do not connect to, so it may have port 0 or be a Unix socket's path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Url {
     text: String,
     pub is_tls: bool,
-    /// `localhost` for a Unix socket.
+    /// The host name or IP address, which is `localhost` for a Unix socket.
     pub host: String,
     port: u16,
     path: Option<String>,

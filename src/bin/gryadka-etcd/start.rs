@@ -24,7 +24,8 @@ use crate::layout::{Layout, create_private, failed, remove, rename};
 use crate::plan::Plan;
 use crate::survey::{self, CONVERTED, RECORD, explain, inspect, read_facts};
 
-/// The Helm chart sets this, because it passes `--await-restore` without an operator's decision.
+/// If this variable is on, `--await-restore` does not count as an operator's request for a restore.
+/// The Helm chart sets it, because it passes that flag automatically.
 const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
 
 /// The file to which the [`Record`] is renamed once the member has its identity.
@@ -70,13 +71,14 @@ fn look_up(plan: &Plan) -> Result<Identity, String> {
     Ok(Identity { id, members, join: true })
 }
 
-/// The bootstrap charter, for initial members that start later. `None` on a member added later.
+/// Returns the agreed initial state of the cluster, for initial members that start late. `None` on
+/// a member that was added later.
 pub fn charter(layout: &Layout) -> Option<Charter> {
     let record = survey::read::<Record>(&layout.own().join(FOUNDED)).ok().flatten();
     record?.charter
 }
 
-/// Deletes data that nobody relies on. A partly deleted store must not look like a complete one.
+/// Deletes this server's data. It is renamed first, so a partly deleted store never looks complete.
 fn discard(layout: &Layout) -> Result<(), String> {
     let (own, staged) = (layout.own(), layout.staged());
     remove(&staged)?;
@@ -150,7 +152,8 @@ fn bootstrap(
     bind(layout, &candidate, Some(&charter), &[])
 }
 
-/// Persists the bootstrap state. Once others may rely on it, etcd must not accept another write.
+/// Persists the bootstrap state. Once this member has promised a ballot or knows the cluster's
+/// initial state, others may rely on its data, so etcd is first locked out of the directory.
 fn bind(
     layout: &Layout,
     candidate: &Candidate,
@@ -178,7 +181,7 @@ fn write_record(
     replace_json(&own.join(RECORD), &record).map_err(failed(own))
 }
 
-/// Prepares an initial member's store for the chosen charter.
+/// Prepares an initial member's store for the initial cluster state that the members agreed on.
 fn seed(
     own: &Path,
     Record { candidate, charter, .. }: Record,

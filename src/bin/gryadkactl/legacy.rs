@@ -1,4 +1,4 @@
-//! Translates command lines of release 900dea8 to the current syntax.
+//! Translates command lines of the first release (900dea8) to the current syntax.
 //!
 //! That release took the cluster file of `status`, `acceptors` and `chaos` as the first
 //! positional argument, and allowed spaces between `--endpoints`. clap cannot declare
@@ -25,7 +25,7 @@ pub fn translate(original: Vec<OsString>) -> Vec<OsString> {
     }
 }
 
-/// `None` if the command line needs no translation.
+/// Rewrites the words in the current syntax. Returns `None` if they need no translation.
 fn rewrite(words: &[&str]) -> Option<Vec<String>> {
     let is_nested = matches!(*words.get(1)?, "acceptors" | "chaos");
     let (command, arguments) = words.split_at_checked(if is_nested { 3 } else { 2 })?;
@@ -33,7 +33,7 @@ fn rewrite(words: &[&str]) -> Option<Vec<String>> {
     let (first, count) = (*positions.first()?, positions.len());
     let cluster_first = || cluster_to_option(arguments, first);
     let arguments = match (&command[1..], count) {
-        // Each count is one more than the current syntax takes.
+        // Each count is one more than the current syntax takes, so the first is the cluster file.
         (["status"] | ["acceptors", "dump" | "rescan"] | ["chaos", "heal"], 1)
         | (["acceptors", "grow" | "shrink" | "ls" | "wipe"], 2)
         | (["acceptors", "replace"], 3)

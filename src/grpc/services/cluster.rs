@@ -48,7 +48,7 @@ pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddRespo
         let peer_url = peer_url.clone();
         let result = match require_level(&call, LEARNER_LEVEL) {
             Ok(()) => submit(&call, MemberRequest::Add { id, peer_url, admission }).await,
-            // Below this level, every new member is promoted as soon as it has caught up.
+            // Below `LEARNER_LEVEL`, every new member is promoted as soon as it has caught up.
             Err(_) => change(&call, MemberChange::Add { id, peer_url }).await,
         };
         match conclude(&call, result, check, Error::Unhealthy).await {
@@ -75,7 +75,7 @@ pub async fn remove(
     };
     let mut members = listed(&*checked(&call, check).await?);
     let (result, header) = (change(&call, MemberChange::Remove { id }).await, call.header());
-    // A member that has been removed cannot catch up.
+    // `conclude` waits to catch up, which a member that has just removed itself cannot do.
     if result.is_err() || id != header.member_id {
         conclude(&call, result, check, Error::Unhealthy).await?;
     }
@@ -96,7 +96,7 @@ pub async fn update(
     let mut members = listed(&*checked(&call, check).await?);
     require_level(&call, TREE_LEVEL)?;
     let result = change(&call, MemberChange::Update { id, peer_url: url.clone() }).await;
-    // A member that has moved gets no entries until it restarts at its new address.
+    // Skip `conclude` if this member moved: it gets no entries until it restarts at its new URL.
     if result.is_err() || id != call.header().member_id {
         conclude(&call, result, check, Error::Unhealthy).await?;
     }
@@ -114,7 +114,7 @@ pub async fn promote(
     };
     let before = current(&call).await?;
     let mut members = listed(&before);
-    // Below this level promotion is automatic, so a tool that retries succeeds once it is done.
+    // Below `LEARNER_LEVEL` promotion is automatic, so report success once it has happened.
     if require_level(&call, LEARNER_LEVEL).is_err() {
         return match check(&before) {
             Ok(()) => Err(Error::LearnerNotReady),
@@ -135,7 +135,7 @@ async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
     call.state().service.change_members(change).await.expect("v3 runs on Raft").map(drop)
 }
 
-/// A client that leaves does not interrupt the change between its steps.
+/// Submits a membership change, which runs to its end even if the client disconnects.
 async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> {
     call.v3().raft().ask(context().timeout(), |reply| Task::ChangeMembers(request, reply)).await?
 }
@@ -210,7 +210,7 @@ fn checked_urls(urls: &[String]) -> Result<Vec<String>, Error> {
     urls.iter().map(checked).collect()
 }
 
-/// A member has no name or client URLs until it has started.
+/// Lists the members in etcd's format. A member has no name or client URLs until it has started.
 fn listed(members: &Members) -> Vec<Member> {
     let all = members.membership.nodes().map(|(id, member)| {
         let profile = members.profiles.get(id).cloned().unwrap_or_default();

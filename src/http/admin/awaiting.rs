@@ -1,8 +1,9 @@
 //! `--await-restore`: a new cluster serves no client before its restore has finished.
 //!
-//! The node rejects clients for as long as the cluster's restore mark has never been raised, so
-//! the flag has no effect after a restore. It also makes the hold durable and cluster-wide, but
-//! only in an unused cluster: a stray flag must not take a live one down.
+//! The cluster's *restore mark* is a replicated number that says whether a restore is blocking
+//! clients. A node with the flag rejects clients until the first restore has ended, so the flag has
+//! no effect afterwards. It also raises the mark to block clients on every node, durably, but only
+//! in an unused cluster: a stray flag must not take a live one down.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ use crate::identity::{FeatureLevel, Raise, RestoreMark};
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 impl ClientState {
-    /// Rejects clients from now on, and extends that to the cluster once it has a quorum.
+    /// Makes this node reject clients from now on. Once there is a quorum, a background task makes
+    /// all nodes reject them, if the cluster is unused.
     pub(crate) fn await_restore(&mut self) {
         self.service.awaits_restore = true;
         let state = self.clone();
@@ -64,7 +66,8 @@ impl ClientState {
             && !self.has_tombstones().await)
     }
 
-    /// On CASPaxos, a deleted key shows in the index only once it has been collected.
+    /// Whether an acceptor holds a deleted key. On CASPaxos, such a key raises the cluster's index
+    /// only once it has been garbage-collected.
     async fn has_tombstones(&self) -> bool {
         let Some(acceptors) = self.upgrader().acceptors else { return false };
         let configuration = acceptors.configuration();

@@ -1,5 +1,6 @@
 //! `/v2/admin/restore`: starts and ends restores, and blocks clients during a restore into an empty
-//! cluster.
+//! cluster. Each step raises the cluster's *restore mark*, a replicated number that says whether a
+//! restore is blocking clients, and which backup it loads.
 
 use std::num::NonZeroU32;
 
@@ -15,12 +16,13 @@ use crate::kv::v2::{Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
 use crate::raft::{AUTH_LEVEL, LEVEL_6};
 
-/// Each step is safe to repeat. Those that name only a backup cannot tell its runs apart.
+/// A step of a restore, which is safe to repeat. The variants that hold only a backup ID cannot
+/// distinguish two restores of the same backup.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Step {
     Begin(NonZeroU32),
-    /// Changes the ID without admitting clients.
+    /// Replaces the ID of the backup that is being restored, while clients stay blocked.
     Replace(NonZeroU32, NonZeroU32),
     End(NonZeroU32),
     Run(RestoreStep),
@@ -71,7 +73,8 @@ pub async fn status(
     Ok(HttpResponse::Ok().json(status))
 }
 
-/// `POST`: begins or ends a restore. Only a search after the start proves the cluster empty.
+/// `POST`: begins or ends a restore. The check for keys here is preliminary: only a search after
+/// the restore has begun proves the cluster empty.
 pub async fn step(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -105,7 +108,7 @@ pub async fn step(
     Ok(HttpResponse::NoContent().finish())
 }
 
-/// Applies a step if it is due, and returns the resulting restore mark.
+/// Applies a step unless it is already done or obsolete, and returns the resulting restore mark.
 async fn make(
     state: &ClientState,
     step: RestoreStep,
@@ -119,12 +122,14 @@ async fn make(
     Ok(state.restore_mark().await.map_err(|error| Refusal::Unknown(error.to_string()))?)
 }
 
-/// The backup that is being restored. Any restore may begin while one is awaited.
+/// The ID of the backup that is being restored. `None` while `--await-restore` only waits for a
+/// restore, so that any restore may begin.
 fn backup_of(mark: RestoreMark) -> Option<NonZeroU32> {
     mark.unfinished().filter(|_| mark != RestoreMark::AWAITED)
 }
 
-/// Fails early if the cluster evidently has keys, so that its clients are not blocked briefly.
+/// Fails if the cluster has v3 keys, or if the first page of a listing has a key. Checking early
+/// avoids blocking a live cluster.
 async fn require_no_key(state: &ClientState) -> Result<(), ApiError> {
     match search(state, String::new()).await?.empty {
         true => Ok(()),

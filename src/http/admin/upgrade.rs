@@ -23,7 +23,7 @@ struct PostedFloor {
     index: u64,
 }
 
-/// `GET /v2/admin/upgrade`.
+/// `GET /v2/admin/upgrade`: the cluster's feature level and index, and the newest level known here.
 pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let upgrader = state.upgrader();
     let index = upgrader.index().await?;
@@ -32,8 +32,9 @@ pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiErr
     Ok(HttpResponse::Ok().json(shown))
 }
 
-/// `POST /v2/admin/upgrade`. The request that finished an earlier upgrade stays safe to repeat: it
-/// succeeds and shows the cluster's level. No upgrade ends at the base level, so that is rejected.
+/// `POST /v2/admin/upgrade`: raises the feature level. A request for a level that the cluster has
+/// passed succeeds and returns the cluster's level, so it is safe to repeat. A request for the base
+/// level is rejected, because no upgrade ends there.
 pub async fn raise_level(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -47,7 +48,7 @@ pub async fn raise_level(
     Ok(HttpResponse::Ok().json(show(feature_level)))
 }
 
-/// `POST /v2/admin/index-floor`.
+/// `POST /v2/admin/index-floor`: gives every later change an index above the given one.
 pub async fn raise_index_floor(
     payload: web::Payload,
     state: web::Data<ClientState>,

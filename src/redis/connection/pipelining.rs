@@ -1,5 +1,8 @@
 //! Drives a connection's [`Pipeline`](resp::pipeline::Pipeline): commits the requests that it
 //! starts, and writes its replies.
+//!
+//! A *group* is a run of consecutive commands on one key, which commits as one request. The *open*
+//! group is the one that still accepts commands.
 
 use std::future::pending;
 use std::io;
@@ -69,7 +72,8 @@ impl Client {
         Ok(())
     }
 
-    /// Starts the open group, if there is one. In connection order, it also waits for its end.
+    /// Starts committing the open group, if any. With `redis_order` set to `connection`, it also
+    /// waits for the result.
     pub(super) async fn start_group(&mut self) -> io::Result<()> {
         if !self.pipeline.has_open_group() {
             return Ok(());
@@ -100,7 +104,7 @@ impl Client {
 
     async fn run_alone(&mut self, number: u64, request: Request) {
         let may_write = !request.is_read_only();
-        // The request may be committing for other connections too, so it must run to its end.
+        // A disconnect is noted but cancels nothing: other connections may share this commit.
         let has_gone = || has_gone(&self.pipeline, &self.socket, self.since);
         let watch = self.ticks.until(has_gone).then(|()| pending());
         let result = tokio::select! {
@@ -150,7 +154,7 @@ impl Client {
     ) -> io::Result<()> {
         loop {
             if let Some((number, Delivery { ended, memory })) = next {
-                // The socket reserves memory for the reply next, and may need this reservation.
+                // Free the result's memory first: buffering the reply may need the same budget.
                 drop(memory);
                 self.pipeline.on_ended(number, ended);
             }

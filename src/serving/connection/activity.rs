@@ -39,7 +39,7 @@ pub struct Activity {
     /// Whether the client has closed its side, as of the last attempt to read.
     pub(super) has_closed: Cell<bool>,
     pub(super) since: Cell<Since>,
-    /// Whether the request could delete a key or shorten its life, once its handler knows.
+    /// Whether the request could delete a key or shorten its TTL, once its handler knows.
     is_harmful: RefCell<Option<Harm>>,
     /// The waker of the task that reads the socket, or that is waiting for permission to read.
     reader: RefCell<Option<Waker>>,
@@ -48,13 +48,14 @@ pub struct Activity {
     registered: RefCell<Option<Waker>>,
 }
 
-/// Evaluated only if the client has gone. The bounds keep the auto traits of the public `Activity`.
+/// Whether a write could delete a key or shorten a TTL, computed only if its client has gone. The
+/// bounds preserve the auto traits of the public `Activity`.
 type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool + Send + UnwindSafe>>;
 
 pub(crate) const ABANDONED: &str = "the client closed its connection before the write was done";
 
-/// Withdraws a write if its client disconnects and it `is_harmful`: a late delete or a short TTL
-/// could free the lock of the next holder. Fails if the write is already withdrawn.
+/// Marks a write to be cancelled if its client disconnects and it `is_harmful`: a late delete or a
+/// short TTL could free the lock of the next holder. Fails if that has already happened.
 pub(crate) fn withdraw_if_abandoned(
     request: &HttpRequest,
     is_harmful: impl FnOnce() -> bool + Send + UnwindSafe + 'static,
@@ -129,7 +130,7 @@ impl Activity {
         });
     }
 
-    /// Whether the client has stopped waiting for a write that could do harm.
+    /// Whether the client has stopped waiting for a write that could delete a key or shorten a TTL.
     pub(crate) fn is_withdrawn(&self) -> bool {
         let is_harmful = || self.is_harmful.borrow().as_ref().is_some_and(|harm| **harm);
         self.has_closed.get() && self.since.get().is_old() && is_harmful()

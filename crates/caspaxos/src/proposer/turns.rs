@@ -15,13 +15,13 @@ use super::context::Context;
 use super::round::Round;
 use kv::Key;
 
-/// How long a key counts as contested after the last evidence.
+/// How long a key counts as contested after this proposer last competed for it with a rival.
 const CONTESTED_FOR: Duration = Duration::from_millis(200);
 /// A rival that was not heard for this many round trips has finished.
 const QUIET_ROUND_TRIPS: u32 = 3;
 /// About how many round trips a proposer waits for a rival that keeps writing.
 const PATIENCE_ROUND_TRIPS: u32 = 16;
-/// The upper limit of the wait for a rival, which matters on slow links and disks.
+/// Caps the mean wait for a rival on slow links and disks. Jitter adds or removes up to half.
 const MAX_PATIENCE: Duration = Duration::from_millis(30);
 
 impl Context {
@@ -69,7 +69,7 @@ impl Round<'_> {
         {
             return None;
         }
-        // The next ballot must pass those that the rival uses meanwhile.
+        // Make the next ballot jump ahead of the ballots that the rival uses during the wait.
         work.is_contended = true;
         // The jitter keeps two waiting proposers from starting together.
         let jitter: f64 = context.random.random();

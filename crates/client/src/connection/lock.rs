@@ -18,7 +18,7 @@ use super::tenure::Tenure;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
 
-/// The value of a lock's key.
+/// The JSON value of a lock's key: the holder's published value, and a random ID of the contender.
 #[derive(Serialize, Deserialize)]
 struct Claim {
     holder: String,
@@ -50,14 +50,14 @@ impl From<&Entry> for Leader {
 /// Dropping it stops the renewal and leaves the key to expire.
 #[derive(Debug)]
 pub struct Lock {
-    /// Reads and watches, with the caller's retries.
+    /// The connection for reads and watches, which uses the caller's retry policy.
     reader: Connection,
-    /// Sends each write once, because a lease counts from the attempt that succeeded.
+    /// The connection for writes. It never retries, since a lease starts when its request is sent.
     writer: Connection,
     key: String,
     claim: String,
     ttl: Duration,
-    /// Whether a write of the claim has or may have taken effect.
+    /// Whether this contender has tried to create the lock's key, and so may have to delete it.
     may_hold: bool,
     tenure: Tenure,
 }
@@ -139,8 +139,8 @@ impl Lock {
         }
     }
 
-    /// Renews a claim whose creation was not confirmed. That may have been only slow, so this waits
-    /// for as long as the lease would be of use, within the caller's retry time.
+    /// Renews the lock's key after its creation was not confirmed. The node may only be slow, so
+    /// this waits for up to half of the TTL, within the caller's retry time.
     async fn confirm_claim(&mut self) -> Result<Written, ClientError> {
         let within = self.reader.retries.map(|retries| retries.within).unwrap_or_default();
         let timeout = within.min(self.ttl / 2).max(self.writer.request_timeout);
@@ -155,8 +155,8 @@ impl Lock {
     async fn start_renewal(&mut self, mut lease: Lease) -> Option<Lease> {
         let limit = self.ttl / 2;
         let mut renewer = Renewer::new(&self.writer, &self.key, &self.claim, self.ttl, lease);
-        // After a slow grant, an equally slow renewal would come too late. Work then starts with
-        // the first renewal, when the next ones are already in flight.
+        // If acquiring was slow, an equally slow renewal would come after the lease ends. So wait
+        // for the first renewal before work starts; by then the next ones are already in flight.
         if lease.sent.elapsed() >= self.ttl / 4 {
             lease = timeout(limit, renewer.renew()).await.ok()?.ok()?;
         }
@@ -209,7 +209,8 @@ impl Lock {
         }
     }
 
-    /// Compares by index, because a DELETE has no body and the claim may not fit into a URL.
+    /// Deletes the lock's key if it holds this contender's value. It compares by index, because a
+    /// DELETE has no body and the value may not fit into a URL.
     async fn delete_claim(&mut self) -> Result<bool, ClientError> {
         while let Some(node) = self.writer.get(&self.key).await? {
             if node.value != self.claim {

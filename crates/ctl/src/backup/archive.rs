@@ -1,5 +1,6 @@
 //! Reads an archive: a directory of full backups, and of segments with the v3 changes between them.
-//! Start at `Archive`. `catalog` groups the files into chains, and `choice` picks those to restore.
+//! Start at `Archive`. `catalog` groups the files into *chains* (unbroken sequences of files), and
+//! `choice` picks the files that a restore needs.
 
 pub mod catalog;
 mod choice;
@@ -37,11 +38,11 @@ pub struct State {
     /// 0 if the cluster had no v3 data.
     pub revision: i64,
     pub keys: Sorter,
-    /// Whether the archive may end before the time that was asked for.
+    /// Whether the archive may end before the requested time, so that `keys` may lack writes.
     pub may_be_early: bool,
-    /// The TTLs of leases, some of which had ended by that revision.
+    /// The TTL of each lease, by ID. It may include leases that had ended by `revision`.
     leases: HashMap<i64, i64>,
-    /// The full backup on which the keys build.
+    /// The full backup to which the later changes were applied.
     pub base: FileName,
 }
 
@@ -49,13 +50,14 @@ impl Archive {
     pub fn open(path: &Path) -> Result<Archive, ControlError> {
         let directory = Directory::open(path)?;
         let mut files = directory.list()?;
-        // Such a file comes from a wrong clock, and would hide where the archive ends.
+        // Ignore idle files dated in the future. They come from a wrong clock, and would hide
+        // where the archive ends.
         let future = Time::now().plus(CLOCK_SKEW);
         files.retain(|file| file.kind != Kind::Idle || file.time <= future);
         Ok(Archive { chains: Chain::split(&files), files, directory })
     }
 
-    /// Returns, in order, the parts of the segments that may have changes since `since`.
+    /// Reads, in order, the chunks of the segments that may have changes since `since`.
     pub fn segments_since(
         &self,
         since: Option<When>,
@@ -123,7 +125,7 @@ impl Archive {
         Ok(state)
     }
 
-    /// Applies the changes up to a revision.
+    /// Applies the chain's changes of the selected keys to `state`, up to and including `revision`.
     fn advance(
         &self,
         state: &mut State,

@@ -40,7 +40,7 @@ const WRITERS_TIMEOUT: Duration = Duration::from_secs(30);
 /// The IDs of the leases seen so far, and whether each still existed.
 type Leases = HashMap<i64, bool>;
 
-/// The keys of one revision.
+/// All keys of the source as of `revision`.
 #[derive(Default)]
 struct Keys {
     cluster_id: u64,
@@ -49,8 +49,8 @@ struct Keys {
 }
 
 impl Keys {
-    /// Catches up with the source's current revision. Returns whether clients wrote: keys that end
-    /// with their lease do not count, because they would end in a copy too.
+    /// Catches up with the source's current revision. Returns whether any client wrote. Deletions
+    /// by an ended lease do not count, because those keys would expire in the copy too.
     async fn catch_up(&mut self, client: &Client) -> Result<bool, Status> {
         let latest = header(client, &prefix_range("").0).await?.revision;
         if latest < self.revision {
@@ -91,7 +91,7 @@ impl Keys {
     }
 }
 
-/// What a copy contains.
+/// The revision and leases of a finished copy, against which later writes are detected.
 struct Copied {
     revision: i64,
     leases: Leases,
@@ -135,7 +135,7 @@ impl EtcdSource {
         })
     }
 
-    /// Reads all of it into a temporary file, and restores that. Returns the number of written keys.
+    /// Copies the source to a temporary file and restores it. Returns the number of written keys.
     pub async fn import(
         &self,
         endpoints: &[Endpoint],
@@ -219,7 +219,7 @@ impl EtcdSource {
         Ok(true)
     }
 
-    /// The same keys yield the same bytes, so that an interrupted import can resume.
+    /// Writes the keys as a backup. Equal keys yield equal bytes, so that an import can resume.
     async fn export(
         &self,
         Keys { cluster_id, revision, sorter }: Keys,
@@ -271,7 +271,8 @@ impl EtcdSource {
         }
     }
 
-    /// Keys, preceded by their new leases. A key whose lease has ended meanwhile is left out.
+    /// Returns the entries for `pairs`, preceded by their leases that are not yet in `leases`. A
+    /// key whose lease has ended meanwhile is left out.
     async fn with_leases(
         &self,
         pairs: Vec<KeyValue>,

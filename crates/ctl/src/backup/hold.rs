@@ -1,4 +1,7 @@
 //! The *hold*: an empty cluster rejects client requests while a backup is restored into it.
+//!
+//! The hold's ID is derived from the backup's digest. So a repeated restore of the same backup
+//! recognizes the hold and resumes, and a restore of any other backup is rejected.
 
 use std::num::NonZeroU32;
 
@@ -21,11 +24,13 @@ use identity::RestoreMark;
 pub enum History {
     /// The v3 keys are ordinary writes, and get new revisions.
     Stays,
-    /// The v3 keys, if there are any, retain their revisions. That compacts, and ends all watches.
+    /// The backup's v3 keys, if any, keep their revisions. That compacts the cluster's history, and
+    /// ends all watches.
     Goes,
 }
 
-/// The IDs under which the restore of one backup holds clients off.
+/// The two IDs under which the restore of one backup blocks clients: first `checking`, then
+/// `writing`. The ID shows a resumed restore how far the interrupted one got.
 #[derive(Clone, Copy)]
 pub struct Ids {
     /// Used until the cluster is known to be empty. Any key that is found comes from a client.
@@ -35,7 +40,8 @@ pub struct Ids {
 }
 
 impl Ids {
-    /// The IDs also encode `history`, because a resumed restore cannot read the history.
+    /// Derives the IDs from a backup's digest. They also encode `history`, because a resumed
+    /// restore cannot read the cluster's history to decide again.
     pub fn of(digest: u64, history: History) -> Ids {
         Ids::unrecorded(match history {
             History::Stays => !digest,
@@ -43,7 +49,7 @@ impl Ids {
         })
     }
 
-    /// The IDs of releases up to 0.7.0, which say nothing about the history.
+    /// Derives the IDs as releases up to 0.7.0 did, without encoding whether the history is kept.
     pub fn unrecorded(digest: u64) -> Ids {
         let checking = NonZeroU32::new((digest as u32).saturating_sub(1));
         let checking = checking.unwrap_or(NonZeroU32::MIN);
@@ -57,21 +63,22 @@ impl Ids {
 
 #[derive(Deserialize)]
 pub struct Status {
-    /// The backup that is being restored.
+    /// The ID of the unfinished restore for which the cluster rejects clients, if there is one.
     pub unfinished: Option<NonZeroU32>,
-    /// Whether clients are held off until a restore begins.
+    /// Whether the cluster rejects clients until a restore begins (`--await-restore`).
     #[serde(default)]
     pub awaited: bool,
-    /// `None` if the cluster cannot take users.
+    /// The cluster's authentication mode; `None` if it cannot restore users.
     pub authentication: Option<Authentication>,
-    /// Identifies the current run. `None` if the server's release does not identify runs.
+    /// The restore state, which is also the ID of any current run. Old releases lack it.
     mark: Option<RestoreMark>,
-    /// `None` if the server has no v3 keys, or its release would compact them in a merge.
+    /// The cluster's v3 revisions. `None` without a v3 keyspace, or if the server is of an earlier
+    /// release, which would compact the history in a merge.
     pub merges: Option<Merges>,
     /// Whether a node takes the `preserve` parameter with a batch.
     #[serde(default, rename = "canPreserve")]
     pub can_preserve: bool,
-    /// Whether no key was found before `next`.
+    /// Whether the search for a key has found none so far. It continues after `next`.
     pub empty: bool,
     next: Option<String>,
 }
@@ -81,9 +88,9 @@ pub struct Status {
 #[serde(rename_all = "camelCase")]
 pub struct Merges {
     pub revision: i64,
-    /// Earlier releases do not report it.
+    /// The compacted revision. Earlier releases do not report it.
     pub compacted: Option<i64>,
-    /// Whether it can skip revisions without a compaction.
+    /// Whether the target can raise its revision without a compaction.
     pub can_skip: bool,
 }
 
@@ -95,7 +102,7 @@ impl Merges {
 }
 
 impl Status {
-    /// Creates the next run, without starting it.
+    /// Prepares a new restore, merge or import that follows this status, without starting it.
     pub fn run(&self, target: &ClusterHandle) -> Run {
         Run::new(target, self.mark, self.unfinished)
     }
@@ -120,7 +127,7 @@ impl Status {
         }
     }
 
-    /// The v3 revisions, if an earlier one than the current can be read.
+    /// Returns the target's v3 revisions if it has history: a readable revision before the current.
     pub fn history(&self) -> Option<Merges> {
         self.merges.filter(|it| it.revision > it.oldest())
     }
@@ -129,7 +136,7 @@ impl Status {
         self.awaited || self.unfinished.is_some()
     }
 
-    /// Finishes the search for a key, which takes many requests after a large delete.
+    /// Whether the cluster has no keys. After a large delete, the search takes many requests.
     pub async fn finds_no_key(&self, target: &ClusterHandle) -> Result<bool, ControlError> {
         let (mut empty, mut next) = (self.empty, self.next.clone());
         while let Some(key) = &next {
@@ -146,8 +153,8 @@ impl Status {
     }
 }
 
-/// The inner error is for a target that offers this user neither a hold nor batches. It has the
-/// reason, unless the target does not know the route.
+/// Reads the target's restore status. The inner error means that this user can neither block
+/// clients nor send batches. It has the server's reason, or `None` if the route is unknown.
 pub async fn status(
     target: &ClusterHandle,
 ) -> Result<Result<Status, Option<String>>, ControlError> {
@@ -166,8 +173,8 @@ pub async fn status(
     }
 }
 
-/// Holds clients off, then checks that none wrote before that. An interrupted run leaves
-/// [`Ids::checking`], so the next one repeats the check.
+/// Makes the cluster reject clients, then checks that it is still empty. An interrupted run leaves
+/// the ID [`Ids::checking`] in place, so the next run repeats the check.
 pub async fn begin(
     target: &ClusterHandle,
     mut run: Run,
@@ -178,7 +185,7 @@ pub async fn begin(
     let status = Status::parse(target.ask(ROUTE, None).await?)?;
     let checked = match (status.finds_no_key(target).await?, deleted.zip(status.merges)) {
         (false, _) => Err(ControlError::Refused("the cluster is no longer empty".into())),
-        // A client may have written and deleted a key since the others were saved.
+        // A client may have written and deleted a key since the deleted keys were last saved.
         (true, Some((mut deleted, now))) => deleted.save_up_to(now.revision).await,
         (true, None) => Ok(()),
     };

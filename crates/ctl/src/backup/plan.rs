@@ -1,4 +1,5 @@
-//! What a backup contains beyond plain keys, and how much of that a target can store.
+//! The `Plan` of a restore: a summary of the backup (key counts, directories, leases and users),
+//! which is then reduced to the data that the target can store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,14 +20,14 @@ const MAX_TTL: Duration = Duration::from_secs(MAX_TTL_SECONDS as u64);
 /// Directories by name, with their TTLs. Parents precede their children.
 pub type Directories = BTreeMap<String, Option<Duration>>;
 
-/// The result of reading a whole backup.
+/// What a restore will write, from a first pass over the whole backup. It holds no values.
 #[derive(Default)]
 pub struct Plan {
     pub keys: u64,
     pub origin: Origin,
     /// The directories that keys do not imply: those that are empty or expire.
     pub directories: Directories,
-    /// Directories that the target cannot store. Their keys take over the TTL.
+    /// Directories that the target cannot store. Their keys inherit the directory's TTL.
     flattened: Directories,
     /// The highest v3 revision; 0 if there is no v3 keyspace to restore.
     pub revision: i64,
@@ -37,9 +38,9 @@ pub struct Plan {
     pub users: Users,
     /// The space that the keys need if they are all new.
     pub growth: Growth,
-    /// Like `growth`, without the v3 keys that have a lease.
+    /// The space that the keys need if they are all new and the leased v3 keys are left out.
     unleased_growth: Growth,
-    /// If there are any, only the keys that start with one of them are restored.
+    /// Only keys that start with one of these prefixes are restored. Empty selects all keys.
     prefixes: Vec<String>,
     pub v3_keys: u64,
     leased_keys: u64,
@@ -53,7 +54,7 @@ impl Plan {
     pub fn read(input: &mut Input, prefixes: &[String]) -> Result<Plan, ControlError> {
         let mut plan = Plan { prefixes: prefixes.to_vec(), ..Plan::default() };
         let mut entries = input.entries()?;
-        // Corruption is reported first, because it may be the cause.
+        // Report an inconsistency only at the end, because corruption may be its cause.
         let mut consistent = Ok(());
         for entry in &mut entries {
             consistent = consistent.and(plan.add(entry?));
@@ -111,7 +112,8 @@ impl Plan {
         }
     }
 
-    /// Whether the backup has users or leases, which a cluster accepts only during a hold.
+    /// Whether the backup has users or leases, which a cluster accepts only while it blocks
+    /// clients.
     pub fn needs_hold(&self) -> bool {
         !self.leases.is_empty() || self.users.entries().next().is_some()
     }
@@ -228,13 +230,13 @@ impl Plan {
         self.without_v3()
     }
 
-    /// The TTL to restore an item with.
+    /// Returns the shortest TTL of `item` and of its parent directories that are not restored.
     pub fn ttl_of(&self, item: &Item) -> Option<Duration> {
         let inherited = parents(item.key.as_str()).filter_map(|name| *self.flattened.get(name)?);
         inherited.chain(item.ttl).min().map(|ttl| ttl.min(MAX_TTL))
     }
 
-    /// Leaves these directories alone. Their restored keys take over the TTL.
+    /// Excludes these directories from the restore. Their keys inherit the directory's TTL.
     pub fn flatten(&mut self, names: BTreeSet<String>) {
         self.flattened.extend(names.iter().filter_map(|name| self.directories.remove_entry(name)));
     }

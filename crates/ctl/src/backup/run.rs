@@ -1,4 +1,8 @@
-//! One run of a restore, merge or import: its identity, and the requests made under it.
+//! Sends the requests of one *run*: a single execution of a restore, merge or import. The cluster
+//! stores a *mark*, a value that identifies the current run, and rejects batches with any other.
+//!
+//! A restore into an empty cluster also takes a *hold*: the cluster rejects client requests until
+//! the restore is finished or aborted. The hold's ID identifies the backup that is being restored.
 
 use std::num::NonZeroU32;
 
@@ -18,16 +22,16 @@ pub const ROUTE: &str = "/v2/admin/restore";
 const STILL_HELD: &str = "another restore has begun and still holds clients off; let it finish, \
                           or run `gryadkactl abort-restore`";
 
-/// No batch of a run takes effect once it has finished or another has started.
+/// One run. Its batches have no effect once it has finished or another run has started.
 pub struct Run {
     target: ClusterHandle,
-    /// Identifies the run. `None` if the server's release knows only the ID of a hold.
+    /// The run's ID. `None` if the server's release does not identify runs, but only backups.
     mark: Option<RestoreMark>,
-    /// The ID under which it holds clients off.
+    /// The ID of the hold, if the cluster rejects client requests during this run.
     backup: Option<NonZeroU32>,
     /// Whether the next step ends the run and enables authentication, so that a retry is denied.
     pub ends_own_access: bool,
-    /// Whether it merges v3 data, for which earlier releases would compact.
+    /// Whether the run merges v3 data into the history. Earlier releases would compact it instead.
     pub merges_v3: bool,
     pub preserve: Option<Preserve>,
 }
@@ -42,7 +46,8 @@ pub enum Preserve {
 }
 
 impl Run {
-    /// A run that has not started, on a cluster that has reported this mark and this hold.
+    /// Creates a run without starting it. `mark` is the cluster's present restore state, and
+    /// `backup` is the ID of its unfinished restore, if any.
     pub fn new(
         target: &ClusterHandle,
         mark: Option<RestoreMark>,
@@ -58,7 +63,8 @@ impl Run {
         }
     }
 
-    /// Ends every earlier run. With a `backup`, clients are held off.
+    /// Starts the run, which ends all earlier runs. If `backup` is given, the cluster records that
+    /// ID and rejects client requests until the restore ends.
     pub async fn start(&mut self, backup: Option<NonZeroU32>) -> Result<(), ControlError> {
         match self.mark {
             Some(after) => self.advance(RestoreStep::Start { after, backup }).await?,
@@ -69,7 +75,8 @@ impl Run {
         Ok(())
     }
 
-    /// Continues the hold under a greater ID.
+    /// Changes the ID of the unfinished restore to `backup`, which is greater. Clients stay
+    /// blocked.
     pub async fn rename(&mut self, backup: NonZeroU32) -> Result<(), ControlError> {
         match self.mark {
             Some(run) => self.advance(RestoreStep::Rename { run, backup }).await?,
@@ -176,7 +183,7 @@ impl Run {
         Ok(())
     }
 
-    /// Returns the cluster's mark after the step.
+    /// Asks the cluster to apply `step`, and returns the cluster's restore state afterwards.
     async fn make(&mut self, step: RestoreStep) -> Result<RestoreMark, ControlError> {
         let mut response = self.post_step(json!({ "run": step })).await?;
         serde_json::from_value(response["mark"].take())

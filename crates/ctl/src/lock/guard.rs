@@ -93,7 +93,7 @@ impl Guard {
     }
 
     pub fn extend(&mut self, lease: Lease) {
-        // In this order, a pause between the two readings only makes the deadlines earlier.
+        // Read the clock before the lease's remaining time, so a pause makes the deadlines earlier.
         let boot = since_boot();
         let (terminate, kill) = (boot + lease.time_to_stop(), boot + lease.time_valid());
         self.send(&Message::Extend(Deadlines { terminate, kill }));
@@ -152,10 +152,10 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
     let mut launcher = Launcher::spawn(plan)?;
     let mut exits = catch_exits()?;
     let mut job = Job { command: Some(launcher.pid), group: getpgrp(), deadlines, code: None };
-    // Only a session leader cannot do this, and the guard is never one.
+    // Leave the caller's process group. That fails only for a session leader, which this is not.
     let _ = setpgid(None, None);
-    // These may have reached the group before the launcher existed. It still blocks them, so
-    // they cannot arrive twice.
+    // Forward pending signals, which may have reached the group before the launcher existed. The
+    // launcher still blocks them, so they cannot arrive twice.
     while let Some(signal) = signals.take_any() {
         job.handle(Message::Forward { signal: signal as i32, has_reached_group: false });
     }
@@ -169,8 +169,8 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
         tokio::select! {
             message = receive(&mut messages), if is_connected => match message {
                 Some(Message::Forward { signal, has_reached_group }) => {
-                    // The guard is outside the group. If it has the signal too, the sender chose
-                    // processes, as `kill $(pidof gryadkactl)` does, and the witness misleads.
+                    // The guard is outside the group. If it got the signal too, the sender picked
+                    // single processes, as `kill $(pidof gryadkactl)` does, so ignore the witness.
                     let is_shared = signal.try_into().is_ok_and(|signal| signals.take(signal));
                     let has_reached_group = has_reached_group && !is_shared;
                     job.handle(Message::Forward { signal, has_reached_group });
@@ -194,7 +194,7 @@ async fn receive(messages: &mut Lines<BufReader<pipe::Receiver>>) -> Option<Mess
 
 /// The command and its descendants.
 struct Job {
-    /// `None` once it is reaped and its PID may be reused.
+    /// The command's PID; `None` once it is reaped, because the PID may then be reused.
     command: Option<Pid>,
     /// The caller's process group, which the command may leave.
     group: Pid,

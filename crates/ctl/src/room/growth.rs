@@ -1,15 +1,15 @@
-//! What writes add to a member's quota, memory and disk. This is an estimate.
+//! Estimates how many bytes a set of writes adds to a member's quota, memory and disk usage.
 
 use ::room::Resource;
 use etcd_proto::KeyValue;
 
 /// The size of a version or a tombstone besides its key and value, in the quota and on disk.
 const STORED_OVERHEAD_BYTES: i64 = 64;
-/// The memory of a key besides two copies of its name. The next constant is per further version.
+/// The memory per key besides two copies of its name, and the memory per further version.
 const KEY_MEMORY_BYTES: i64 = 128;
 const VERSION_MEMORY_BYTES: i64 = 40;
 
-/// A change in bytes. What a write replaces moves from the live data to the history.
+/// A change in size, in bytes. A value that a write replaces moves from live data to history.
 #[derive(Clone, Copy, Default)]
 pub struct Change {
     pub live_bytes: i64,

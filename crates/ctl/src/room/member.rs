@@ -1,4 +1,5 @@
-//! Decides from one member's metrics whether it has room for writes. The module does no I/O.
+//! Decides from one member's metrics whether it has room for writes. The module does no I/O. In the
+//! retention mode `fit`, a member discards its oldest history to stay within its limits.
 
 use ::room::{Limit, Resource, kept_bytes};
 use indicatif::HumanBytes;
@@ -16,8 +17,8 @@ struct Account {
 }
 
 impl Member {
-    /// Describes the space that the member lacks, if any. `fit` makes room by discarding history,
-    /// and so does a restore that `frees_history`.
+    /// Describes the space that the member lacks, if any. The `fit` retention mode frees space by
+    /// discarding history, and so does a restore for which `frees_history` is set.
     pub fn shortage(&self, growth: Growth, frees_history: bool) -> Option<String> {
         let has_alarm = self.0.get_where("gryadka_alarm_active", "alarm", "NOSPACE") == Some(1.0);
         if has_alarm && !frees_history && growth.of(Resource::Quota).total_bytes() > 0 {
@@ -36,7 +37,7 @@ impl Member {
         None
     }
 
-    /// The bytes that are left of a limit, and those that the writes need of it.
+    /// Returns the bytes that are free under a limit, and the bytes that the writes need.
     fn balance(
         &self,
         resource: Resource,
@@ -67,7 +68,8 @@ impl Member {
         Resource::ALL.into_iter().any(|it| self.kept_after(growth, it).is_some())
     }
 
-    /// Says why the writes make `fit` discard a revision, given the changes `since` that revision.
+    /// Explains why the writes would make `fit` discard a revision, if they would. `since` is the
+    /// size of the changes after that revision.
     pub fn pushes_out(&self, growth: Growth, since: Growth) -> Option<String> {
         for resource in Resource::ALL {
             let Some(kept) = self.kept_after(growth, resource) else { continue };
@@ -125,7 +127,8 @@ impl Member {
         }
     }
 
-    /// The size of the history in a cluster that has no keys.
+    /// The size of the whole history. Valid only if the cluster has no keys, so all data is
+    /// history.
     fn all_history(&self, resource: Resource) -> u64 {
         let stored = self.get("etcd_mvcc_db_total_size_in_use_in_bytes");
         let stored = stored.filter(|_| resource != Resource::Memory);

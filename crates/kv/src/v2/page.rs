@@ -7,7 +7,7 @@
 use super::Node;
 use crate::Key;
 
-/// Selects a page.
+/// A request for one page of a directory listing.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct PageRequest {
@@ -92,7 +92,7 @@ impl PageBuilder {
         PageBuilder { prefix: request.prefix(), rest: request, page }
     }
 
-    /// Where storage should continue: after this name, and if true also after all its contents.
+    /// The name after which storage should continue, and whether to skip that name's contents too.
     pub fn position(&self) -> (String, bool) {
         (format!("{}{}", self.prefix, self.rest.after), self.skips_contents())
     }

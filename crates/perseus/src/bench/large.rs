@@ -1,4 +1,5 @@
-//! A large store: a follower returns after every value was replaced, and all defragment.
+//! Benchmarks a store with 400 MB of values: how long a follower takes to catch up after every
+//! value was replaced, and how much disk the members use after defragmentation.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -69,7 +70,7 @@ async fn reach(url: &str, revision: i64) {
     }
 }
 
-/// The longest wait for a successful put.
+/// Writes a key repeatedly while `goes_on` is set. Returns the longest wait for a successful put.
 async fn longest_put(client: &Client, goes_on: &Cell<bool>) -> Duration {
     let mut longest = Duration::ZERO;
     while goes_on.get() {

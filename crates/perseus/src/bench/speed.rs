@@ -1,4 +1,4 @@
-//! Rates, and the CPU time per operation of each server thread.
+//! Measures throughput, and each server thread's CPU time per operation. A *row* is one workload.
 //!
 //! A machine with few cores cannot show how a server scales, but it can show the limit: with
 //! cores to spare, the rate is at most the inverse of the busiest thread's time per operation.
@@ -66,8 +66,8 @@ pub(super) async fn measure(
     Ok(())
 }
 
-/// Whether the earlier build can run the row. Release 0.3.0 added the Redis API, and 0.5.0 the key
-/// order that the rows with a slow disk use.
+/// Whether the earlier build can run the workload. Release 0.3.0 added the Redis API, and 0.5.0
+/// added `GRYADKA_REDIS_ORDER=key`, which the slow-disk workloads set.
 fn earlier_build_supports(row: &Row, place: &Place) -> bool {
     let minor_version = || {
         let program = place.before.as_ref()?.join("gryadka");

@@ -18,7 +18,7 @@ use kv::Key;
 pub struct ScriptReply {
     /// The reply to the call.
     pub reply: Reply,
-    /// Whether two values arrived under one ballot.
+    /// Whether two different values arrived under one ballot, which violates the protocol.
     pub is_alarm: bool,
 }
 
@@ -112,7 +112,7 @@ pub fn is_wiping(answer: &RedisValue) -> bool {
 struct Fields(std::vec::IntoIter<RedisValue>);
 
 impl Fields {
-    /// `None` for Lua's `false`: a field of the register that is missing.
+    /// Takes the next field. `None` stands for Lua's `false`, which means that a field is missing.
     fn bytes(&mut self) -> Result<Option<Vec<u8>>, String> {
         match self.0.next() {
             Some(RedisValue::BulkString(bytes)) => Ok(Some(bytes)),
@@ -212,7 +212,7 @@ impl Fields {
     fn hints(&mut self) -> Result<Observed, String> {
         let next = self.position()?;
         let hints = (0..self.0.len()).map(|_| decode(&self.bytes()?.unwrap_or_default()));
-        // A feed is expendable: a corrupt hint only costs a scan.
+        // Treat a corrupt hint as a gap in the change feed, which only costs a scan.
         let hints: Result<Vec<Hint>, String> = hints.collect();
         Ok(hints.map_or(Observed::Gap(next), |hints| Observed::Hints(hints, next)))
     }

@@ -16,9 +16,9 @@ use super::release::{Release, TIMEOUT, failed};
 const BACKUP: &str = "backup";
 const CLUSTER_ID: &str = "cluster-id";
 const STATUS: &str = "status";
-/// Exists if the cluster waits for a restore.
+/// A marker file that exists if the cluster waits for a restore, or has an unfinished one.
 const WANTED: &str = "wanted";
-/// Exists if the cluster has been restored before.
+/// A marker file that exists if the cluster has been restored before.
 const RESTORED: &str = "restored";
 const DOWNLOAD_LOG: &str = "download.log";
 
@@ -44,7 +44,7 @@ pub async fn run(release: &Release, command: Command) -> Result {
             write(CLUSTER_ID, view.await?.cluster.to_string())
         }
         Command::Check { seconds } => {
-            // If the cluster does not respond, its pods may need the next hook, which must still run.
+            // Succeed even if the cluster does not respond: its pods may need the next hook.
             let found =
                 within(Duration::from_secs(seconds), async || restore_status(release).await);
             let Ok((status, cluster)) = found.await.inspect_err(|why| say(why)) else {

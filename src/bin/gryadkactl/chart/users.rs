@@ -54,12 +54,13 @@ fn unless(sign: &str, result: Result<Value>) -> Result {
     result.map(drop).or_else(|why| if why.contains(sign) { Ok(()) } else { Err(why) })
 }
 
-/// Creates the user if needed. An unchanged password keeps its tokens valid.
+/// Sets a user's password from the Secret, and creates the user if needed. If the password is
+/// unchanged, the user's tokens stay valid.
 async fn set_password(release: &Release, url: &str, root: &Operator, name: &str) -> Result {
     let password = release.password(name)?;
     let user = json!({ "name": name, "password": password });
     unless("already exists", call(root, "auth/user/add", user.clone()).await)?;
-    // If the password was set with a byte order mark or CR, its clients send those too.
+    // Keep a password that was set with a byte order mark or CR, because its clients send those.
     let verbatim = release.verbatim_password(name);
     if verbatim != password && call(root, "auth/status", json!({})).await?["enabled"] == true {
         let is_rejected = rejects_login(url, name, &verbatim).await;

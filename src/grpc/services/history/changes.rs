@@ -31,7 +31,7 @@ pub struct ChangesResponse {
     #[prost(int64, tag = "1")]
     #[serde(serialize_with = "quoted")]
     newest: i64,
-    /// The first revision that has not lost its predecessor to a compaction.
+    /// The oldest revision whose preceding revision has not been compacted.
     #[prost(int64, tag = "2")]
     #[serde(serialize_with = "quoted")]
     oldest: i64,
@@ -39,13 +39,13 @@ pub struct ChangesResponse {
     #[prost(int64, tag = "3")]
     #[serde(serialize_with = "quoted")]
     next: i64,
-    /// Newest first. With `count_only`, only the one with the most deletions.
+    /// The revisions found, newest first. With `count_only`, only the one with the most deletions.
     #[prost(message, repeated, tag = "4")]
     revisions: Vec<Revision>,
-    /// Empty unless the page ends within the revision `next`.
+    /// The cursor for the next request. Empty unless the page ends within the revision `next`.
     #[prost(string, tag = "5")]
     resume: String,
-    /// The totals of all revisions that were read.
+    /// The number of puts in all revisions that were read. `deletes` counts the deletions.
     #[prost(uint64, tag = "6")]
     puts: u64,
     #[prost(uint64, tag = "7")]
@@ -116,7 +116,8 @@ pub fn read(reader: &Reader, request: &ChangesRequest) -> Result<ChangesResponse
     let next = rest.as_ref().map_or(query.first - 1, |rest| rest.revision);
     let mut resume = String::new();
     match rest {
-        // A mass deletion must show even among more changes than can be counted.
+        // If the count stopped early, search the rest for range deletions, so that many small
+        // changes do not hide a mass deletion. That search has a work limit too.
         Some(rest) if range.count_only => {
             let deletions = RecentQuery { only_range_deletions: true, ..query };
             found.extend(reader.recent(&deletions, rest)?.0);

@@ -27,12 +27,12 @@ pub struct Link {
     pub full: u64,
     /// The ID of the segment before this file, or of the start of the timeline.
     pub previous: u64,
-    /// What the next file names as `previous`. Only a segment has a new ID.
+    /// The ID that the next file records as `previous`. Only a segment gets a new ID.
     pub id: u64,
 }
 
 impl Link {
-    /// The start of a timeline.
+    /// Creates the link with which a new timeline starts. Its ID is taken from `random`.
     pub fn start(history: u64, random: u64) -> Link {
         Link {
             history: history & ID_MASK,
@@ -42,7 +42,7 @@ impl Link {
         }
     }
 
-    /// The link of the next file.
+    /// Returns the link of the file that follows this one. Any new ID is taken from `random`.
     pub fn next(self, kind: Kind, random: u64) -> Link {
         let next = Link { previous: self.id, ..self };
         let full = ((self.fulls() + 1) << RANDOM_BITS) | (random % (1 << RANDOM_BITS));
@@ -74,7 +74,7 @@ pub struct FileName {
     pub timeline: u32,
     /// A segment has the changes after this revision. In other files, this equals `last`.
     pub after: i64,
-    /// 0 in a full backup without v3 data.
+    /// The last revision in the file; 0 for a full backup without v3 data.
     pub last: i64,
     /// When a full backup ended, or a segment's last change happened.
     pub time: Time,
@@ -88,7 +88,8 @@ impl FileName {
         self.kind == Kind::Full
     }
 
-    /// In format 1, the time of a file stands in for its ID.
+    /// Returns the file's link. Format 1 has no links, so the file's time then stands in for its
+    /// ID.
     pub fn link(&self) -> Link {
         self.link.unwrap_or(Link::start(0, self.time.0 as u64))
     }

@@ -43,7 +43,7 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
                 intact.push(*name);
                 clusters.extend(cluster_id.map(|id| (*name, id)));
             }
-            // A follower has removed it meanwhile.
+            // A running `backup --follow` has deleted the file since the directory was listed.
             Err(_) if !archive.directory.path(name).exists() => {}
             Err(error) => report(error.to_string()),
         }
@@ -77,7 +77,8 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
         for full in chain.before_missing_fulls() {
             report(format!("the full backup after {full} is missing"));
         }
-        // A compaction may have ended an earlier timeline during its first full backup.
+        // Only the newest timeline must have a full backup. A compaction may have ended an earlier
+        // timeline before its first full backup was complete.
         match chain.start().is_none()
             && chains.last().map(Chain::timeline) == Some(chain.timeline())
         {
@@ -95,7 +96,7 @@ pub fn verify_archive(path: &Path) -> Result<(), ControlError> {
 }
 
 impl Archive {
-    /// Returns the ID of the file's cluster.
+    /// Reads a file to verify it, and returns its cluster ID, or `None` for an idle file.
     fn check_file(&self, name: &FileName) -> Result<Option<u64>, ControlError> {
         let nothing = Selection { prefixes: Vec::new(), ..Selection::all() };
         match name.kind {

@@ -1,4 +1,5 @@
-//! The full backups of an archive.
+//! Takes an archive's full backups: at the start of a timeline, at regular intervals, and in place
+//! of a backlog of changes that does not fit on the disk.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -26,14 +27,15 @@ use crate::handle::ClusterHandle;
 use crate::output::warn;
 use crate::v3_data::when::Time;
 
-/// The pause after a failed full backup, if nothing else protects recent writes.
+/// The pause after a failed full backup, if the timeline has none yet or there is no v3 data.
 const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
 /// How long changes that do not fit on the disk are retried before a full backup replaces them.
 const BACKLOG_PATIENCE: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
 impl Follower<'_> {
-    /// Only the failure of a timeline's first full backup ends the session.
+    /// Takes each full backup when it is due. A failure ends the session only if the timeline has
+    /// no full backup yet.
     pub(super) async fn take_fulls(
         &self,
         recording: &Recording<'_>,
@@ -47,7 +49,7 @@ impl Follower<'_> {
             };
             if recording.is_restorable() && self.stuck.get().is_some() && !recording.has_advanced()
             {
-                // A full backup would take the disk space that the changes need.
+                // Postpone the full backup, which would take the disk space that the changes need.
                 wait = wait.max(RETRY_AFTER);
             }
             if wait.is_zero()
@@ -161,7 +163,7 @@ impl Follower<'_> {
         self.add_full(staged, Head::after(Some(&chain), revision), time)
     }
 
-    /// Takes a full backup if one is due, or waits a while.
+    /// Runs one round for a cluster without v3 data: takes a full backup if one is due, or waits.
     pub(super) async fn without_v3(&self, cluster: &ClusterHandle) -> Result<(), Stop> {
         self.clock.refresh().await;
         let newest = self.prune()?;

@@ -1,4 +1,5 @@
-//! Writes the changes that one node sends into segments.
+//! Watches all v3 keys at one node, and writes the changes into the archive's segment files.
+//! Nothing is appended until the cluster is confirmed to have the last archived revision.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -40,11 +41,11 @@ pub struct Recording<'a> {
     /// A connection for the changes alone, so that no other response waits behind them.
     bulk: Client,
     start: Position,
-    /// The end of what is on the disk.
+    /// The end of the timeline, as far as it has been written to disk.
     head: Cell<Head>,
     /// Whether the timeline has a full backup.
     is_restorable: Cell<bool>,
-    /// Whether the cluster has shown that it has the timeline's history.
+    /// Whether the cluster's last archived revision was checked to match the archive's.
     is_confirmed: Cell<bool>,
     /// When the last archived revision was still current. `None` if a file already records that.
     idle_at: Cell<Option<Time>>,
@@ -109,7 +110,8 @@ impl<'a> Recording<'a> {
         Ok(name)
     }
 
-    /// Records that nothing had changed by `idle_at`. A failure only narrows the restorable period.
+    /// Writes an idle file, which records that nothing had changed by `idle_at`. Errors are
+    /// ignored, because they only shorten the restorable period.
     pub fn add_idle(&self) {
         if let Some(time) = self.idle_at.take() {
             let name = self.head.get().name(Kind::Idle, self.revision(), time, 0);
@@ -178,7 +180,8 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Reads the last archived revision up to the witness, and returns the response that has it.
+    /// Reads the last archived revision until the change `Position::witness` appears, and returns
+    /// the response that contains it.
     async fn find_witness(&self, changes: &mut Fragments) -> Result<Option<Fragment>, Stop> {
         let Some(witness) = &self.start.witness else { return Ok(None) };
         if !self.start.has_events(&self.client).await? {

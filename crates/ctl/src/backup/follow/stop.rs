@@ -1,11 +1,11 @@
-//! Why a session ends.
+//! The errors that end a session of `backup --follow`, which is one attempt to follow one node.
 
 use crate::ControlError;
 use crate::v3_data::changes::WatchEnd;
 use client::v3::Status;
 
 pub enum Stop {
-    /// The timeline cannot be continued.
+    /// The cluster's history does not continue the archive's, so a new full backup is needed.
     Broken(String),
     Denied(String),
     /// A segment cannot be written.

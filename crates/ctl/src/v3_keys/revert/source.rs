@@ -16,12 +16,12 @@ pub struct Source {
 pub enum Origin {
     History {
         kept: KeptSource,
-        /// A second copy of the keys, if they are to be kept.
+        /// The unsaved file of the past keys, if they must outlast an interruption.
         copy: Option<Box<io::Result<Draft>>>,
         /// Whether an earlier run has begun to write.
         has_begun: bool,
     },
-    /// Only the file of an earlier run has the keys.
+    /// The revision is compacted, and the keys come from the file that an earlier run saved.
     Resumed(KeptSource),
     /// A file or an archive, with the ID of its cluster if it names one.
     File(Option<u64>),
@@ -44,8 +44,8 @@ impl Source {
         warn(format!("warning: the keys come from {why}"));
     }
 
-    /// Whether the revert's own writes could take its source away. A revert that has begun must be
-    /// able to finish, and has saved its keys.
+    /// Whether the target revision must stay in the history during the revert. A resumed revert
+    /// does not need it: its keys are saved, and it must be able to finish.
     pub fn needs_history(&self) -> bool {
         matches!(&self.origin, Origin::History { has_begun: false, .. })
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use super::super::table::KEYS;
 use super::sample::Outcome;
 
-/// 2,000 commands a second.
+/// The interval between commands in `Load::Renewals`: 2,000 commands a second.
 const PERIOD: Duration = Duration::from_micros(500);
 const COMMANDS_PER_RENEWAL: u64 = 20;
 const RENEWAL: &str = "EVAL \"if redis.call('get', KEYS[1]) == ARGV[1] then return \
@@ -23,7 +23,7 @@ pub enum Load {
     Incr,
     /// `INCR` and `EXPIRE` in one packet, which counts as one operation.
     IncrAndExpire,
-    /// Increments at a fixed rate. The latency is that of a lock's renewals among them.
+    /// Increments at a fixed rate, mixed with lock renewals. Only the renewals' latency counts.
     Renewals,
 }
 
@@ -53,7 +53,7 @@ pub async fn drive(
     stream.set_nodelay(true)?;
     let (reader, mut writer) = stream.into_split();
     let mut replies = BufReader::new(reader).lines();
-    // The first write of a key takes an extra round.
+    // Warm up by writing every key, because a key's first write takes an extra round trip.
     writer
         .write_all(String::from_iter((0..KEYS).map(|key| Load::Incr.operation(key).0)).as_bytes())
         .await?;

@@ -1,4 +1,4 @@
-//! One run of a row: what the clients saw, and what the servers' threads spent on it.
+//! The result of one run of a speed workload: client throughput and latency, and server CPU time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -94,7 +94,7 @@ impl Sample {
 
 /// The CPU time that a cluster used during a load.
 pub struct Usage {
-    /// Includes threads that have ended.
+    /// The CPU time of all node processes, including threads that have ended.
     total: Duration,
     threads: Vec<Thread>,
 }
