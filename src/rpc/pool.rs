@@ -204,6 +204,7 @@ impl Pool {
             let mut handshake = pin!(stream.with_tls(&uri));
             let mut result = timeout(usual, &mut handshake).await;
             if result.is_err() && is_patient() {
+                let _probing = progress.probe_host();
                 result =
                     timeout(at_distance(OVERLOAD_PATIENCE).saturating_sub(usual), handshake).await;
             }

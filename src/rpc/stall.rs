@@ -178,6 +178,7 @@ impl Transfer<'_> {
             is_overdue = true;
             sleep_until(left_at + latency.allowance()).await;
             if self.transfers.spares_handshakes() && !self.request.progress.is_in_transit() {
+                let _probing = self.request.progress.probe_host();
                 sleep_until(left_at + OVERLOAD_PATIENCE).await;
             }
             // A large response may have begun to arrive meanwhile.

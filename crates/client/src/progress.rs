@@ -12,6 +12,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix_rt::net::{ActixStream, Ready, TcpStream};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, timeout_at};
 
@@ -23,6 +24,8 @@ const RECOVERY_ROUND_TRIPS: u32 = 4;
 const LARGE_BYTES: usize = 8 << 10;
 /// A transfer that has been silent for this long is not advancing.
 const MAX_PAUSE: Duration = Duration::from_millis(500);
+/// The time between two keepalive probes. Linux allows no shorter one.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 tokio::task_local! {
     /// The request that is being polled. The HTTP client does not say which connection it uses.
@@ -87,9 +90,36 @@ impl Progress {
         self.0.socket.borrow().strong_count() > 0
     }
 
+    /// Turns on TCP keepalive until the returned guard is dropped. A host that is only slow
+    /// acknowledges the probes, and one that has restarted resets the connection.
+    ///
+    /// It is not always on, because an acknowledged probe would look like progress.
+    #[doc(hidden)]
+    pub fn probe_host(&self) -> impl Sized + use<> {
+        let socket = self.0.socket.borrow().clone();
+        if let Some(socket) = socket.upgrade() {
+            let probes =
+                TcpKeepalive::new().with_time(PROBE_INTERVAL).with_interval(PROBE_INTERVAL);
+            // Without probes, the caller's timeout still ends the wait.
+            let _ = SockRef::from(&socket.borrow().stream).set_tcp_keepalive(&probes);
+        }
+        Probing(socket)
+    }
+
     /// Whether both follow the same request.
     pub fn is_same(&self, other: &Progress) -> bool {
         Rc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+/// Turns off TCP keepalive when it is dropped.
+struct Probing(Weak<RefCell<Socket>>);
+
+impl Drop for Probing {
+    fn drop(&mut self) {
+        if let Some(socket) = self.0.upgrade() {
+            let _ = SockRef::from(&socket.borrow().stream).set_keepalive(false);
+        }
     }
 }
 
@@ -200,5 +230,41 @@ impl ActixStream for WatchedSocket {
 
     fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<Ready>> {
         ActixStream::poll_write_ready(&self.0.borrow().stream, context)
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::net::TcpListener;
+
+    use socket2::SockFilter;
+    use tokio::io::AsyncReadExt;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn probes_keep_a_slow_hosts_connection_and_end_one_that_the_host_has_lost() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (accepted, _) = listener.accept().unwrap();
+        let (mut socket, progress) = (WatchedSocket::new(stream), Progress::default());
+        progress.attach(&socket.handle());
+        let own = SockRef::from(&socket.0.borrow().stream).try_clone().unwrap();
+
+        let probing = progress.probe_host();
+        assert!(timeout(2 * PROBE_INTERVAL, socket.read_u8()).await.is_err());
+        drop(probing);
+        assert!(!own.keepalive().unwrap());
+
+        // A host that restarts sends nothing, so the reset is filtered out.
+        let drop_every_packet = SockFilter::new(6, 0, 0, 0);
+        own.attach_filter(&[drop_every_packet]).unwrap();
+        SockRef::from(&accepted).set_linger(Some(Duration::ZERO)).unwrap();
+        drop(accepted);
+        own.detach_filter().unwrap();
+        let _probing = progress.probe_host();
+        let result = timeout(60 * PROBE_INTERVAL, socket.read_u8()).await.expect("it ends");
+        assert_eq!(result.unwrap_err().kind(), io::ErrorKind::ConnectionReset);
     }
 }
