@@ -183,28 +183,29 @@ mod tests {
     fn a_client_that_keeps_opening_connections_cannot_fill_the_memory_with_the_reserve() {
         let (limit, clients) = (Limit::new(0), Registry::default());
         let mut grants = Vec::new();
-        for attempt in 0..6000 {
-            if attempt % 100 == 0 {
-                limit.set_capacity(waiter_capacity(grants.len() as u64, &member(10, grants.len())));
-            }
+        for attempt in 0..20_000 {
+            limit.set_capacity(waiter_capacity(grants.len() as u64, &member(10, grants.len())));
             let mut grant = limit.nothing_for(Holder { client: 1, connection: attempt / 1000 });
             if grant.claim(&clients, "streams") {
                 grants.push(grant);
             }
         }
         assert!(grants.len() > 4000, "{}", grants.len());
-        assert!(member(10, grants.len()).counted_bytes() < 64 << 20, "{}", grants.len());
+        assert!(member(10, grants.len()).room_until_full_bytes() > 0, "{}", grants.len());
     }
 
     #[test]
-    fn a_client_without_streams_may_open_one_however_full_the_member_is() {
+    fn a_client_without_streams_may_open_one_until_the_process_is_full() {
         let (limit, clients) = (Limit::new(720), Registry::default());
         let mut heavy = limit.nothing_for(Holder { client: 1, connection: 1 });
         assert!(heavy.try_grow_to(720));
         assert!(waiter_capacity(720, &member(50, 720)) > 720, "anybody may while there is room");
-        limit.set_capacity(waiter_capacity(720, &member(60, 720)));
         let mut modest = limit.nothing_for(Holder { client: 2, connection: 2 });
-        assert!(!heavy.claim(&clients, "streams") && modest.claim(&clients, "streams"));
+        for (data_mib, is_admitted) in [(52, true), (60, false)] {
+            limit.set_capacity(waiter_capacity(720, &member(data_mib, 720)));
+            assert!(!heavy.claim(&clients, "streams"));
+            assert_eq!(modest.claim(&clients, "streams"), is_admitted, "{data_mib} MiB");
+        }
     }
 
     #[test]

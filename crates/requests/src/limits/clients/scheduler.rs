@@ -38,10 +38,9 @@ pub enum Claim {
 }
 
 impl Claim {
-    /// The capacity under which claims can take about `total` units, including both reserves. It is
-    /// rounded up, so that even with `total` units in use, a light holder can displace the heaviest.
+    /// The largest capacity under which claims take at most `total` units, including both reserves.
     pub fn capacity_within(total: u64) -> u64 {
-        (total / 12 + 1) * 10
+        total / 12 * 10
     }
 }
 
