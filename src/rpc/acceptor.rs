@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::batch::{Batch, BatchCalls, BatchReplies, Held};
 use super::client::PeerClient;
 use super::link::{Destination, Ended, Link};
-use super::pool::raised;
+use super::timeouts;
 use crate::caspaxos::{AcceptorId, Call, Reply, Token};
 use crate::chaos::Chaos;
 use crate::raft::RpcError;
@@ -91,13 +91,6 @@ pub struct AcceptorDestination {
 }
 
 impl AcceptorDestination {
-    /// How long a batch may take.
-    const TIMEOUT: Duration = Duration::from_secs(1);
-    /// What a byte of it adds to that.
-    const TIME_PER_BYTE: Duration = Duration::from_micros(1);
-    /// How long a call may wait for a batch; no round takes longer.
-    const QUEUE_TIMEOUT: Duration = Duration::from_secs(3);
-
     /// A link to it. Of an acceptor of this node its own thread says when it is away.
     pub fn link(self, chaos: Chaos) -> AcceptorLink {
         let name = match self.route {
@@ -142,7 +135,7 @@ impl Destination for AcceptorDestination {
     }
 
     fn timeout(_: &CallId, waited: Duration) -> Option<Duration> {
-        (waited <= Self::QUEUE_TIMEOUT).then(|| raised(Self::TIMEOUT))
+        (waited <= timeouts::acceptor_queue()).then(timeouts::election)
     }
 
     async fn exchange(
@@ -161,7 +154,7 @@ impl Destination for AcceptorDestination {
             }
             AcceptorRoute::Remote(client) => client,
         };
-        let timeout = timeout + Self::TIME_PER_BYTE * bytes as u32;
+        let timeout = timeout + timeouts::for_bytes(bytes);
         let batch = Batch {
             cluster: self.cluster.clone(),
             sender: self.node.clone(),

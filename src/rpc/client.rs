@@ -20,12 +20,13 @@ use super::batch::{
 };
 use super::call_error::CallError;
 use super::http1::Response;
-use super::pool::Pool;
-use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender, STUCK_AFTER};
+use super::pool::{Connection, Pool};
+use super::resending::{MAX_RESENT_BYTES, Resend, Resender};
 use super::responder::{self, WRONG_NODE_HEADER};
 use super::schemes;
 use super::session::{SESSION_HEADER, Ticket};
 use super::stall::{Transfer, Transfers};
+use super::timeouts::{self, MIN_ROUND_TRIP, SILENCE};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
 use crate::client::peer_url;
@@ -181,7 +182,6 @@ impl PeerClient {
             {
                 self.pool.report(Responder::Other(why.to_string()));
             }
-            Err(Failure::NotSent(_)) => self.pool.note_no_connection(began.elapsed()),
             Err(_) => {}
         }
         result.map_err(|failure| {
@@ -257,7 +257,8 @@ impl PeerClient {
         let (original, connected) = (self.transfers.begin(post.body.len()), Cell::new(0));
         let copy = async || {
             // A copy would only take bandwidth from an original that is advancing.
-            if original.progress().silent_from().is_some_and(|at| at.elapsed() < STUCK_AFTER) {
+            let silent_from = original.progress().silent_from();
+            if silent_from.is_some_and(|at| at.elapsed() < 2 * MIN_ROUND_TRIP) {
                 return None;
             }
             let transfer = self.transfers.begin_copy();
@@ -293,9 +294,9 @@ impl PeerClient {
         // After a broken connection, a copy fetches the response or delivers the batch.
         let (result, took) = match result {
             Err(Failure::MaybeServed(why)) if outlasts_breaks => {
-                let patience = DOWN_AFTER.min(post.timeout.saturating_sub(began.elapsed()));
+                let limit = SILENCE.min(post.timeout.saturating_sub(began.elapsed()));
                 let resending = resender.resend(&connected, copy);
-                let replies = tokio::time::timeout(patience, resending).await;
+                let replies = tokio::time::timeout(limit, resending).await;
                 (replies.map_err(|_| Failure::MaybeServed(why)), None)
             }
             result => (result, took),
@@ -317,9 +318,10 @@ impl PeerClient {
     /// Sends one request. Its timeout begins once there is a connection.
     async fn send(&self, post: Post<'_>, transfer: &Transfer<'_>) -> Result<BatchReplies, Failure> {
         let (url, pool) = (schemes::choose(&self.url), post.copy.map_or(&*self.pool, |it| it.0));
-        let is_patient = || self.transfers.spares_handshakes();
-        let connection = pool.connection(&url, transfer.progress(), &is_patient).await;
-        let connection = connection.map_err(Failure::NotSent)?;
+        let connection = match pool.take_idle(&url, transfer.progress()) {
+            Some(connection) => connection,
+            None => Box::pin(connect(pool, &url, transfer)).await.map_err(Failure::NotSent)?,
+        };
         let mut request = connection.request("POST", post.path, post.body.clone());
         request.add_header("content-type", BATCH_CONTENT_TYPE);
         if post.opens_session {
@@ -342,7 +344,7 @@ impl PeerClient {
             let response = connection.exchange(request, MAX_REPLY_BYTES + 1024).await;
             client.read(response.map_err(Failure::MaybeServed)?, reads_clock.then_some(now))
         });
-        let result = transfer.wait(post.timeout, replies).await;
+        let result = transfer.response(post.timeout, replies).await;
         result.unwrap_or_else(|| Err(Failure::MaybeServed(NO_ANSWER.to_owned().into())))
     }
 
@@ -394,6 +396,18 @@ impl PeerClient {
             _ => Failure::MaybeServed(why),
         }
     }
+}
+
+/// Opens a connection. A TLS handshake that ends too late still adds its connection to the pool,
+/// because both nodes have paid for it, and the next one would be as slow.
+async fn connect(
+    pool: &Pool,
+    url: &str,
+    transfer: &Transfer<'_>,
+) -> Result<Box<Connection>, CallError> {
+    let handshake = pool.connect(url, transfer.progress()).await?;
+    let result = transfer.wait(timeouts::handshake(), handshake, Connection::release).await;
+    result.unwrap_or_else(|| Err("timeout during the TLS handshake".to_owned().into()))
 }
 
 #[cfg(test)]

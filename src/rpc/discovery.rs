@@ -13,8 +13,8 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::call_error::CallError;
-use super::pool::{Pool, raised};
-use super::schemes;
+use super::pool::Pool;
+use super::{schemes, timeouts};
 use crate::client::peer_url;
 use crate::config::HttpUrl;
 use crate::raft::ReplicaId;
@@ -24,10 +24,6 @@ pub const MEMBERS_PATH: &str = "/peer/v1/members";
 /// Where it says whether it has a cluster, or how far it is in founding one.
 pub const FOUNDING_PATH: &str = "/peer/v1/founding";
 
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_AFTER: Duration = Duration::from_millis(250);
-/// A member without a cluster cannot tell who responds, so it follows DNS by reconnecting.
-const CONNECTION_LIFETIME: Duration = Duration::from_secs(1);
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 type Members = BTreeMap<ReplicaId, HttpUrl>;
@@ -39,13 +35,13 @@ enum Failure {
 }
 
 /// The ID of the member at one of the `own` peer URLs, and all members. Asks the `others` until
-/// `patience` has passed.
+/// `limit` has passed.
 pub async fn discover(
     own: &[HttpUrl],
     others: &[HttpUrl],
-    patience: Duration,
+    limit: Duration,
 ) -> Result<(ReplicaId, Members), String> {
-    let (pool, deadline) = (Inquirer::default(), Instant::now() + patience);
+    let (pool, deadline) = (Inquirer::default(), Instant::now() + limit);
     let mut warning = RepeatedWarning::default();
     loop {
         let mut responses: FuturesUnordered<_> = others.iter().map(|it| ask(&pool, it)).collect();
@@ -72,7 +68,7 @@ pub async fn discover(
             return Err(why);
         }
         warning.say(&why);
-        sleep(RETRY_AFTER).await;
+        sleep(timeouts::RETRY_PAUSE).await;
     }
 }
 
@@ -130,13 +126,14 @@ impl Inquirer {
         path: &str,
         body: &str,
     ) -> Result<(StatusCode, Bytes), CallError> {
-        if self.connected.get().elapsed() >= CONNECTION_LIFETIME {
+        // A member without a cluster cannot tell who responds, so it follows DNS by reconnecting.
+        if self.connected.get().elapsed() >= timeouts::election() {
             self.connected.set(Instant::now());
             self.pool.disconnect();
         }
         let url = peer_url(&peer.to_string());
         let attempt = async || {
-            let connection = self.pool.patient_connection(&schemes::choose(&url)).await?;
+            let connection = self.pool.connection(&schemes::choose(&url)).await?;
             let request = connection.request("GET", path, body.to_owned().into());
             let response = connection.exchange(request, MAX_RESPONSE_BYTES).await?;
             Ok((response.status, response.body))
@@ -152,8 +149,7 @@ impl Inquirer {
             };
             if schemes::learn(&url, failure) { attempt().await } else { first }
         };
-        // Connecting and the handshake may each take the raised timeout.
-        let limit = REQUEST_TIMEOUT + 2 * raised(Duration::ZERO);
+        let limit = timeouts::discovery();
         let silent = |_| Err(format!("no response within {limit:?}").into());
         timeout(limit, exchange).await.unwrap_or_else(silent)
     }

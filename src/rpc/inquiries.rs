@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use requests::accountant::{MemoryReport, RoomReport};
-use requests::context::context;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::batch::{BATCH_CONTENT_TYPE, decode, encode};
-use super::pool::{Pool, raised};
+use super::pool::Pool;
+use super::timeouts;
 use crate::caspaxos::Countdown;
 use crate::caspaxos::readiness::ReachRequest;
 use crate::chaos::{Chaos, Delivery};
@@ -31,10 +31,6 @@ pub const MEMORY_PATH: &str = "/peer/v1/memory";
 /// Where it returns a [`RoomReport`].
 pub const ROOM_PATH: &str = "/peer/v1/room";
 
-/// The peer may wait for the acceptor in vain.
-const REACH_TIMEOUT: Duration = Duration::from_secs(4);
-/// The time in transit is added to each TTL, so a late page is requested again.
-const TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// Countdowns in key order, and the key after which the next page starts.
@@ -53,27 +49,33 @@ impl InquiryClient {
         InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::new() }
     }
 
-    /// The page is empty if the peer has no countdowns to offer.
+    /// The page is empty if the peer has no countdowns to offer. The time in transit is added to
+    /// each TTL, so a late page is an error.
     pub async fn page(&self, after: Option<Key>) -> Result<CountdownPage, String> {
-        Ok(self.ask(COUNTDOWNS_PATH, after, TIMEOUT).await?.unwrap_or_default())
+        Ok(self.ask(COUNTDOWNS_PATH, after, self.timeout()).await?.unwrap_or_default())
     }
 
     /// Whether the peer responds, and says that it cannot call the acceptor.
     pub async fn misses(&self, request: ReachRequest) -> bool {
-        self.ask(REACH_PATH, request, REACH_TIMEOUT).await == Ok(Some(false))
+        // The peer may first wait for the acceptor in vain.
+        self.ask(REACH_PATH, request, 2 * self.timeout()).await == Ok(Some(false))
     }
 
     /// How much room the peer has, if it says.
     pub async fn room(&self) -> Option<RoomReport> {
-        if let Some(report) = self.ask(ROOM_PATH, (), TIMEOUT).await.ok()? {
+        if let Some(report) = self.ask(ROOM_PATH, (), self.timeout()).await.ok()? {
             return Some(report);
         }
-        let memory: MemoryReport = self.ask(MEMORY_PATH, (), TIMEOUT).await.ok()??;
+        let memory: MemoryReport = self.ask(MEMORY_PATH, (), self.timeout()).await.ok()??;
         Some(memory.into())
     }
 
     pub fn url(&self) -> &str {
         &self.url
+    }
+
+    fn timeout(&self) -> Duration {
+        timeouts::inquiry(&self.url)
     }
 
     async fn ask<T: DeserializeOwned>(
@@ -83,8 +85,6 @@ impl InquiryClient {
         timeout: Duration,
     ) -> Result<Option<T>, String> {
         let exchange = self.exchange(path, encode(&(&self.cluster, request)).into());
-        // It may have to connect first.
-        let timeout = raised(timeout) + 3 * context().distances.to(&client::peer_url(&self.url));
         let response = tokio::time::timeout(timeout, exchange).await;
         response
             .unwrap_or_else(|_| Err("no response in time".into()))
@@ -101,8 +101,7 @@ impl InquiryClient {
         if deliveries.iter().any(|delivery| matches!(delivery, Delivery::Drop)) {
             return Err("dropped by fault injection".into());
         }
-        let connection =
-            self.pool.patient_connection(&self.url).await.map_err(|error| error.text)?;
+        let connection = self.pool.connection(&self.url).await.map_err(|error| error.text)?;
         let mut request = connection.request("POST", path, body);
         request.add_header("content-type", BATCH_CONTENT_TYPE);
         let response =

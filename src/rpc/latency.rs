@@ -16,14 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use util::lock;
 
-/// A new connection needs one round trip for TCP, up to two for TLS, and one for the batch. One more
-/// is left for the node's work.
-pub const ROUND_TRIPS: u32 = 5;
-/// The most time that a batch gets in this way, and for which a link listens to it.
-pub const MAX_ALLOWANCE: Duration = Duration::from_secs(5);
-/// How long a link with TLS waits for a connection during an overload, and for how long a sign of
-/// overload counts.
-pub const OVERLOAD_PATIENCE: Duration = Duration::from_secs(15);
+use super::timeouts::{MAX_ALLOWANCE, OVERLOAD, ROUND_TRIPS};
 
 static BY_URL: Mutex<BTreeMap<String, Weak<Latency>>> = Mutex::new(BTreeMap::new());
 
@@ -76,7 +69,7 @@ impl Latency {
 
     /// Whether there has been a recent sign of overload. Silence is not one.
     pub fn is_overloaded(&self) -> bool {
-        lock(&self.0).overloaded_at.is_some_and(|at| at.elapsed() < OVERLOAD_PATIENCE)
+        lock(&self.0).overloaded_at.is_some_and(|at| at.elapsed() < OVERLOAD)
     }
 
     /// Records that a batch has used up its allowance in vain. If the node has responded to nothing

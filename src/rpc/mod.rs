@@ -37,6 +37,7 @@ mod responder;
 mod schemes;
 mod session;
 mod stall;
+mod timeouts;
 mod traffic;
 mod window;
 
@@ -57,15 +58,15 @@ pub(crate) use inquiries::{
 };
 pub(crate) use large_values::LargeValueLink;
 pub use link::{Link, LinkLoad};
-pub(crate) use pool::raised;
-#[doc(hidden)]
-pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
 pub use requests::RepeatedWarning;
 pub(crate) use responder::{CHECK_DEPLOYMENTS, TOO_SLOW, WRONG_NODE_HEADER};
 #[doc(hidden)]
 pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
+pub(crate) use timeouts::raised;
+#[doc(hidden)]
+pub use timeouts::wait_at_least;
 pub(crate) use traffic::TRAFFIC;
 
 // Replicas define it, since they know nothing of this module.

@@ -2,64 +2,26 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Waker};
 use std::time::{Duration, Instant};
 
 use awc::http::Uri;
 use bytes::Bytes;
-use requests::context::context;
+use futures::future::LocalBoxFuture;
 use resolver::Responder;
 use tokio::io::ReadBuf;
-use tokio::time::timeout;
 
 use super::call_error::CallError;
 use super::http1::{self, Request, Response};
-use super::latency::{MAX_ALLOWANCE, OVERLOAD_PATIENCE, ROUND_TRIPS};
 use super::stall::MAX_LISTENERS;
+use super::timeouts::{self, IDLE};
 use super::window::MAX_BATCHES;
 use crate::client::{Destination, PeerStream, Progress, tls_generation};
 
-/// How long connecting to a nearby node may take. It is short because a network that drops packets
-/// silently makes the system wait ever longer before it tries again; a new attempt does not. A
-/// lookup that takes longer goes on, and serves the next attempt.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// How long the other node may take for TLS on it: it is busy with other things too.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A node that responds within this time needs no more than that, even behind a proxy.
-const QUICK_RESPONSE: Duration = Duration::from_millis(100);
-
-/// How long a connection is kept without a batch. That is less than the other node or a usual proxy
-/// keeps it, and long enough that the quiet lanes need no new handshakes after an overload.
-const IDLE: Duration = Duration::from_secs(50);
 /// A link never uses more connections at once.
 const MAX_IDLE_CONNECTIONS: usize = MAX_BATCHES + MAX_LISTENERS;
-
-/// Connections to an unexpected server are replaced at most this often.
-const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
-/// On a slow link they are kept for this many response times, up to a limit. Until a proposer knows
-/// its cluster, no server is the expected one, and replies on new connections would all be too late.
-const RECONNECT_RESPONSES: u32 = 10;
-const MAX_RECONNECT_PAUSE: Duration = Duration::from_secs(10);
-
-/// Raises the current node's timeouts for connecting to a node and for calling it to at least
-/// `timeout`. Only the first call counts.
-pub fn wait_at_least(timeout: Duration) {
-    context().settings.least_peer_timeout.get_or_init(|| timeout);
-}
-
-/// A default timeout, as [`wait_at_least`] has raised it.
-pub fn raised(timeout: Duration) -> Duration {
-    context().settings.least_peer_timeout.get().map_or(timeout, |least| timeout.max(*least))
-}
-
-/// A new link need not fail first to learn what the other links have measured.
-fn at_distance(handshake_timeout: Duration) -> Duration {
-    raised(handshake_timeout).max(ROUND_TRIPS * context().distances.farthest())
-}
 
 /// A proxy on a default port may compare the header with the bare name.
 fn host_header(authority: &str) -> &str {
@@ -69,6 +31,9 @@ fn host_header(authority: &str) -> &str {
 
 /// The connections that wait for a request, and since when. They take turns, so that all stay open.
 type Idle = RefCell<VecDeque<(Instant, Box<Connection>)>>;
+
+/// The rest of connecting once TCP has connected, which is TLS's handshake if the URL asks for it.
+type Handshake = LocalBoxFuture<'static, Result<Box<Connection>, CallError>>;
 
 /// A connection for one request at a time.
 pub struct Connection {
@@ -93,16 +58,20 @@ impl Connection {
         max_bytes: usize,
     ) -> Result<Response, CallError> {
         let response = http1::exchange(self.stream.io(), request, max_bytes).await?;
-        if response.keeps_connection
-            && let Some(idle) = self.pool.upgrade()
-        {
-            let mut idle = idle.borrow_mut();
-            idle.push_back((Instant::now(), self));
-            if idle.len() > MAX_IDLE_CONNECTIONS {
-                idle.pop_front();
-            }
+        if response.keeps_connection {
+            self.release();
         }
         Ok(response)
+    }
+
+    /// Returns it to its pool.
+    pub fn release(self: Box<Self>) {
+        let Some(idle) = self.pool.upgrade() else { return };
+        let mut idle = idle.borrow_mut();
+        idle.push_back((Instant::now(), self));
+        if idle.len() > MAX_IDLE_CONNECTIONS {
+            idle.pop_front();
+        }
     }
 
     /// Whether the other end has neither closed it nor written to it since the last response.
@@ -122,70 +91,48 @@ pub struct Pool {
     destination: Destination,
     /// When the connections were last dropped for leading to an unexpected server.
     dropped: Cell<Option<Instant>>,
-    reconnect_pause: Cell<Duration>,
-    handshake_timeout: Cell<Duration>,
+    /// How long the last response took.
+    round_trip: Cell<Duration>,
 }
 
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
-        let (idle, destination, dropped) = Default::default();
-        let handshake_timeout = Cell::new(HANDSHAKE_TIMEOUT);
-        Pool {
-            generation: tls_generation().into(),
-            idle,
-            destination,
-            dropped,
-            reconnect_pause: Cell::new(RECONNECT_PAUSE),
-            handshake_timeout,
+        let (idle, destination, dropped, round_trip) = Default::default();
+        Pool { generation: tls_generation().into(), idle, destination, dropped, round_trip }
+    }
+
+    /// An idle connection to this base URL, or a new one. The caller bounds the time.
+    pub async fn connection(&self, url: &str) -> Result<Box<Connection>, CallError> {
+        let progress = Progress::default();
+        match self.take_idle(url, &progress) {
+            Some(connection) => Ok(connection),
+            None => self.connect(url, &progress).await?.await,
         }
     }
 
-    /// An idle connection to this base URL, or a new one, which `progress` then follows. After an
-    /// error, no byte of a request has left.
-    ///
-    /// TLS may take up to [`OVERLOAD_PATIENCE`] if the caller `is_patient` once the usual time is over.
-    pub async fn connection(
-        &self,
-        url: &str,
-        progress: &Progress,
-        is_patient: &dyn Fn() -> bool,
-    ) -> Result<Box<Connection>, CallError> {
+    /// An idle connection to this base URL, which `progress` then follows.
+    pub fn take_idle(&self, url: &str, progress: &Progress) -> Option<Box<Connection>> {
         // After a reload, both ends verify again. Batches in flight finish.
         if self.generation.get().is_some() && self.generation.get() != tls_generation() {
             self.generation.set(tls_generation());
             self.disconnect();
         }
-        let Some(connection) = self.take_idle(url) else {
-            return Box::pin(self.connect(url, progress, is_patient)).await;
-        };
-        connection.stream.report_to(progress);
-        Ok(connection)
-    }
-
-    /// A connection for a request that is no batch. The caller bounds the time.
-    pub async fn patient_connection(&self, url: &str) -> Result<Box<Connection>, CallError> {
-        self.connection(url, &Progress::default(), &|| true).await
-    }
-
-    fn take_idle(&self, url: &str) -> Option<Box<Connection>> {
         let idle = self.idle.borrow();
         let mut idle = idle.borrow_mut();
         loop {
             let position = idle.iter().position(|(_, connection)| connection.url == url)?;
             let (since, mut connection) = idle.remove(position)?;
             if since.elapsed() < IDLE && connection.is_quiet() {
+                connection.stream.report_to(progress);
                 return Some(connection);
             }
         }
     }
 
-    async fn connect(
-        &self,
-        url: &str,
-        progress: &Progress,
-        is_patient: &dyn Fn() -> bool,
-    ) -> Result<Box<Connection>, CallError> {
+    /// Opens a TCP connection to this base URL, which `progress` then follows. The caller bounds
+    /// the time of the handshake.
+    pub async fn connect(&self, url: &str, progress: &Progress) -> Result<Handshake, CallError> {
         let pool = Rc::downgrade(&self.idle.borrow());
         let uri: Uri = url.parse().map_err(|error| format!("invalid URL: {error}"))?;
         let authority = match (uri.scheme_str(), uri.authority()) {
@@ -196,48 +143,29 @@ impl Pool {
                     .into());
             }
         };
-        let mut stream =
-            PeerStream::connect(&uri, &self.destination, raised(CONNECT_TIMEOUT)).await?;
+        let mut stream = PeerStream::connect(&uri, &self.destination, timeouts::connect()).await?;
         stream.report_to(progress);
-        if PeerStream::needs_tls(&uri) {
-            let usual = at_distance(self.handshake_timeout.get());
-            let mut handshake = pin!(stream.with_tls(&uri));
-            let mut result = timeout(usual, &mut handshake).await;
-            if result.is_err() && is_patient() {
-                let _probing = progress.probe_host();
-                result =
-                    timeout(at_distance(OVERLOAD_PATIENCE).saturating_sub(usual), handshake).await;
-            }
-            stream = result.map_err(|_| "timeout during the TLS handshake".to_owned())??;
-        }
-        let host = host_header(authority).to_owned();
+        let (url, host) = (url.to_owned(), host_header(authority).to_owned());
         let base_path = uri.path().trim_end_matches('/').to_owned();
-        Ok(Box::new(Connection { stream, url: url.to_owned(), host, base_path, pool }))
-    }
-
-    /// Records that connecting failed after this time. Behind a proxy, TLS has to wait for the
-    /// proxy's own handshakes, so it gets more time after a timeout.
-    pub fn note_no_connection(&self, took: Duration) {
-        let timeout = self.handshake_timeout.get();
-        if self.generation.get().is_some() && took >= timeout {
-            self.handshake_timeout.set(MAX_ALLOWANCE.min(3 * timeout));
-        }
+        Ok(Box::pin(async move {
+            if PeerStream::needs_tls(&uri) {
+                stream = stream.with_tls(&uri).await?;
+            }
+            Ok(Box::new(Connection { stream, url, host, base_path, pool }))
+        }))
     }
 
     /// Records that a request got its response after this time.
     pub fn note_response(&self, took: Duration) {
-        let pause = RECONNECT_RESPONSES * took;
-        self.reconnect_pause.set(pause.clamp(RECONNECT_PAUSE, MAX_RECONNECT_PAUSE));
-        if took < QUICK_RESPONSE {
-            self.handshake_timeout.set(HANDSHAKE_TIMEOUT);
-        }
+        self.round_trip.set(took);
     }
 
     /// Takes note of who responded. Unless that is the expected node, the next request connects
     /// again, because the name may have another address by now.
     pub fn report(&self, responder: Responder) {
+        let pause = timeouts::reconnect_pause(self.round_trip.get());
         if responder != Responder::Expected
-            && self.dropped.get().is_none_or(|at| at.elapsed() >= self.reconnect_pause.get())
+            && self.dropped.get().is_none_or(|at| at.elapsed() >= pause)
         {
             self.dropped.set(Some(Instant::now()));
             self.disconnect();
@@ -284,7 +212,7 @@ mod tests {
             let request = connection.request("GET", path, Bytes::new());
             connection.exchange(request, 1).await.unwrap().body
         };
-        let next = async || pool.patient_connection(&url).await.unwrap();
+        let next = async || pool.connection(&url).await.unwrap();
         assert_eq!([get(next().await, "/").await, get(next().await, "/").await], ["1", "1"]);
 
         let in_use = next().await;
@@ -303,26 +231,5 @@ mod tests {
     fn the_host_header_has_no_user_and_no_default_port() {
         let headers = ["a:80", "u@a:443", "a:8080", "[::1]:180", "[::80]"].map(host_header);
         assert_eq!(headers, ["a", "a", "a:8080", "[::1]:180", "[::80]"]);
-    }
-
-    #[test]
-    fn connections_to_an_unidentified_server_are_kept_longer_on_a_slow_link() {
-        let pool = Pool::new();
-        for (took_ms, pause_ms) in [(2000, 10_000), (500, 5000), (1, 250)] {
-            pool.note_response(Duration::from_millis(took_ms));
-            assert_eq!(pool.reconnect_pause.get(), Duration::from_millis(pause_ms));
-        }
-    }
-
-    #[test]
-    fn tls_gets_more_time_after_a_timeout_until_the_node_responds_quickly() {
-        let pool = Pool { generation: Cell::new(Some(1)), ..Pool::new() };
-        pool.note_no_connection(CONNECT_TIMEOUT);
-        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT, "the host is unreachable");
-        pool.note_no_connection(HANDSHAKE_TIMEOUT);
-        pool.note_response(Duration::from_millis(500));
-        assert_eq!(pool.handshake_timeout.get(), 3 * HANDSHAKE_TIMEOUT);
-        pool.note_response(Duration::from_millis(1));
-        assert_eq!(pool.handshake_timeout.get(), HANDSHAKE_TIMEOUT);
     }
 }

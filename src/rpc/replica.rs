@@ -14,9 +14,9 @@ use tokio::sync::oneshot;
 use super::batch::{Batch, BatchCalls, BatchReplies, Held, MAX_BATCH_CALLS};
 use super::client::{NO_ANSWER, PeerClient};
 use super::link::{Destination, Ended, Link};
-use super::pool::raised;
 use super::resending::Resend;
 use super::stall::stalled;
+use super::timeouts::{IDLE, raised};
 use crate::chaos::Chaos;
 use crate::raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 
@@ -144,8 +144,6 @@ impl ReplicaLinks {
     /// takes as long as its calls wait. A read index that is lost may be asked
     /// for again.
     pub const CONTROL_TIMEOUT: Duration = Duration::from_millis(500);
-    /// How long a link is kept that nobody uses. That to a member is used all the time.
-    const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
     /// A link has few batches in flight, and each takes as long as the leader's disk. This many
     /// links carry all renewals that a member admits in about one round trip.
     const RENEWAL_LINKS: usize = 24;
@@ -232,10 +230,9 @@ impl Actor for ReplicaLinks {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        ctx.run_interval(Self::IDLE_TIMEOUT, |links, _| {
+        ctx.run_interval(IDLE, |links, _| {
             links.links.retain(|_, link| {
-                link.last_used.elapsed() < Self::IDLE_TIMEOUT
-                    || link.link.load().batches_under_way > 0
+                link.last_used.elapsed() < IDLE || link.link.load().batches_under_way > 0
             });
         });
     }

@@ -13,16 +13,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use super::timeouts::{MIN_ROUND_TRIP, SILENCE};
+
 /// A larger batch keeps its connection busy enough for TCP to detect loss quickly.
 pub const MAX_RESENT_BYTES: usize = 64 << 10;
-/// The shortest wait before the first copy.
-const MIN_PATIENCE: Duration = Duration::from_millis(30);
-/// A batch gets no copy unless it has been silent for this long.
-pub const STUCK_AFTER: Duration = Duration::from_millis(15);
-/// The shortest wait for a copy's connection.
-const MIN_CONNECT: Duration = Duration::from_millis(8);
-/// A node that has not responded for this long gets no copies.
-pub const DOWN_AFTER: Duration = Duration::from_secs(1);
 /// Serving this many batches costs more than a connection with TLS.
 const RESPONSES_PER_COPY: u32 = 32;
 /// A few late responses, as from a slow sync, do not delay later copies.
@@ -68,7 +62,7 @@ impl Resender {
     /// Waits before the first copy of a batch, if too many have been wasted.
     pub async fn hold_back(&self) {
         if self.debt.get() > TOLERATED_DEBT {
-            sleep(DOWN_AFTER).await;
+            sleep(SILENCE).await;
         }
     }
 
@@ -77,17 +71,17 @@ impl Resender {
     /// because the node may merely be slow.
     pub async fn resend<T>(&self, connected: &Cell<u32>, copy: impl AsyncFn() -> Option<T>) -> T {
         let Some(round_trip) = self.round_trip.get() else { return std::future::pending().await };
-        let mut patience = MIN_PATIENCE.max(4 * round_trip);
-        sleep(patience).await;
+        let mut wait = 4 * round_trip.max(MIN_ROUND_TRIP);
+        sleep(wait).await;
         let since = self.silent_since.get().unwrap_or_else(Instant::now);
         self.silent_since.set(Some(since));
-        while since.elapsed() < DOWN_AFTER {
+        while since.elapsed() < SILENCE {
             let (before, mut attempt) = (connected.get(), pin!(copy()));
-            let mut next = Instant::now() + MIN_CONNECT.max(3 * round_trip);
+            let mut next = Instant::now() + MIN_ROUND_TRIP.max(3 * round_trip);
             let mut result = timeout_at(next, &mut attempt).await;
             if connected.get() > before {
-                patience *= 2;
-                next += patience;
+                wait *= 2;
+                next += wait;
                 if result.is_err() {
                     result = timeout_at(next, attempt).await;
                 }
@@ -120,7 +114,7 @@ mod tests {
         let healed = Instant::now() + Duration::from_millis(100);
         let copy = async || if Instant::now() < healed { pending().await } else { Some(()) };
         resender().resend(&Cell::new(0), copy).await;
-        assert!(healed.elapsed() <= MIN_CONNECT);
+        assert!(healed.elapsed() <= 2 * MIN_ROUND_TRIP);
     }
 
     #[tokio::test(start_paused = true)]
@@ -135,7 +129,7 @@ mod tests {
         assert_eq!(delay().await, Duration::ZERO);
         resender.note_waste(1000);
         for _ in 0..TOLERATED_DEBT {
-            assert_eq!(delay().await, DOWN_AFTER);
+            assert_eq!(delay().await, SILENCE);
             resender.note_response(None);
         }
         assert_eq!(delay().await, Duration::ZERO);
@@ -149,7 +143,7 @@ mod tests {
             pending::<Option<()>>().await
         };
         for _ in 0..2 {
-            assert!(timeout(10 * DOWN_AFTER, resender.resend(&sent, &copy)).await.is_err());
+            assert!(timeout(10 * SILENCE, resender.resend(&sent, &copy)).await.is_err());
             assert_eq!(sent.get(), 5);
         }
     }

@@ -8,18 +8,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::latency::{Latency, MAX_ALLOWANCE, OVERLOAD_PATIENCE};
+use super::latency::Latency;
+use super::timeouts::{self, LATE_TIMER, MAX_ALLOWANCE, OVERLOAD, SILENCE};
 use crate::client::Progress;
 
 /// A proxy takes a request at once and passes it on unseen. From this size on, that may take long.
 const LARGE_BYTES: usize = 8 << 10;
-/// How long it may take: eight requests can share 1 Mbit/s.
-const UNSEEN_TIME_PER_BYTE: Duration = Duration::from_micros(64);
-const MAX_UNSEEN_TIME: Duration = Duration::from_secs(60);
-/// A node that works responds to something this often.
-const RESPONSE_INTERVAL: Duration = Duration::from_secs(1);
-/// A timer that fires this late shows that this node is overloaded.
-const LATE_TIMER: Duration = Duration::from_millis(100);
 /// To how many requests that have timed out a link listens. It has as many more connections.
 pub const MAX_LISTENERS: usize = 8;
 
@@ -70,7 +64,7 @@ impl Request {
         if self.bytes < LARGE_BYTES || self.progress.is_in_transit() {
             return None;
         }
-        let limit = self.began + MAX_UNSEEN_TIME.min(UNSEEN_TIME_PER_BYTE * self.bytes as u32);
+        let limit = self.began + timeouts::behind_proxy(self.bytes);
         latency.responded_at().filter(|at| *at > self.began).map(|at| at.min(limit))
     }
 
@@ -80,7 +74,7 @@ impl Request {
 
     fn is_transferring(&self, latency: &Latency) -> bool {
         self.progress.is_transferring()
-            || self.advanced_unseen_at(latency).is_some_and(|at| at.elapsed() < RESPONSE_INTERVAL)
+            || self.advanced_unseen_at(latency).is_some_and(|at| at.elapsed() < SILENCE)
     }
 }
 
@@ -135,11 +129,12 @@ impl Transfers {
 
     /// Finds out whether a request that has timed out was [merely slow](super::latency). If so, its
     /// connection stays in use. A large request keeps its memory meanwhile, so it must be the first.
-    fn listen<T, E>(
+    fn listen<T: 'static, E>(
         &self,
         bytes: usize,
         left_at: Instant,
         response: impl Future<Output = Result<T, E>> + 'static,
+        keep: fn(T),
     ) {
         if self.listeners.get() >= if bytes < LARGE_BYTES { MAX_LISTENERS } else { 1 } {
             return;
@@ -147,7 +142,8 @@ impl Transfers {
         let (latency, listeners) = (self.latency.clone(), self.listeners.clone());
         listeners.set(listeners.get() + 1);
         tokio::task::spawn_local(async move {
-            if let Ok(Ok(_)) = timeout_at(left_at + MAX_ALLOWANCE, response).await {
+            if let Ok(Ok(late)) = timeout_at(left_at + MAX_ALLOWANCE, response).await {
+                keep(late);
                 latency.note_response(left_at.elapsed(), true);
             }
             listeners.set(listeners.get() - 1);
@@ -160,18 +156,34 @@ impl Transfer<'_> {
         &self.request.progress
     }
 
-    /// Waits for the response to a request that has just left. Returns `None` once the request has
-    /// been silent for `timeout`, and has had its [allowance](Latency::allowance).
-    pub async fn wait<T, E>(
+    /// Like [`Self::wait`], for the response to a batch.
+    pub async fn response<T: 'static, E>(
+        &self,
+        timeout: Duration,
+        response: impl Future<Output = Result<T, E>> + Unpin + 'static,
+    ) -> Option<Result<T, E>> {
+        let left_at = Instant::now();
+        let result = self.wait(timeout, response, drop).await;
+        if let Some(Ok(_)) = result {
+            self.transfers.latency.note_response(left_at.elapsed(), false);
+        }
+        result
+    }
+
+    /// Waits for the response to a request or a TLS handshake that has just begun. Returns `None`
+    /// once that has been silent for `timeout`, and has had its [allowance](Latency::allowance). A
+    /// response that still comes is passed to `keep`.
+    pub async fn wait<T: 'static, E>(
         &self,
         timeout: Duration,
         mut response: impl Future<Output = Result<T, E>> + Unpin + 'static,
+        keep: fn(T),
     ) -> Option<Result<T, E>> {
         let latency = &self.transfers.latency;
         let left_at = Instant::now();
         let mut is_overdue = false;
         let silence = || stalled(timeout, || ready(self.request.silent_from(latency)));
-        let patience = async {
+        let expiry = async {
             if silence().await >= LATE_TIMER {
                 latency.note_overload();
             }
@@ -179,7 +191,7 @@ impl Transfer<'_> {
             sleep_until(left_at + latency.allowance()).await;
             if self.transfers.spares_handshakes() && !self.request.progress.is_in_transit() {
                 let _probing = self.request.progress.probe_host();
-                sleep_until(left_at + OVERLOAD_PATIENCE).await;
+                sleep_until(left_at + OVERLOAD).await;
             }
             // A large response may have begun to arrive meanwhile.
             if self.request.silent_from(latency).is_some_and(|at| at.elapsed() < timeout) {
@@ -189,14 +201,14 @@ impl Transfer<'_> {
         let result = tokio::select! {
             biased;
             result = &mut response => Some(result),
-            () = patience => None,
+            () = expiry => None,
         };
         match &result {
-            Some(Ok(_)) => latency.note_response(left_at.elapsed(), is_overdue),
-            Some(Err(_)) => {}
+            Some(Ok(_)) if is_overdue => latency.note_response(left_at.elapsed(), true),
+            Some(_) => {}
             None => {
                 latency.note_silence(left_at);
-                self.transfers.listen(self.request.bytes, left_at, response);
+                self.transfers.listen(self.request.bytes, left_at, response, keep);
             }
         }
         result
@@ -227,7 +239,7 @@ mod tests {
             sleep(takes).await;
             Ok::<(), ()>(())
         });
-        (link.begin(bytes).wait(SECOND, response).await.is_some(), began.elapsed())
+        (link.begin(bytes).response(SECOND, response).await.is_some(), began.elapsed())
     }
 
     #[tokio::test(start_paused = true)]
@@ -259,7 +271,7 @@ mod tests {
             assert!(exchange(&link, 0, SECOND / 100).await.0);
             assert_eq!(exchange(&link, 0, 9 * SECOND).await, (true, 9 * SECOND));
             sleep(SECOND).await;
-            assert_eq!(exchange(&link, 0, never).await, (false, OVERLOAD_PATIENCE));
+            assert_eq!(exchange(&link, 0, never).await, (false, OVERLOAD));
             assert_eq!(exchange(&link, 0, never).await, (false, SECOND));
         };
         LocalSet::new().run_until(test).await;
@@ -275,7 +287,7 @@ mod tests {
                 read.set(read.get() + 1);
                 Ok::<(), ()>(())
             });
-            assert!(link.begin(100).wait(SECOND, response).await.is_none());
+            assert!(link.begin(100).response(SECOND, response).await.is_none());
         };
         let test = async {
             futures::future::join_all((0..2 * MAX_LISTENERS).map(request)).await;
