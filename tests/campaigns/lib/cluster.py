@@ -235,9 +235,15 @@ class Cluster:
         wait_for(f"every {self.kind} node to serve", all_serve, seconds=self.start_seconds)
 
     def member_ids(self) -> list[int]:
-        members = self.v3("cluster/member/list")["members"]
-        ids = {member.get("name"): int(member["ID"]) for member in members}
-        return [ids[self.name(node)] for node in self.nodes]
+        """A member serves reads before it has published its name, so this may have to wait."""
+
+        def listed() -> list[int] | None:
+            members = self.v3("cluster/member/list")["members"]
+            ids = {member.get("name"): int(member["ID"]) for member in members}
+            names = [self.name(node) for node in self.nodes]
+            return [ids[name] for name in names] if all(name in ids for name in names) else None
+
+        return wait_for("the names of all members", listed)
 
     def leader(self) -> int:
         leader = wait_for("a leader", lambda: self.v3("maintenance/status").get("leader"))
