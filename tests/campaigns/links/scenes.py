@@ -3,14 +3,16 @@
 import asyncio
 import re
 import statistics
+import subprocess
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import datetime
 from pathlib import Path
 
+from cluster import HOST
 from harness import figure, say, wait_for
 from links.wan import Link, Wan
 from links.wan_cluster import VOTERS, Failed, WanCluster
@@ -164,10 +166,43 @@ def handshakes(kind: str, directory: Path) -> None:
         figure(f"{kind}: clients of 1,500 that did not get in", 1500 - results.count(True), goal(kind, 0))
 
 
+@contextmanager
+def tunnels(wan: Wan, ports: list[int]) -> Iterator[None]:
+    """Makes each site's port reachable on the loopback address of the others, as `ssh -L` would."""
+    with ExitStack() as stack:
+        for site in wan.sites:
+            for target, port in enumerate(ports):
+                ends = (HOST, wan.hosts[target])
+                listen, connect = reversed(ends) if site == target else ends
+                listening = f"TCP-LISTEN:{port},bind={listen},fork,reuseaddr,nodelay,backlog=128"
+                with wan.at(site):
+                    command = ["socat", listening, f"TCP:{connect}:{port},nodelay"]
+                    proxy = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
+                stack.callback(proxy.kill)
+        yield
+
+
+def proxies(kind: str, directory: Path) -> None:
+    """Members with TLS start 500 ms apart, behind proxies that hide the links from TCP."""
+    with Wan(len(VOTERS)) as wan:
+        cluster = WanCluster(kind, wan, directory, has_tls=True)
+        cluster.hosts = {}
+        wan.set_all(Link(0.5))
+        began = time.monotonic()
+        with tunnels(wan, cluster.peer_ports), cluster:
+            figure(f"{kind}: time to start behind proxies, s", time.monotonic() - began)
+            failures = sum(not cluster.succeeds(cluster.put, it, "k", "v") for it in [*VOTERS] * 4)
+            figure(f"{kind}: failures of 12 writes at 500 ms", failures, goal(kind, 0))
+            wan.set_all(Link(0.02, 0, 1e6))
+            failures = sum(not cluster.succeeds(cluster.put, it, "k", MEGABYTE) for it in VOTERS)
+            figure(f"{kind}: failures of 3 large writes at 1 Mbit/s", failures, goal(kind, 0))
+
+
 SCENES = {
     "reads": reads,
     "large-values": large_values,
     "rivals": rivals,
     "standby": standby,
     "handshakes": handshakes,
+    "proxies": proxies,
 }
