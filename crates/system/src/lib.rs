@@ -1,13 +1,21 @@
 //! The few calls to the allocator and the kernel that need unsafe code. No other crate has any.
 //! It is internal to gryadka.
 
-mod allocator;
-
 use std::io;
 use std::os::fd::BorrowedFd;
 
 #[doc(hidden)]
-pub use allocator::{Allocator, release_freed_memory};
+pub use mimalloc::MiMalloc as Allocator;
+
+/// Makes mimalloc return this thread's empty pages, and those that no thread owns, to the system.
+///
+/// Left alone, mimalloc does that only while a thread keeps allocating, so a node that rejects
+/// writes would stay full.
+#[doc(hidden)]
+pub fn release_freed_memory() {
+    // SAFETY: any thread may call it at any time, and it frees no block that is in use.
+    unsafe { libmimalloc_sys::mi_collect(true) }
+}
 
 /// Turns transparent huge pages off for this process and its children. Where they are `always` on,
 /// each touched byte would keep 2 MiB, which doubles a node's memory.
