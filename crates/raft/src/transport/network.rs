@@ -224,7 +224,7 @@ impl Way {
         limit: Duration,
     ) -> Result<AppendResponse, SendError> {
         let Network { quorum, heartbeat, thrifty, .. } = &self.network;
-        while let Some(due) = thrifty.heartbeat_due(Instant::now(), self.to) {
+        while let Some(due) = thrifty.delay_heartbeat(Instant::now(), self.to) {
             sleep_until(due).await;
         }
         let timeout = *heartbeat + 2 * quorum.reachability.round_trip(self.to);

@@ -109,9 +109,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
 
     async fn next_response(&mut self) -> Option<(Sent, Response)> {
         if self.in_flight.is_empty() && !self.is_cut_short {
-            let Pipeline { to, thrifty, requests, appended, last_sent, .. } = self;
-            let new_entries = appended.wait_until(|last| *last > *last_sent);
-            let request = thrifty.next_message(*to, requests, new_entries).await?;
+            let request = self.thrifty.next_message(self.to, &mut self.requests).await?;
             self.send(request);
         }
         while self.has_room() {

@@ -1,17 +1,17 @@
-//! Which followers get their entries a little later.
+//! Sends fewer messages to the followers that a majority does not need ("thrifty" replication).
 //!
-//! A quorum is enough. A follower that is not needed for one is a spare: it rests after each small
-//! message, so that the next one has all entries that came meanwhile. That costs it and the leader
-//! fewer messages and fewer writes. Only [`Thrifty::next_message`], which drops some messages, bears
-//! on safety. A follower is relied on only as long as it acknowledges what is committed, at once. One
-//! that serves clients never rests: they wait for what is committed to be applied there.
+//! Three rules delay a message, so that it carries more. `docs/lab/performance.md` gives their gains.
 //!
-//! A new commit index waits up to [`MAX_DELAY`] for entries to go with, to any follower that serves no
-//! reads or watches, and to all of them while commands are queued for the next entry. After a probe,
-//! it can wait twice, because openraft then starts a new stream.
+//! 1. **Entries.** The leader relies on the nearest followers that form a majority with it, and on
+//!    those that serve clients. Every other follower rests after each small message, and then gets
+//!    all entries that came meanwhile.
+//! 2. **Heartbeats.** Each batch of reads needs a round of them. The followers that respond fastest
+//!    get every heartbeat, and the others rest in between.
+//! 3. **The commit index.** A message without entries waits up to [`MAX_DELAY`] for entries, unless
+//!    the follower's reads or watches wait for it and no commands are queued.
 //!
-//! Each batch of reads takes a round of heartbeats, for which a quorum is enough too. The other
-//! followers rest between two of them.
+//! The leader never relies on a follower that is resting, late or behind, so a majority is always
+//! served at once. Only [`Thrifty::next_message`], which drops some messages, bears on safety.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::stream::{FusedStream, StreamExt};
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::machine::state::Members;
 use crate::message::AppendResponse;
@@ -30,20 +30,19 @@ use crate::types::AppendRequest;
 use identity::ReplicaId;
 use util::lock;
 
-/// How long a message is delayed after its follower has become needed, at most.
+/// The longest delay of a message to a follower that has become needed. A follower that takes this
+/// long to respond is not relied on.
 const MAX_DELAY: Duration = Duration::from_millis(3);
 /// How long a spare follower rests after a message.
 const REST: Duration = Duration::from_millis(9);
 /// After a message of this many bytes it does not rest, because it may be catching up.
 const LARGE_BYTES: usize = 32 << 10;
-/// A follower that takes longer to answer is not relied on.
-const PROMPT: Duration = MAX_DELAY;
 /// How long a read index or a forwarded write shows that a follower serves such clients.
 const SERVES_LATELY: Duration = Duration::from_millis(100);
-/// How long a follower's word that it has watchers holds.
+/// How long a follower's report that it has watchers is valid.
 pub const WATCHES_LATELY: Duration = Duration::from_secs(2);
 
-/// How soon the followers of a replica answer, whenever it leads.
+/// Tracks how quickly a leader's followers respond, and decides which messages may wait.
 pub struct Thrifty {
     own: ReplicaId,
     rest: Duration,
@@ -58,6 +57,8 @@ struct Follower {
     entries: Pace,
     heartbeats: Pace,
     last_heartbeat: Option<Instant>,
+    /// The round trips of its latest heartbeats.
+    heartbeat_times: Recent,
     /// The index of the last entry that it acknowledged.
     acknowledged: Option<u64>,
     /// Until when it may rest, and what was committed when that began.
@@ -69,26 +70,29 @@ struct Follower {
     needs_commits: Option<Instant>,
 }
 
-/// How soon a follower answers one kind of message.
+/// How quickly a follower responds to one kind of message.
 #[derive(Default)]
 struct Pace {
-    /// Since when it owes an answer.
+    /// When the message that is in flight was sent.
     owes_since: Option<Instant>,
-    /// How long the last one took; `None` when none came.
+    /// The last round trip, or `None` if the last message got no response.
     took: Option<Duration>,
+    /// Whether the next message is being delayed.
+    is_resting: bool,
 }
 
 impl Pace {
     fn is_prompt(&self, now: Instant) -> bool {
-        self.owes_since.is_none_or(|since| now.duration_since(since) < PROMPT)
-            && self.took.is_some_and(|took| took < PROMPT)
+        !self.is_resting
+            && self.owes_since.is_none_or(|since| now.duration_since(since) < MAX_DELAY)
+            && self.took.is_some_and(|took| took < MAX_DELAY)
     }
 }
 
 /// Entries on their way to a follower.
 pub struct Append {
     to: ReplicaId,
-    /// Of the last of them, or of the one before them.
+    /// The index of the last entry, or of the preceding one if the message has none.
     last_index: Option<u64>,
     committed: Option<u64>,
     /// The leader's term, if the message has entries.
@@ -97,7 +101,7 @@ pub struct Append {
 }
 
 impl Append {
-    /// What is to be remembered of a message that leaves now.
+    /// Describes a message that is sent now.
     pub fn new(now: Instant, to: ReplicaId, rpc: &AppendRequest) -> Append {
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let last_index = last.or(rpc.prev_log_id.as_ref().map(|id| id.index));
@@ -108,7 +112,7 @@ impl Append {
 }
 
 impl Thrifty {
-    /// Of the followers of `own`, among these members. None rests longer than between two heartbeats.
+    /// Creates the tracker of the replica `own`. No follower rests for longer than `heartbeat`.
     pub fn new(
         own: ReplicaId,
         heartbeat: Duration,
@@ -126,85 +130,78 @@ impl Thrifty {
         })
     }
 
-    /// Until when the next entries may wait, before this is asked again. Enough voters that never
-    /// rest must answer promptly, and have what is committed. Those are the ones that serve clients,
-    /// and those with lower ids.
+    /// Lets a follower rest before its next entries, if it may. Returns when to ask again.
+    fn delay_entries(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
+        let due = self.entries_due(now, to);
+        lock(&self.followers).entry(to).or_default().entries.is_resting = due.is_some();
+        due.map(|due| due.min(now + MAX_DELAY))
+    }
+
     fn entries_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let is_served = |follower: &Follower| follower.needs_entries > Some(now);
         let (due, committed) = lock(&self.followers).get(&to).filter(|it| !is_served(it))?.rest?;
         // Two followers can commit an entry while the leader's own disk is still writing it.
-        let due = (self.disk_waits_since)().map_or(due, |since| due.min(since + PROMPT));
-        if now >= due {
-            return None;
-        }
-        let is_relied_on = |id, follower: &Follower| {
-            (id < to || is_served(follower))
-                && follower.entries.is_prompt(now)
-                && follower.acknowledged >= committed
+        let due = (self.disk_waits_since)().map_or(due, |since| due.min(since + MAX_DELAY));
+        let replaces = |other: &Follower, spare: &Follower| {
+            let is_as_near = other.heartbeat_times.shortest() <= spare.heartbeat_times.shortest();
+            (is_as_near || is_served(other))
+                && other.entries.is_prompt(now)
+                && other.acknowledged >= committed
         };
-        self.is_quorum_without(to, is_relied_on).then(|| due.min(now + MAX_DELAY))
+        (now < due && self.is_quorum_without(to, replaces)).then_some(due)
     }
 
-    /// The same for a heartbeat. Followers with higher ids are relied on, because they get their
-    /// entries last, and so are the least likely to be waiting for their disk.
-    pub fn heartbeat_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
+    /// Lets a follower rest before its next heartbeat, if it may. Returns when to ask again.
+    pub fn delay_heartbeat(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
         let due = lock(&self.followers).get(&to)?.last_heartbeat? + self.rest;
-        let is_relied_on = |id, follower: &Follower| id > to && follower.heartbeats.is_prompt(now);
-        (now < due && self.is_quorum_without(to, is_relied_on)).then(|| due.min(now + MAX_DELAY))
+        // Unlike the shortest time, the median shows that a follower often waits for its disk.
+        let replaces = |other: &Follower, spare: &Follower| {
+            other.heartbeat_times.median() <= spare.heartbeat_times.median()
+                && other.heartbeats.is_prompt(now)
+        };
+        let rests = now < due && self.is_quorum_without(to, replaces);
+        lock(&self.followers).entry(to).or_default().heartbeats.is_resting = rests;
+        rests.then(|| due.min(now + MAX_DELAY))
     }
 
-    /// Whether the leader and the other followers that count are a majority.
+    /// Whether the leader forms a majority with the other voters that can replace `spare`.
     fn is_quorum_without(
         &self,
-        left_out: ReplicaId,
-        counts: impl Fn(ReplicaId, &Follower) -> bool,
+        spare: ReplicaId,
+        replaces: impl Fn(&Follower, &Follower) -> bool,
     ) -> bool {
         let members = (self.members)();
         let [voters] = &members.membership.membership().get_joint_config()[..] else {
             return false;
         };
         let followers = lock(&self.followers);
-        let others = voters.iter().filter(|id| ![self.own, left_out].contains(id));
-        let counted = others.filter(|id| followers.get(id).is_some_and(|it| counts(**id, it)));
-        counted.count() >= voters.len() / 2
+        let others = voters.iter().filter(|id| ![self.own, spare].contains(id));
+        let known = others.filter_map(|id| followers.get(id));
+        known.filter(|other| replaces(other, &followers[&spare])).count() >= voters.len() / 2
     }
 
     fn needs_commits(&self, now: Instant, id: ReplicaId) -> bool {
         lock(&self.followers).get(&id).is_some_and(|it| it.needs_commits > Some(now))
     }
 
-    /// Entries that just miss the wait must then wait for the answer to a commit index, so that
-    /// answer has to be quick.
-    fn may_await_entries(&self, now: Instant, id: ReplicaId) -> bool {
-        let may_wait = |it: &Follower| it.needs_commits <= Some(now) && it.entries.is_prompt(now);
-        !self.has_queued_commands.load(Ordering::Relaxed)
-            && lock(&self.followers).get(&id).is_some_and(may_wait)
-    }
-
-    /// The next message for a follower, once it has rested. One without entries only tells what is
-    /// committed, and the entries behind it would wait for its answer. So it waits for them instead,
-    /// and they go in its place: each message tells what is committed. `new_entries` resolves once the
-    /// log has entries that the follower was not sent.
+    /// The next message for a follower, once it has rested. A message without entries carries only
+    /// the commit index, and later entries would have to wait for its response. So it waits for them
+    /// instead, and is dropped if they come, because every message carries the commit index.
     ///
-    /// It must return the newest message that it has taken. Only that one has everything that the
+    /// This must return the newest message that it has taken. Only that one has everything that the
     /// others had, and openraft continues after its entries.
     pub async fn next_message(
         &self,
         to: ReplicaId,
         messages: &mut (impl FusedStream<Item = AppendRequest> + Unpin),
-        new_entries: impl Future,
     ) -> Option<AppendRequest> {
-        let mut has_waited = false;
-        while let Some(due) = self.entries_due(Instant::now(), to) {
+        let mut has_rested = false;
+        while let Some(due) = self.delay_entries(Instant::now(), to) {
             sleep_until(due).await;
-            has_waited = true;
+            has_rested = true;
         }
-        // Asking openraft sooner would have it build a message that is only replaced.
-        if !has_waited && self.may_await_entries(Instant::now(), to) {
-            has_waited = timeout(MAX_DELAY, new_entries).await.is_err();
-        }
-        // After a wait, a commit index goes at once.
-        if has_waited && let Some(waiting) = messages.next().now_or_never() {
+        // After a rest, the commit index waits no longer.
+        if has_rested && let Some(waiting) = messages.next().now_or_never() {
             return waiting;
         }
         let mut message = messages.next().await?;
@@ -220,17 +217,17 @@ impl Thrifty {
         Some(message)
     }
 
-    /// Whether commands wait for the next entry.
+    /// Records whether commands wait for the next entry.
     pub fn note_queued(&self, is_any: bool) {
         self.has_queued_commands.store(is_any, Ordering::Relaxed);
     }
 
-    /// Entries go to their follower.
+    /// Records that a message is being sent.
     pub fn note_sent(&self, append: &Append) {
         lock(&self.followers).entry(append.to).or_default().entries.owes_since = Some(append.began);
     }
 
-    /// It has answered a message of so many bytes, or it has not.
+    /// Records the response to a message of this size, or that none came.
     pub fn note_end(
         &self,
         now: Instant,
@@ -241,7 +238,7 @@ impl Thrifty {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(append.to).or_default();
         let took = answer.map(|_| now.duration_since(append.began));
-        follower.entries = Pace { owes_since: None, took };
+        follower.entries = Pace { took, ..Pace::default() };
         let may_rest = matches!(answer, Some(AppendResponse::Success)) && bytes < LARGE_BYTES;
         follower.rest = may_rest.then(|| (append.began + self.rest, append.committed));
         if let (Some(AppendResponse::Success), Some(term)) = (answer, append.entries_term) {
@@ -266,38 +263,39 @@ impl Thrifty {
         Some(follower.append_times.1.median()?.max(owed.unwrap_or_default()))
     }
 
-    /// A heartbeat goes to a follower.
+    /// Records that a heartbeat is being sent.
     pub fn note_heartbeat_sent(&self, now: Instant, to: ReplicaId) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(to).or_default();
         (follower.last_heartbeat, follower.heartbeats.owes_since) = (Some(now), Some(now));
     }
 
-    /// It has acknowledged the heartbeat, or it has not.
+    /// Records whether the follower has acknowledged the heartbeat.
     pub fn note_heartbeat_end(&self, now: Instant, to: ReplicaId, is_success: bool) {
         let mut followers = lock(&self.followers);
-        let pace = &mut followers.entry(to).or_default().heartbeats;
+        let Follower { heartbeats: pace, heartbeat_times, .. } = followers.entry(to).or_default();
         pace.took = pace.owes_since.take().filter(|_| is_success).map(|at| now.duration_since(at));
+        pace.took.into_iter().for_each(|took| heartbeat_times.push(took));
     }
 
-    /// It forwards a write, and will wait to apply it. The reply tells it of the commit.
+    /// Records a forwarded write. The follower needs its entry, and learns of the commit from the reply.
     pub fn note_writer(&self, now: Instant, from: ReplicaId) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(from).or_default();
         follower.needs_entries = follower.needs_entries.max(Some(now + SERVES_LATELY));
     }
 
-    /// It asks for a read index, and will wait until it has applied that.
+    /// Records a request for a read index. The follower will wait until it has applied that index.
     pub fn note_reader(&self, now: Instant, from: ReplicaId) {
         self.delay_nothing(from, now + SERVES_LATELY);
     }
 
-    /// Its watchers wait for whatever it applies.
+    /// Records that a follower has watchers, which wait for whatever it applies.
     pub fn note_watcher(&self, now: Instant, from: ReplicaId) {
         self.delay_nothing(from, now + WATCHES_LATELY);
     }
 
-    /// It is to take leadership over by the deadline, and writes will wait until it has all entries.
+    /// Records a leadership transfer, during which writes wait until the successor has all entries.
     pub fn note_successor(&self, id: ReplicaId, deadline: Instant) {
         self.delay_nothing(id, deadline);
     }

@@ -1,5 +1,4 @@
 use std::collections::BTreeSet;
-use std::future::{pending, ready};
 
 use super::*;
 use crate::types::{Entry, LogId, Member, Membership, Payload, StoredMembership, Vote};
@@ -37,7 +36,15 @@ fn acknowledge(thrifty: &Thrifty, from: ReplicaId, took: Duration) {
 /// Whether a follower rests at this time, if it has just acknowledged entries.
 fn rests(thrifty: &Thrifty, now: Instant, id: ReplicaId) -> bool {
     lock(&thrifty.followers).entry(id).or_default().rest = Some((now + REST, Some(8)));
-    thrifty.entries_due(now, id).is_some()
+    thrifty.delay_entries(now, id).is_some()
+}
+
+/// A follower acknowledges several heartbeats, each of which is sent now and takes this long.
+fn measure(thrifty: &Thrifty, now: Instant, id: ReplicaId, took: Duration) {
+    for _ in 0..5 {
+        thrifty.note_heartbeat_sent(now, id);
+        thrifty.note_heartbeat_end(now + took, id, true);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -50,7 +57,7 @@ async fn a_spare_rests_after_a_small_message_until_it_is_needed() {
         let sent = append(3);
         thrifty.note_end(sent.began, &sent, bytes, Some(&AppendResponse::Success));
         let mut messages = futures::stream::iter([message.clone()]).fuse();
-        thrifty.next_message(3, &mut messages, ready(())).await;
+        thrifty.next_message(3, &mut messages).await;
         sent.began.elapsed()
     };
     acknowledge(&thrifty, 2, MOMENT);
@@ -78,10 +85,7 @@ async fn a_commit_index_goes_with_the_next_entries_or_soon_alone() {
             sender.unbounded_send(message).unwrap();
         }
         let began = Instant::now();
-        (
-            thrifty.next_message(2, &mut messages, ready(())).await.unwrap().entries.len(),
-            began.elapsed(),
-        )
+        (thrifty.next_message(2, &mut messages).await.unwrap().entries.len(), began.elapsed())
     };
     assert_eq!(next(&[0, 0, 1, 2]).await, (1, Duration::ZERO));
     assert_eq!(next(&[]).await, (2, Duration::ZERO));
@@ -95,44 +99,21 @@ async fn a_commit_index_goes_with_the_next_entries_or_soon_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_new_entries_a_commit_index_waits_once_unless_it_is_needed() {
-    let thrifty = thrifty(1, &[1, 2, 3]);
-    let delay = async || {
-        let (vote, entries, began) = (Vote::new(1, 1), Vec::new(), Instant::now());
-        let message = AppendRequest { vote, prev_log_id: None, entries, leader_commit: None };
-        let mut messages =
-            futures::stream::iter([message]).chain(futures::stream::pending()).fuse();
-        thrifty.next_message(2, &mut messages, pending::<()>()).await.unwrap();
-        began.elapsed()
-    };
-    acknowledge(&thrifty, 2, MOMENT);
-    assert_eq!(delay().await, MAX_DELAY);
-    assert!(thrifty.may_await_entries(Instant::now(), 2));
-    thrifty.note_queued(true);
-    assert!(!thrifty.may_await_entries(Instant::now(), 2), "the next entry is about to come");
-    thrifty.note_queued(false);
-    acknowledge(&thrifty, 3, PROMPT);
-    assert!(!thrifty.may_await_entries(Instant::now(), 3), "3 is slow");
-    thrifty.note_reader(Instant::now(), 2);
-    assert_eq!(delay().await, Duration::ZERO);
-}
-
-#[tokio::test(start_paused = true)]
 async fn no_follower_rests_while_the_leaders_disk_is_slow_or_beyond_a_heartbeat() {
     let (members, began) = ((thrifty(1, &[1, 2, 3]).members)(), Instant::now());
     let thrifty = Thrifty::new(1, 5 * MOMENT, move || members.clone(), move || Some(began));
     [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, Duration::ZERO));
-    assert_eq!(thrifty.entries_due(began + MOMENT, 3), Some(began + PROMPT));
-    assert_eq!(thrifty.entries_due(began + PROMPT, 3), None);
+    assert_eq!(thrifty.entries_due(began + MOMENT, 3), Some(began + MAX_DELAY));
+    assert_eq!(thrifty.entries_due(began + MAX_DELAY, 3), None);
     for id in [2, 3] {
         thrifty.note_heartbeat_sent(began, id);
         thrifty.note_heartbeat_end(began, id, true);
     }
-    assert_eq!(thrifty.heartbeat_due(began + 4 * MOMENT, 2), Some(began + 5 * MOMENT));
+    assert_eq!(thrifty.delay_heartbeat(began + 4 * MOMENT, 2), Some(began + 5 * MOMENT));
 }
 
 #[test]
-fn entries_for_the_last_follower_wait_while_the_others_are_prompt() {
+fn entries_for_one_follower_wait_while_the_others_are_prompt() {
     let now = Instant::now();
     let thrifty = thrifty(1, &[1, 2, 3]);
     assert!(!rests(&thrifty, now, 3), "nobody has shown that it answers");
@@ -140,10 +121,10 @@ fn entries_for_the_last_follower_wait_while_the_others_are_prompt() {
     assert!(rests(&thrifty, now, 3) && !rests(&thrifty, now, 2));
     thrifty.note_sent(&Append { began: now, ..append(2) });
     assert!(rests(&thrifty, now, 3));
-    assert!(!rests(&thrifty, now + PROMPT, 3), "2 owes an answer for too long");
+    assert!(!rests(&thrifty, now + MAX_DELAY, 3), "2 owes an answer for too long");
     thrifty.note_end(now, &append(2), 100, None);
     assert!(!rests(&thrifty, now, 3), "2 did not answer");
-    acknowledge(&thrifty, 2, PROMPT);
+    acknowledge(&thrifty, 2, MAX_DELAY);
     assert!(!rests(&thrifty, now, 3), "2 is far away");
 }
 
@@ -165,8 +146,12 @@ fn as_many_are_asked_at_once_as_a_majority_needs() {
     let now = Instant::now();
     let thrifty = thrifty(3, &[1, 2, 3, 4, 5]);
     [1, 2, 4, 5].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
-    let waiting = [1, 2, 4, 5].into_iter().filter(|id| rests(&thrifty, now, *id));
-    assert_eq!(waiting.collect::<Vec<_>>(), [4, 5]);
+    let resting =
+        || Vec::from_iter([1, 2, 4, 5].into_iter().filter(|id| rests(&thrifty, now, *id)));
+    assert_eq!(resting(), [1, 2], "all are equally near");
+    [1, 2].iter().for_each(|id| measure(&thrifty, now, *id, MOMENT));
+    [4, 5].iter().for_each(|id| measure(&thrifty, now, *id, 2 * MOMENT));
+    assert_eq!(resting(), [4, 5], "the others are nearer");
 }
 
 #[test]
@@ -190,33 +175,44 @@ fn nothing_for_a_successor_waits_until_its_deadline() {
     [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
     let deadline = now + SERVES_LATELY;
     thrifty.note_successor(3, deadline);
-    assert!(!rests(&thrifty, now, 3) && !thrifty.may_await_entries(now, 3));
-    assert!(rests(&thrifty, deadline, 3) && thrifty.may_await_entries(deadline, 3));
+    assert!(!rests(&thrifty, now, 3) && thrifty.needs_commits(now, 3));
+    assert!(rests(&thrifty, deadline, 3) && !thrifty.needs_commits(deadline, 3));
 }
 
 #[test]
-fn a_follower_that_forwards_writes_is_relied_on_whatever_its_id() {
+fn a_follower_that_forwards_writes_is_relied_on_although_it_is_farther() {
     let now = Instant::now();
     let thrifty = thrifty(1, &[1, 2, 3]);
     [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
+    measure(&thrifty, now, 2, MOMENT);
+    measure(&thrifty, now, 3, 2 * MOMENT);
     thrifty.note_writer(now, 3);
     assert!(rests(&thrifty, now, 2) && !rests(&thrifty, now, 3));
 }
 
 #[test]
-fn heartbeats_beyond_a_quorum_are_spaced_while_that_is_prompt() {
-    let now = Instant::now();
-    let thrifty = thrifty(1, &[1, 2, 3]);
-    for id in [2, 3] {
-        thrifty.note_heartbeat_sent(now, id);
-        thrifty.note_heartbeat_end(now + MOMENT, id, true);
+fn only_the_farther_follower_rests_between_heartbeats_whatever_its_id() {
+    for [near, far] in [[2, 3], [3, 2]] {
+        let (now, thrifty) = (Instant::now(), thrifty(1, &[1, 2, 3]));
+        measure(&thrifty, now, near, MOMENT);
+        measure(&thrifty, now, far, 2 * MOMENT);
+        assert_eq!(thrifty.delay_heartbeat(now, near), None);
+        assert_eq!(thrifty.delay_heartbeat(now, far), Some(now + MAX_DELAY));
+        assert_eq!(thrifty.delay_heartbeat(now + REST, far), None);
+        thrifty.note_heartbeat_sent(now, near);
+        thrifty.note_heartbeat_end(now, near, false);
+        assert_eq!(thrifty.delay_heartbeat(now, far), None, "the other did not respond");
     }
-    assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), Some(now + MOMENT + MAX_DELAY));
-    assert_eq!(thrifty.heartbeat_due(now + MOMENT, 3), None);
-    assert_eq!(thrifty.heartbeat_due(now + REST, 2), None);
-    thrifty.note_heartbeat_sent(now + MOMENT, 3);
-    thrifty.note_heartbeat_end(now + MOMENT, 3, false);
-    assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), None, "3 did not answer");
+}
+
+#[test]
+fn a_follower_that_becomes_slower_does_not_rest_before_the_other_has_woken() {
+    let (now, thrifty) = (Instant::now(), thrifty(1, &[1, 2, 3]));
+    [2, 3].iter().for_each(|id| measure(&thrifty, now, *id, MOMENT));
+    let rests = |id| thrifty.delay_heartbeat(now, id).is_some();
+    assert_eq!([2, 3].map(rests), [true, false]);
+    measure(&thrifty, now, 3, 2 * MOMENT);
+    assert_eq!([3, 2, 3].map(rests), [false, false, true]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -229,7 +225,7 @@ async fn the_message_that_is_sent_is_the_last_one_taken() {
             leader_commit: Some(crate::types::LogId::new_term_index(1, index)),
         };
         let mut messages = futures::stream::iter([1, 2, 3].map(message)).fuse();
-        let sent = thrifty(1, &[1, 2, 3]).next_message(2, &mut messages, ready(())).await.unwrap();
+        let sent = thrifty(1, &[1, 2, 3]).next_message(2, &mut messages).await.unwrap();
         sent.leader_commit.unwrap().index == 3 - messages.count().await as u64
     };
     assert!(sends_the_last().await);
