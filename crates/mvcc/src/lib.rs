@@ -88,4 +88,6 @@ pub use seed::{Digests, Seed, check_size};
 pub use timeline::{Record, Timeline};
 #[doc(hidden)]
 pub use validation::RequestLimits;
+#[doc(hidden)]
+pub use validation::highest_revision;
 pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};

@@ -196,6 +196,17 @@ pub fn is_read_only(txn: &TxnRequest) -> bool {
     !any_operation(txn, |request| !matches!(request, Request::RequestRange(_)))
 }
 
+/// The highest revision that any of its ranges names, or zero.
+#[doc(hidden)]
+pub fn highest_revision(txn: &TxnRequest) -> i64 {
+    let revision = |request: &Request| match request {
+        Request::RequestRange(range) => range.revision,
+        Request::RequestTxn(nested) => highest_revision(nested),
+        Request::RequestPut(_) | Request::RequestDeleteRange(_) => 0,
+    };
+    requests(&txn.success).chain(requests(&txn.failure)).map(revision).fold(0, i64::max)
+}
+
 /// Whether it asks only for serializable ranges. Bare comparisons are linearizable.
 pub fn is_serializable(txn: &TxnRequest) -> bool {
     any_operation(txn, |_| true)

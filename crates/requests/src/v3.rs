@@ -40,6 +40,7 @@ use identity::{ClusterId, OwnCluster};
 use mvcc::{Bug, Command, Output, Proposal, Reader, RequestLimits, Status};
 use raft::{MachineCommand, OVERSIZE_LEVEL, Replica, ReplicaId, to_v3_output};
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 pub use self::counters::COUNTERS;
 use self::errors::explain;
@@ -333,6 +334,17 @@ impl V3 {
         let caught_up = caught_up.inspect_err(|_| COUNTERS.failed_reads.inc());
         let permit = caught_up.map_err(|refusal| explain(self.replica(), refusal))?;
         self.readmit_login().await.map(|()| permit)
+    }
+
+    /// Like `prepare_read`, for a read at `revision`. The client may have that revision from another
+    /// member, so a serializable read catches up too. It must also work without a quorum, so it
+    /// spends only part of its time on that.
+    async fn prepare_read_at(&self, is_serializable: bool, revision: i64) -> Result<Permit, Error> {
+        if is_serializable && revision > 0 && revision > self.status().revision {
+            let catch_up = timeout(self.context().timeout() / 4, self.try_catch_up());
+            Box::pin(catch_up).await.unwrap_or(Ok(()))?;
+        }
+        self.prepare_read(is_serializable).await
     }
 
     async fn read_blocking<T: Send + 'static>(

@@ -13,7 +13,8 @@ impl V3 {
         &self,
         cursor: RangeCursor,
     ) -> Result<Reserved<(RangeResponse, Option<RangeCursor>)>, Error> {
-        let permit = self.prepare_read(cursor.request().serializable).await?;
+        let range = cursor.request();
+        let permit = self.prepare_read_at(range.serializable, range.revision).await?;
         let read = move |v3: &V3, reader: &Reader| {
             let rest = cursor.request();
             v3.rights(reader.auth())?.check_read(&rest.key, &rest.range_end)?;

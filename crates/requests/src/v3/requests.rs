@@ -48,7 +48,7 @@ impl V3 {
         range: RangeRequest,
     ) -> Result<Reserved<RangeResponse>, Error> {
         mvcc::check_range(&range)?;
-        let permit = self.prepare_read(range.serializable).await?;
+        let permit = self.prepare_read_at(range.serializable, range.revision).await?;
         COUNTERS.ranges.inc();
         let read = move |v3: &V3, reader: &Reader| {
             v3.rights(reader.auth())?.check_read(&range.key, &range.range_end)?;
@@ -87,7 +87,8 @@ impl V3 {
     pub async fn txn_reserved(&self, txn: TxnRequest) -> Result<Reserved<TxnResponse>, Error> {
         let mut response = if mvcc::is_read_only(&txn) {
             self.request_limits().check_txn(&txn)?;
-            let permit = self.prepare_read(mvcc::is_serializable(&txn)).await?;
+            let revision = mvcc::highest_revision(&txn);
+            let permit = self.prepare_read_at(mvcc::is_serializable(&txn), revision).await?;
             COUNTERS.ranges.inc();
             let read = move |v3: &V3, reader: &Reader| {
                 v3.rights(reader.auth())?.check_txn(&txn, &mut Vec::new())?;

@@ -1,10 +1,10 @@
 //! The Cluster and Maintenance services, and calls that require a leader.
 
 use ::client::v3::Client;
-use etcd_proto::{Error, MoveLeaderRequest, RangeRequest, StatusRequest};
+use etcd_proto::{Error, MoveLeaderRequest, PutRequest, RangeRequest, StatusRequest};
 
 use super::{ending, error, etcdctl, watch};
-use crate::support::{Cluster, Protocol, get, wait_until};
+use crate::support::{Cluster, Protocol, deadlines, get, wait_until};
 
 #[test]
 fn etcdctl_administers_members() {
@@ -41,6 +41,26 @@ fn etcdctl_administers_members() {
 }
 
 #[tokio::test]
+async fn a_stale_read_waits_for_a_revision_that_another_member_has_returned() {
+    deadlines::lengthen();
+    let cluster = Cluster::start(Protocol::Raft, 3);
+    let mut clients = Vec::new();
+    for node in 0..cluster.size() {
+        clients.push(Client::connect(&cluster.url(node)).await.unwrap());
+    }
+    for (writer, reader) in (0..3).flat_map(|writer| [(writer, 0), (writer, 1), (writer, 2)]) {
+        let put = PutRequest { key: "k".into(), ..Default::default() };
+        let revision = clients[writer].call(put).await.unwrap().header.unwrap().revision;
+        let read =
+            RangeRequest { key: "k".into(), revision, serializable: true, ..Default::default() };
+        let found = clients[reader].call(read.clone()).await.unwrap();
+        assert_eq!(found.kvs[0].mod_revision, revision);
+        let future = RangeRequest { revision: revision + 1, ..read };
+        assert_eq!(error(clients[reader].call(future).await), Error::FutureRevision);
+    }
+}
+
+#[tokio::test]
 async fn a_follower_that_loses_its_leader_ends_the_streams_that_require_one() {
     let mut cluster = Cluster::start(Protocol::Raft, 3);
     for target in [1, 2] {
@@ -69,6 +89,8 @@ async fn a_follower_that_loses_its_leader_ends_the_streams_that_require_one() {
     assert_eq!(ending(impatient).await, Error::NoLeader);
     let stale = RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
     assert_eq!(error(strict.call(stale.clone()).await), Error::NoLeader);
+    let future = RangeRequest { revision: i64::MAX, ..stale.clone() };
+    assert_eq!(error(client.call(future).await), Error::FutureRevision);
     assert_eq!(client.call(stale).await.unwrap().count, 1);
     assert_eq!(error(client.call(MoveLeaderRequest { target_id: 2 }).await), Error::NotLeader);
     let status = client.call(StatusRequest {}).await.unwrap();
