@@ -170,11 +170,7 @@ impl PeerClient {
         }
         match &result {
             Ok(replies) => {
-                let took = began.elapsed();
-                if took.as_millis() > u128::from(batch.timeout_ms / 2) {
-                    self.transfers.note_slow_success();
-                }
-                self.pool.note_response(took);
+                self.pool.note_response(began.elapsed());
                 self.note_responder(&batch.calls, replies);
             }
             Err(Failure::NotSent(why))
@@ -256,7 +252,8 @@ impl PeerClient {
         let (began, sent) = (Instant::now(), Cell::new(0));
         let (original, connected) = (self.transfers.begin(post.body.len()), Cell::new(0));
         let copy = async || {
-            // A copy would only take bandwidth from an original that is advancing.
+            // A copy would take bandwidth from an original that is advancing, as the scene `narrow`
+            // of the campaign `links` shows.
             let silent_from = original.progress().silent_from();
             if silent_from.is_some_and(|at| at.elapsed() < 2 * MIN_ROUND_TRIP) {
                 return None;
@@ -274,7 +271,6 @@ impl PeerClient {
             counting.await.ok()
         };
         let copies = async {
-            resender.hold_back().await;
             if self.transfers.spares_handshakes() {
                 pending::<()>().await;
             }
@@ -283,13 +279,12 @@ impl PeerClient {
         let (result, took) = tokio::select! {
             biased;
             result = self.send(post, &original) => {
-                resender.note_waste(connected.get());
+                if result.is_ok() && connected.get() > 0 {
+                    resender.note_needless_copy(began.elapsed());
+                }
                 (result, Some(began.elapsed()))
             }
-            replies = copies => {
-                resender.note_waste(connected.get().saturating_sub(1));
-                (Ok(replies), None)
-            }
+            replies = copies => (Ok(replies), None),
         };
         // After a broken connection, a copy fetches the response or delivers the batch.
         let (result, took) = match result {

@@ -1,4 +1,4 @@
-//! What a node's responses show about the way to it. All links to the node share this.
+//! Learns from a node's responses whether it is slow or overloaded. All links to the node share this.
 //!
 //! Behind a proxy, TCP describes only the hop to the proxy. Connecting succeeds immediately, and the
 //! handshakes beyond the proxy count against the timeout of the first batch. So a link keeps listening
@@ -8,6 +8,9 @@
 //!
 //! A TLS handshake costs both nodes milliseconds of CPU time. If either of them is overloaded, new
 //! connections would only make that worse, so the links then wait much longer for those they have.
+//!
+//! The scene `proxies` of `bin/campaign links` shows the need for the first rule, and
+//! `bin/campaign starvation` the need for the second.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};

@@ -280,12 +280,9 @@ impl<D: Destination> Link<D> {
                     gather(|| link.0.state.borrow().queue.len() >= MAX_BATCH_CALLS).await;
                 }
                 link.0.state.borrow_mut().sends_soon = false;
-                // Usually there is one batch, which needs no task of its own.
-                let Some(first) = link.begin_batch() else { return };
                 while let Some(next) = link.begin_batch() {
                     actix::spawn(link.exchange(next));
                 }
-                link.exchange(first).await;
             });
         }
     }

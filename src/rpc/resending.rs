@@ -3,9 +3,11 @@
 //! TCP retransmits a lost packet on a quiet connection after 200, 600 and 1,400 ms. A new
 //! connection works as soon as the network does.
 //!
-//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So later
-//! responses must pay for the copies that have reached the node in vain. A link that is deep in debt
-//! waits for a second before it sends another.
+//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So once a copy
+//! has reached it in vain, the link expects responses to be that slow, as TCP does in RFC 4015.
+//!
+//! `a_command_on_a_dead_connection_is_resent_and_served_once` fails without copies, and
+//! `a_node_that_becomes_slow_is_not_flooded_with_connections` without the second rule.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -17,10 +19,6 @@ use super::timeouts::{MIN_ROUND_TRIP, SILENCE};
 
 /// A larger batch keeps its connection busy enough for TCP to detect loss quickly.
 pub const MAX_RESENT_BYTES: usize = 64 << 10;
-/// Serving this many batches costs more than a connection with TLS.
-const RESPONSES_PER_COPY: u32 = 32;
-/// A few late responses, as from a slow sync, do not delay later copies.
-const TOLERATED_DEBT: u32 = 3 * RESPONSES_PER_COPY;
 
 /// Whether the batches of a link may be sent more than once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,31 +37,21 @@ pub struct Resender {
     /// A moving average of response times.
     round_trip: Cell<Option<Duration>>,
     silent_since: Cell<Option<Instant>>,
-    /// How many responses must still pay for wasted copies.
-    debt: Cell<u32>,
 }
 
 impl Resender {
     /// Records a response, with its latency unless it answered a copy (Karn's algorithm).
     pub fn note_response(&self, took: Option<Duration>) {
         self.silent_since.set(None);
-        self.debt.set(self.debt.get().saturating_sub(1));
         let Some(took) = took else { return };
         // One outage must not make the link wait longer during the next.
         let average = |before: Duration| (7 * before + took.min(4 * before)) / 8;
         self.round_trip.set(Some(self.round_trip.get().map_or(took, average)));
     }
 
-    /// Records copies that the node has accepted, although none of them brought the response.
-    pub fn note_waste(&self, copies: u32) {
-        self.debt.set((self.debt.get() + copies * RESPONSES_PER_COPY).min(2 * TOLERATED_DEBT));
-    }
-
-    /// Waits before the first copy of a batch, if too many have been wasted.
-    pub async fn hold_back(&self) {
-        if self.debt.get() > TOLERATED_DEBT {
-            sleep(SILENCE).await;
-        }
+    /// Records that the original brought the response after this time, although a copy had connected.
+    pub fn note_needless_copy(&self, took: Duration) {
+        self.round_trip.set(self.round_trip.get().max(Some(took)));
     }
 
     /// Runs `copy` repeatedly, one at a time, until it succeeds; never ends otherwise. `connected`
@@ -118,21 +106,17 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn responses_pay_for_wasted_copies() {
-        let resender = resender();
+    async fn a_needless_copy_delays_later_ones_until_responses_are_quick_again() {
+        let (resender, slow) = (resender(), Duration::from_millis(100));
         let delay = async || {
             let began = Instant::now();
-            resender.hold_back().await;
+            resender.resend(&Cell::new(0), async || Some(())).await;
             began.elapsed()
         };
-        resender.note_waste(3);
-        assert_eq!(delay().await, Duration::ZERO);
-        resender.note_waste(1000);
-        for _ in 0..TOLERATED_DEBT {
-            assert_eq!(delay().await, SILENCE);
-            resender.note_response(None);
-        }
-        assert_eq!(delay().await, Duration::ZERO);
+        resender.note_needless_copy(slow);
+        assert_eq!(delay().await, 4 * slow);
+        (0..30).for_each(|_| resender.note_response(Some(Duration::from_millis(1))));
+        assert_eq!(delay().await, 4 * MIN_ROUND_TRIP);
     }
 
     #[tokio::test(start_paused = true)]

@@ -36,8 +36,6 @@ where
 /// The requests that one link has in flight.
 pub struct Transfers {
     in_flight: RefCell<Vec<Request>>,
-    /// When a slow one last succeeded. The calls behind it have been waiting for a working link.
-    slow_ended_at: Cell<Option<Instant>>,
     latency: Arc<Latency>,
     has_tls: bool,
     /// To how many requests that have timed out the link still listens.
@@ -59,7 +57,8 @@ pub struct Transfer<'t> {
 
 impl Request {
     /// The last sign that a large request may be advancing where TCP does not show it: the node has
-    /// responded to another request. Had this one arrived, it would have got a response too.
+    /// responded to another request. Had this one arrived, it would have got a response too. Without
+    /// this rule, large writes fail in the scene `proxies` of the campaign `links`.
     fn advanced_unseen_at(&self, latency: &Latency) -> Option<Instant> {
         if self.bytes < LARGE_BYTES || self.progress.is_in_transit() {
             return None;
@@ -83,7 +82,6 @@ impl Transfers {
     pub fn to(url: &str) -> Transfers {
         Transfers {
             in_flight: RefCell::default(),
-            slow_ended_at: Cell::default(),
             latency: Latency::of(url),
             has_tls: url.starts_with("https:"),
             listeners: Rc::default(),
@@ -111,20 +109,16 @@ impl Transfers {
         self.has_tls && self.latency.is_overloaded()
     }
 
-    pub fn note_slow_success(&self) {
-        self.slow_ended_at.set(Some(Instant::now()));
-    }
-
     /// Whether a large request or response is on its way and advancing.
     pub fn is_any_transferring(&self) -> bool {
         self.in_flight.borrow().iter().any(|it| it.is_transferring(&self.latency))
     }
 
-    /// The time from which all of them count as silent.
+    /// The time from which all of them count as silent. One that has just begun does not, because
+    /// the calls in the queue are advancing.
     pub fn silent_from(&self) -> Option<Instant> {
         let in_flight = self.in_flight.borrow();
-        let times = in_flight.iter().filter_map(|it| it.silent_from(&self.latency));
-        times.chain(self.slow_ended_at.get()).max()
+        in_flight.iter().filter_map(|it| it.silent_from(&self.latency).max(Some(it.began))).max()
     }
 
     /// Finds out whether a request that has timed out was [merely slow](super::latency). If so, its
@@ -293,6 +287,26 @@ mod tests {
             futures::future::join_all((0..2 * MAX_LISTENERS).map(request)).await;
             sleep(MAX_ALLOWANCE).await;
             assert_eq!((read.get(), link.listeners.get()), (MAX_LISTENERS, 0));
+        };
+        LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_handshake_is_kept_and_the_next_one_gets_more_time() {
+        let (link, kept) = (Transfers::to("https://handshake.test"), Rc::new(Cell::new(false)));
+        let connects = async || {
+            let kept = kept.clone();
+            let handshake = Box::pin(async move {
+                sleep(2 * SECOND).await;
+                Ok::<_, ()>(kept)
+            });
+            link.begin(100).wait(SECOND, handshake, |kept| kept.set(true)).await.is_some()
+        };
+        let test = async {
+            assert!(!connects().await && !kept.get());
+            sleep(2 * SECOND).await;
+            assert!(kept.take());
+            assert!(connects().await && !kept.get());
         };
         LocalSet::new().run_until(test).await;
     }

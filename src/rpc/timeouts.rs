@@ -20,7 +20,8 @@ pub const MAX_ALLOWANCE: Duration = SILENCE.saturating_mul(ROUND_TRIPS);
 /// How long a sign of overload counts, and how long a link with TLS then waits for a connection.
 pub const OVERLOAD: Duration = MAX_ALLOWANCE.saturating_mul(3);
 
-/// A timer that fires this late shows that this node is overloaded.
+/// A timer that fires this late shows that this node is overloaded. Without that sign, starved
+/// members take longer to recover in `bin/campaign starvation`.
 pub const LATE_TIMER: Duration = Duration::from_millis(100);
 
 /// How long an unused connection or link is kept. The other node and the usual proxies keep a

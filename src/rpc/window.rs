@@ -1,16 +1,19 @@
 //! How many batches a link may have in flight, and how large they may be.
 //!
-//! Two suffice nearby, where waiting for one of them makes the next batch larger. On a distant
-//! link that wait would add up to a round trip, so more are sent, evenly spaced.
+//! Each rule names the measurement or the scene of `bin/campaign links` that gets worse without it.
 //!
-//! Forwarded writes wait for the leader's disk. If that is slow, a third batch would miss the next
-//! sync while two wait for the current one, so such a link has a wider window too.
-//!
-//! An overloaded node responds as late as a distant one. More batches in flight need more
-//! connections, so the link then keeps to the number that it has used before.
-//!
-//! A batch that timed out may have been too large for a slow node or link. The next one would then be just
-//! as large and fail too, so each timeout halves the size, and responses let it grow again.
+//! - Two batches suffice nearby, where waiting for one of them makes the next batch larger. On a
+//!   distant link that wait would add up to a round trip, so more are sent, evenly spaced. A link can
+//!   also become distant later (`reads`).
+//! - Forwarded writes wait for the leader's disk. If that is slow, a third batch would miss the next
+//!   sync while two wait for the current one, so such a link has a wider window too
+//!   (`put-all-members` in `bin/bench rows grpc --sync-ms 4`).
+//! - An overloaded node responds as late as a distant one. More batches in flight need more
+//!   connections, so the link then keeps to the number that it has used before
+//!   (`bin/campaign starvation`).
+//! - A batch that timed out may have been too large for a slow node or link. The next one would be
+//!   just as large and fail too, so each timeout halves the size, and responses let it grow again
+//!   (`narrow`).
 
 use std::time::{Duration, Instant};
 
@@ -106,7 +109,7 @@ impl Window {
         self.withheld = MAX_BATCH_CALLS - calls.clamp(MIN_BATCH_CALLS, MAX_BATCH_CALLS);
     }
 
-    /// A batch leaves.
+    /// Records that a batch is being sent.
     pub fn begin(&mut self, now: Instant) {
         self.in_flight += 1;
         self.most_in_flight = self.most_in_flight.max(self.in_flight);
@@ -129,7 +132,7 @@ impl Window {
         self.fastest = other.fastest;
     }
 
-    /// A batch has ended, with its round trip if it was answered.
+    /// Records that a batch has ended, with its round trip if it got a response.
     pub fn end(&mut self, round_trip: Option<Duration>) {
         self.in_flight -= 1;
         self.fastest = self.fastest.into_iter().chain(round_trip).min();
