@@ -79,6 +79,30 @@ def large_values(kind: str, directory: Path) -> None:
             figure(f"{kind}: time for them, s", time.monotonic() - began)
 
 
+def narrow(kind: str, directory: Path) -> None:
+    """Values of 10 to 50 KB cross links of 1 Mbit/s, first alone and then from 100 clients."""
+    with Wan(len(VOTERS)) as wan, WanCluster(kind, wan, directory) as cluster:
+        site = 0 if kind == "caspaxos" else (cluster.leader() + 1) % len(VOTERS)
+        wan.set_all(Link(0.002, 0, 1e6))
+        times = []
+        for _ in range(8):
+            for _ in range(40):
+                cluster.put(site, "small", "v")
+            times.append(seconds(cluster.put, site, "medium", "v" * 50_000))
+        figure(f"{kind}: time for a write of 50 KB at 1 Mbit/s, s", statistics.median(times))
+        deadline = time.monotonic() + 20
+
+        def write(client: int) -> int:
+            count = 0
+            while time.monotonic() < deadline:
+                count += cluster.succeeds(cluster.put, site, f"k{client}", "v" * 10_000)
+                time.sleep(0.1)
+            return count
+
+        with ThreadPoolExecutor(100) as pool:
+            figure(f"{kind}: writes of 10 KB that succeed in 20 s", sum(pool.map(write, range(100))))
+
+
 def rivals(kind: str, directory: Path) -> None:
     """Each member writes 300 KB to one key at 1 Mbit/s, and small values to other keys meanwhile."""
     with Wan(len(VOTERS)) as wan, WanCluster(kind, wan, directory) as cluster:
@@ -171,6 +195,9 @@ def tunnels(wan: Wan, ports: list[int]) -> Iterator[None]:
     """Makes each site's port reachable on the loopback address of the others, as `ssh -L` would."""
     with ExitStack() as stack:
         for site in wan.sites:
+            # A proxy then takes a large request at once, as one with buffers of its own does.
+            with wan.at(site):
+                Path("/proc/sys/net/ipv4/tcp_rmem").write_text(f"4096 {8 << 20} {8 << 20}")
             for target, port in enumerate(ports):
                 ends = (HOST, wan.hosts[target])
                 listen, connect = reversed(ends) if site == target else ends
@@ -183,24 +210,28 @@ def tunnels(wan: Wan, ports: list[int]) -> Iterator[None]:
 
 
 def proxies(kind: str, directory: Path) -> None:
-    """Members with TLS start 500 ms apart, behind proxies that hide the links from TCP."""
-    with Wan(len(VOTERS)) as wan:
-        cluster = WanCluster(kind, wan, directory, has_tls=True)
-        cluster.hosts = {}
-        wan.set_all(Link(0.5))
-        began = time.monotonic()
-        with tunnels(wan, cluster.peer_ports), cluster:
-            figure(f"{kind}: time to start behind proxies, s", time.monotonic() - began)
-            failures = sum(not cluster.succeeds(cluster.put, it, "k", "v") for it in [*VOTERS] * 4)
-            figure(f"{kind}: failures of 12 writes at 500 ms", failures, goal(kind, 0))
-            wan.set_all(Link(0.02, 0, 1e6))
-            failures = sum(not cluster.succeeds(cluster.put, it, "k", MEGABYTE) for it in VOTERS)
-            figure(f"{kind}: failures of 3 large writes at 1 Mbit/s", failures, goal(kind, 0))
+    """Members start 500 ms apart, behind proxies that hide the links from TCP."""
+    for name, has_tls in [(kind, False), (f"{kind} with TLS", True)]:
+        with Wan(len(VOTERS)) as wan:
+            cluster = WanCluster(kind, wan, directory, has_tls)
+            cluster.hosts = {}
+            wan.set_all(Link(0.5))
+            began = time.monotonic()
+            with tunnels(wan, cluster.peer_ports), cluster:
+                figure(f"{name}: time to start behind proxies, s", time.monotonic() - began)
+                for link, value in [(Link(0.5), "v"), (Link(1.2), "v"), (Link(0.02, 0, 1e6), MEGABYTE)]:
+                    wan.set_all(link)
+                    # The links learn of a changed route from the first late responses.
+                    for _ in range(3):
+                        cluster.succeeds(cluster.put, 0, "k", "v")
+                    failures = sum(not cluster.succeeds(cluster.put, 0, "k", value) for _ in range(3))
+                    figure(f"{name}: failures of 3 writes at {link}", failures, goal(kind, 0))
 
 
 SCENES = {
     "reads": reads,
     "large-values": large_values,
+    "narrow": narrow,
     "rivals": rivals,
     "standby": standby,
     "handshakes": handshakes,
