@@ -167,6 +167,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<Watch, T> for Receiver
 /// openraft's own suite runs in `runtime.rs`.
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt;
     use futures::executor::block_on;
     use futures::stream::{FuturesUnordered, StreamExt};
 
