@@ -14,7 +14,7 @@ use std::future::pending;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::consensus::{Consensus, Stopped};
 use crate::message::{Call, Lane, VoteRequest};
@@ -36,7 +36,8 @@ use util::lock;
 const RECHECK: Duration = Duration::from_millis(8);
 /// The gap between two followers' campaigns, in addition to their round trips.
 const TURN: Duration = Duration::from_millis(15);
-/// How many extra gaps between campaigns a member waits if it has priority 0.
+/// How many extra gaps between campaigns a member waits if it has priority 0, or has granted a
+/// pre-vote.
 const DEFERRED_TURNS: u32 = 6;
 
 /// Watches the connections of a follower's leader.
@@ -52,8 +53,15 @@ pub struct Failover {
     log: SharedLog,
     leader_contact: Arc<LeaderContact>,
     connections: Arc<Connections>,
+    memory: Mutex<Memory>,
+}
+
+#[derive(Default)]
+struct Memory {
     /// The leader whose lease this replica has ended. That lease is never renewed.
-    released_lease: Mutex<Option<Vote>>,
+    released_lease: Option<Vote>,
+    /// When this replica last granted a pre-vote.
+    pre_voted_at: Option<Instant>,
 }
 
 impl Failover {
@@ -76,7 +84,7 @@ impl Failover {
             log: log.clone(),
             leader_contact: leader_contact.clone(),
             connections: Arc::default(),
-            released_lease: Mutex::default(),
+            memory: Mutex::default(),
         }
     }
 
@@ -118,6 +126,9 @@ impl Failover {
             _ => Duration::ZERO,
         };
         pause += turn * rivals().filter(|id| **id < me).count() as u32;
+        let has_granted = || {
+            lock(&self.memory).pre_voted_at.is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS)
+        };
         while voters.contains(&me) {
             sleep(pause).await;
             if self.leased_vote().filter(is_disconnected) != Some(vote) {
@@ -126,6 +137,7 @@ impl Failover {
             if self.quorum.may_campaign()
                 && self.release_if_gone(vote).await
                 && prepare_campaign().await
+                && !has_granted()
                 && self.leased_vote() == Some(vote)
             {
                 log::debug!("replica {me}: campaigning because leader {leader} has disconnected");
@@ -140,7 +152,8 @@ impl Failover {
         if let Some(vote) = self.leased_vote() {
             if ShortcutBug::TrustsOneWitness.is_planted() {
                 self.release(vote).await;
-            } else if !self.release_if_gone(vote).await && *lock(&self.released_lease) == Some(vote)
+            } else if !self.release_if_gone(vote).await
+                && lock(&self.memory).released_lease == Some(vote)
             {
                 return Ok(VoteResponse::new(vote, lock(&self.log).last, false));
             }
@@ -148,6 +161,7 @@ impl Failover {
         let rival = rpc.vote.leader_id;
         let response = self.consensus.request_pre_vote(rpc).await?;
         if response.vote_granted {
+            lock(&self.memory).pre_voted_at = Some(Instant::now());
             self.precedence.note_grant(rival.voted_for, rival.term);
         }
         Ok(response)
@@ -186,7 +200,7 @@ impl Failover {
     async fn release(&self, vote: Vote) {
         let (me, leader) = (self.id, vote.leader_id.voted_for);
         assert!(vote.committed && leader != me, "only the lease of another leader is ended");
-        if lock(&self.released_lease).replace(vote) != Some(vote) {
+        if lock(&self.memory).released_lease.replace(vote) != Some(vote) {
             log::warn!(
                 "replica {me}: leader {leader} has closed its connections and accepts no new ones"
             );
