@@ -97,10 +97,12 @@ impl<T> Receiver<T> {
         loop {
             // This is created before the value is read, so that no change is missed.
             let changed = self.changed.notified();
+            // This is read before the value too, because the last sender may send before it goes.
+            let is_closed = self.value.has_changed().is_err();
             if self.value.borrow_and_update().has_changed() {
                 return true;
             }
-            if self.value.has_changed().is_err() {
+            if is_closed {
                 return false;
             }
             changed.await;
