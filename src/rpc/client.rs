@@ -249,7 +249,7 @@ impl PeerClient {
         post: Post<'_>,
         outlasts_breaks: bool,
     ) -> Result<BatchReplies, Failure> {
-        let (began, sent) = (Instant::now(), Cell::new(0));
+        let (began, expected, sent) = (Instant::now(), resender.expected(), Cell::new(0));
         let (original, connected) = (self.transfers.begin(post.body.len()), Cell::new(0));
         let copy = async || {
             // A copy would take bandwidth from an original that is advancing, as the scene `narrow`
@@ -280,7 +280,7 @@ impl PeerClient {
             biased;
             result = self.send(post, &original) => {
                 if result.is_ok() && connected.get() > 0 {
-                    resender.note_needless_copy(began.elapsed());
+                    resender.note_needless_copy(expected);
                 }
                 (result, Some(began.elapsed()))
             }
@@ -401,7 +401,7 @@ async fn connect(
     transfer: &Transfer<'_>,
 ) -> Result<Box<Connection>, CallError> {
     let handshake = pool.connect(url, transfer.progress()).await?;
-    let result = transfer.wait(timeouts::handshake(), handshake, Connection::release).await;
+    let result = transfer.handshake(handshake, timeouts::handshake(), Connection::release).await;
     result.unwrap_or_else(|| Err("timeout during the TLS handshake".to_owned().into()))
 }
 

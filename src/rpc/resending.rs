@@ -3,8 +3,8 @@
 //! TCP retransmits a lost packet on a quiet connection after 200, 600 and 1,400 ms. A new
 //! connection works as soon as the network does.
 //!
-//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So once a copy
-//! has reached it in vain, the link expects responses to be that slow, as TCP does in RFC 4015.
+//! A node that is merely slow gains nothing from a copy, and pays for its handshake. So each time that
+//! a copy has reached it in vain, the link waits twice as long before the next one.
 //!
 //! `a_command_on_a_dead_connection_is_resent_and_served_once` fails without copies, and
 //! `a_node_that_becomes_slow_is_not_flooded_with_connections` without the second rule.
@@ -49,9 +49,15 @@ impl Resender {
         self.round_trip.set(Some(self.round_trip.get().map_or(took, average)));
     }
 
-    /// Records that the original brought the response after this time, although a copy had connected.
-    pub fn note_needless_copy(&self, took: Duration) {
-        self.round_trip.set(self.round_trip.get().max(Some(took)));
+    /// The round trip that a batch is expected to take if it leaves now.
+    pub fn expected(&self) -> Duration {
+        self.round_trip.get().unwrap_or_default().max(MIN_ROUND_TRIP)
+    }
+
+    /// Records that the original brought the response, although a copy had connected. It doubles
+    /// what was `expected` of that batch, so one pause counts once, however many batches it delays.
+    pub fn note_needless_copy(&self, expected: Duration) {
+        self.round_trip.set(self.round_trip.get().max(Some(2 * expected)));
     }
 
     /// Runs `copy` repeatedly, one at a time, until it succeeds; never ends otherwise. `connected`
@@ -59,7 +65,7 @@ impl Resender {
     /// because the node may merely be slow.
     pub async fn resend<T>(&self, connected: &Cell<u32>, copy: impl AsyncFn() -> Option<T>) -> T {
         let Some(round_trip) = self.round_trip.get() else { return std::future::pending().await };
-        let mut wait = 4 * round_trip.max(MIN_ROUND_TRIP);
+        let mut wait = 4 * self.expected();
         sleep(wait).await;
         let since = self.silent_since.get().unwrap_or_else(Instant::now);
         self.silent_since.set(Some(since));
@@ -107,14 +113,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_needless_copy_delays_later_ones_until_responses_are_quick_again() {
-        let (resender, slow) = (resender(), Duration::from_millis(100));
+        let resender = resender();
         let delay = async || {
             let began = Instant::now();
             resender.resend(&Cell::new(0), async || Some(())).await;
             began.elapsed()
         };
-        resender.note_needless_copy(slow);
-        assert_eq!(delay().await, 4 * slow);
+        for factor in [2, 4, 8] {
+            // One pause delays several batches that have left together.
+            let expected = resender.expected();
+            (0..5).for_each(|_| resender.note_needless_copy(expected));
+            assert_eq!(delay().await, factor * 4 * MIN_ROUND_TRIP);
+        }
         (0..30).for_each(|_| resender.note_response(Some(Duration::from_millis(1))));
         assert_eq!(delay().await, 4 * MIN_ROUND_TRIP);
     }

@@ -157,18 +157,30 @@ impl Transfer<'_> {
         response: impl Future<Output = Result<T, E>> + Unpin + 'static,
     ) -> Option<Result<T, E>> {
         let left_at = Instant::now();
-        let result = self.wait(timeout, response, drop).await;
+        let result = self.wait(&self.request, timeout, response, drop).await;
         if let Some(Ok(_)) = result {
             self.transfers.latency.note_response(left_at.elapsed(), false);
         }
         result
     }
 
-    /// Waits for the response to a request or a TLS handshake that has just begun. Returns `None`
-    /// once that has been silent for `timeout`, and has had its [allowance](Latency::allowance). A
-    /// response that still comes is passed to `keep`.
-    pub async fn wait<T: 'static, E>(
+    /// Like [`Self::wait`], for a TLS handshake. No byte of the request has left yet, so its size
+    /// earns no time.
+    pub async fn handshake<T: 'static, E>(
         &self,
+        handshake: impl Future<Output = Result<T, E>> + Unpin + 'static,
+        timeout: Duration,
+        keep: fn(T),
+    ) -> Option<Result<T, E>> {
+        self.wait(&Request { bytes: 0, ..self.request.clone() }, timeout, handshake, keep).await
+    }
+
+    /// Waits for the response to a request that has just begun. Returns `None` once that has been
+    /// silent for `timeout`, and has had its [allowance](Latency::allowance). A response that still
+    /// comes is passed to `keep`.
+    async fn wait<T: 'static, E>(
+        &self,
+        request: &Request,
         timeout: Duration,
         mut response: impl Future<Output = Result<T, E>> + Unpin + 'static,
         keep: fn(T),
@@ -176,19 +188,19 @@ impl Transfer<'_> {
         let latency = &self.transfers.latency;
         let left_at = Instant::now();
         let mut is_overdue = false;
-        let silence = || stalled(timeout, || ready(self.request.silent_from(latency)));
+        let silence = || stalled(timeout, || ready(request.silent_from(latency)));
         let expiry = async {
             if silence().await >= LATE_TIMER {
                 latency.note_overload();
             }
             is_overdue = true;
             sleep_until(left_at + latency.allowance()).await;
-            if self.transfers.spares_handshakes() && !self.request.progress.is_in_transit() {
-                let _probing = self.request.progress.probe_host();
+            if self.transfers.spares_handshakes() && !request.progress.is_in_transit() {
+                let _probing = request.progress.probe_host();
                 sleep_until(left_at + OVERLOAD).await;
             }
             // A large response may have begun to arrive meanwhile.
-            if self.request.silent_from(latency).is_some_and(|at| at.elapsed() < timeout) {
+            if request.silent_from(latency).is_some_and(|at| at.elapsed() < timeout) {
                 silence().await;
             }
         };
@@ -202,7 +214,7 @@ impl Transfer<'_> {
             Some(_) => {}
             None => {
                 latency.note_silence(left_at);
-                self.transfers.listen(self.request.bytes, left_at, response, keep);
+                self.transfers.listen(request.bytes, left_at, response, keep);
             }
         }
         result
@@ -300,7 +312,7 @@ mod tests {
                 sleep(2 * SECOND).await;
                 Ok::<_, ()>(kept)
             });
-            link.begin(100).wait(SECOND, handshake, |kept| kept.set(true)).await.is_some()
+            link.begin(100).handshake(handshake, SECOND, |kept| kept.set(true)).await.is_some()
         };
         let test = async {
             assert!(!connects().await && !kept.get());
@@ -309,6 +321,22 @@ mod tests {
             assert!(connects().await && !kept.get());
         };
         LocalSet::new().run_until(test).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hung_handshake_times_out_although_the_node_responds_to_others() {
+        let [link, other] = ["https://hung-handshake.test"; 2].map(Transfers::to);
+        let heartbeats = async {
+            for _ in 0..100 {
+                exchange(&other, 0, SECOND / 10).await;
+            }
+        };
+        let connect = async {
+            let (began, transfer) = (Instant::now(), link.begin(250_000));
+            assert!(transfer.handshake(pending::<Result<(), ()>>(), SECOND, drop).await.is_none());
+            assert_eq!(began.elapsed(), SECOND);
+        };
+        LocalSet::new().run_until(async { tokio::join!(heartbeats, connect) }).await;
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,7 +1,8 @@
 //! The timeouts of calls between nodes.
 //!
-//! Most are derived from the election timeout and from a measured round trip, so a distant cluster
-//! needs no setting of its own. The others describe TCP, proxies or bandwidth.
+//! Those for connecting grow with the configured election timeout and the measured round trip, so a
+//! distant cluster needs no setting of its own. The limits of further waiting are multiples of etcd's
+//! default election timeout. The others describe TCP, proxies or bandwidth.
 
 use std::time::Duration;
 
@@ -58,7 +59,8 @@ pub fn raised(timeout: Duration) -> Duration {
     context().settings.least_peer_timeout.get().map_or(timeout, |least| timeout.max(*least))
 }
 
-/// The election timeout that [`wait_at_least`] was given, but no less than etcd's default.
+/// The election timeout, or an eighth of `GRYADKA_REQUEST_TIMEOUT`, as [`wait_at_least`] was given
+/// it. It is no less than etcd's default.
 pub fn election() -> Duration {
     raised(SILENCE)
 }

@@ -10,8 +10,9 @@
 //! 3. **The commit index.** A message without entries waits up to [`MAX_DELAY`] for entries, unless
 //!    the follower's reads or watches wait for it and no commands are queued.
 //!
-//! The leader never relies on a follower that is resting, late or behind, so a majority is always
-//! served at once. Only [`Thrifty::next_message`], which drops some messages, bears on safety.
+//! The leader never relies on a follower that is resting, late or behind. If the one that it relies
+//! on stalls, another takes over within twice [`MAX_DELAY`]. Only [`Thrifty::next_message`], which
+//! drops some messages, bears on safety.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
