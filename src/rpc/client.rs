@@ -281,8 +281,10 @@ impl PeerClient {
             result = self.send(post, &original) => {
                 if result.is_ok() && connected.get() > 0 {
                     resender.note_needless_copy(expected);
+                    (result, None)
+                } else {
+                    (result, Some(began.elapsed()))
                 }
-                (result, Some(began.elapsed()))
             }
             replies = copies => (Ok(replies), None),
         };

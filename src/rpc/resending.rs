@@ -40,7 +40,7 @@ pub struct Resender {
 }
 
 impl Resender {
-    /// Records a response, with its latency unless it answered a copy (Karn's algorithm).
+    /// Records a response, with its latency unless a copy had connected (Karn's algorithm).
     pub fn note_response(&self, took: Option<Duration>) {
         self.silent_since.set(None);
         let Some(took) = took else { return };

@@ -126,6 +126,8 @@ impl Failover {
             _ => Duration::ZERO,
         };
         pause += turn * rivals().filter(|id| **id < me).count() as u32;
+        // Precedence defers only to lower IDs. A late member that has granted a pre-vote to a higher
+        // ID would split the vote, which takes a second to resolve.
         let has_granted = || {
             lock(&self.memory).pre_voted_at.is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS)
         };
