@@ -97,7 +97,11 @@ pub(crate) fn start_and_run(
 ) -> Result<(), StartError> {
     let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);
-    log::info!("{node}: starting in cluster {cluster}, release {release}, wire version {wire}");
+    // `bin/optimize` sets this variable.
+    let build = option_env!("GRYADKA_PROFILE_GUIDED").map_or("plain", |_| "profile-guided");
+    log::info!(
+        "{node}: starting in cluster {cluster}, release {release}, wire version {wire}, {build} build"
+    );
     context().memory_within(options.memory_budget).announce(node, options.memory_budget);
     if let Err(error) = system::disable_huge_pages() {
         log::warn!("{node}: cannot turn huge pages off, so it may need more memory: {error}");
