@@ -29,6 +29,14 @@ build_unless_given() {
   [[ -n ${GRYADKA_BIN:-} ]] || cargo build --release --bins "$@" --manifest-path "$root/Cargo.toml"
 }
 
+# optimize_unless_given: builds the programs that are shipped and sets GRYADKA_BIN to their directory,
+# unless that is set already.
+optimize_unless_given() {
+  [[ -z ${GRYADKA_BIN:-} ]] || return 0
+  "$root/bin/optimize" --zookeeper >&2
+  GRYADKA_BIN=$root/target/optimized/bin
+}
+
 # fetch_etcd_35: exports ETCD_BIN, a directory with etcd 3.5 and its etcdctl. Unless that is set
 # already, unpacks Debian 13's packages from the configured mirror into target/, installing nothing.
 fetch_etcd_35() {

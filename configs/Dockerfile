@@ -8,8 +8,14 @@ WORKDIR /source
 COPY . .
 # The commit that --version names.
 ARG GRYADKA_COMMIT
-RUN cargo build --locked --release --bins --features zookeeper && cd target/release && \
-  strip gryadka gryadka-etcd gryadkactl perseus raftkvd
+# With "plain", the programs are slower, but take less than half as long to build.
+ARG GRYADKA_BUILD=optimized
+RUN case $GRYADKA_BUILD in \
+    plain) cargo build --locked --release --bins --features zookeeper ;; \
+    optimized) rustup component add llvm-tools && bin/optimize --zookeeper && \
+      mv target/optimized/bin target/release ;; \
+    *) echo "GRYADKA_BUILD must be optimized or plain" >&2 && false ;; \
+  esac && cd target/release && strip gryadka gryadka-etcd gryadkactl perseus raftkvd
 
 FROM $BASE
 # The Helm chart's scripts use them.

@@ -7,7 +7,7 @@
 # e1 to e3 serve etcd v3 on localhost:2379, 22379 and 32379.
 x-node: &node
   image: gryadka:0.8.0
-  build: {context: .., dockerfile: configs/Dockerfile}
+  build: {context: .., dockerfile: configs/Dockerfile, args: [GRYADKA_BUILD]}
   # Unlike on-failure, this also starts the nodes after the engine or the machine has restarted.
   restart: unless-stopped
   stop_grace_period: 15s

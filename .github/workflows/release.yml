@@ -21,13 +21,13 @@ jobs:
           - {architecture: amd64, runner: ubuntu-24.04}
           - {architecture: arm64, runner: ubuntu-24.04-arm}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 60
+    timeout-minutes: 120
     container:
       # The programs must link against the C library of the image's base, which is Debian 12.
       # The version is `rust-version` of Cargo.toml.
       image: rust:1.95.0-bookworm
-      # buildah needs the right to mount and to create namespaces.
-      options: --privileged --init
+      # buildah and the tests need the right to mount and to create namespaces.
+      options: --privileged --init --tmpfs /dev/shm:exec,size=8g
     env:
       RUSTUP_TOOLCHAIN: 1.95.0
     steps:
@@ -37,7 +37,10 @@ jobs:
       # Another user owns the checkout, so git would not tell bin/release the commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: bin/release check "$GITHUB_REF_NAME"
+      # The tests are compiled by clippy, as in bin/check.
+      - run: rustup component add clippy llvm-tools
       - run: bin/release programs
+      - run: bin/release test
       - run: bin/release package
       - run: bin/release image
       - uses: actions/upload-artifact@v6

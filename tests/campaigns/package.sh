@@ -12,8 +12,8 @@ source "$root/bin/packages.sh"
 help_if_asked "$@"
 cd "$root"
 install_packages debootstrap:debootstrap
-# It tests the build that is shipped, which has more features than that of the other campaigns.
-env -u GRYADKA_BIN bin/package
+# The package's programs have more features than those of the other campaigns.
+env -u GRYADKA_BIN bin/package --plain
 system=$(mktemp -d)
 chmod 755 "$system"
 declare -A nodes=()

@@ -101,7 +101,7 @@ class Writers:
 
 
 def shell(lab: Lab, commands: str) -> str:
-    return lab.run(1, f"cd /shared\nexport ETCDCTL_API=3\n{commands}", seconds=400)
+    return lab.run(1, f"cd /shared\nexport ETCDCTL_API=3 GRYADKA_BUILD=plain\n{commands}", seconds=400)
 
 
 def inspect(lab: Lab, field: str, services: str = "") -> list[str]:

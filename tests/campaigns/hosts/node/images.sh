@@ -36,7 +36,8 @@ do_build() {
     on "$1" systemctl start docker
     on "$1" docker load <"$(pack "$builder" "$top")"
     on "$1" docker load <"$(do_wrap "$base")"
-    tar -C "$3" -c configs | on "$1" docker build --quiet --network none --file configs/Dockerfile --tag "$2" -
+    tar -C "$3" -c configs | on "$1" docker build --quiet --network none --build-arg GRYADKA_BUILD=plain \
+      --file configs/Dockerfile --tag "$2" -
   } >&2
   on "$1" docker save "$2" >"$file" && echo "$file"
 }
