@@ -209,7 +209,10 @@ impl Way {
         let call = Call::Append(rpc);
         let bytes = call.size_bytes();
         thrifty.note_sent(&append);
-        let timeout = lock(&self.sizing).timeout(began, bytes);
+        // Without the round trips, no entry reaches a follower that is a second away. The scene
+        // `proxies` of the campaign `links` shows that.
+        let round_trip = self.network.quorum.reachability.distance(self.to);
+        let timeout = lock(&self.sizing).timeout(began, bytes) + 2 * round_trip;
         let response = self.append(call, timeout).await;
         let ended = Instant::now();
         lock(&self.sizing).note_end(began..ended, bytes, response.is_ok());
