@@ -413,6 +413,21 @@ campaign_switch() {
   run_isolated members/switch.py "${etcds[@]}" "$@"
 }
 
+# The workloads of bin/optimize succeed on plain programs
+#
+#   bin/campaign training
+#
+# No other test runs them, and the package, the image and a release depend on them. Takes about
+# three minutes.
+campaign_training() {
+  read_arguments 0 0 -- "$@"
+  server=$(binary gryadka)
+  directory=$(mktemp -d)
+  cargo run --release --manifest-path "$root/Cargo.toml" --package training -- \
+    "$(dirname "$server")" "$directory"
+  rm -r "$directory"
+}
+
 # rolling upgrade from the previous release, rollback and upgrade finish, under load
 #
 #   bin/campaign upgrade

@@ -97,12 +97,19 @@ impl Cluster {
 
     /// Stops a node with SIGTERM, so that it writes its profile.
     pub fn stop_node(&mut self, node: usize) -> Result {
-        let Some(mut process) = self.nodes[node].process.take() else { return Ok(()) };
-        kill_process(Pid::from_child(&process), Signal::TERM)?;
-        let status = process.wait()?;
-        if !status.success() {
-            return Err(format!("{} ended with {status}", self.nodes[node].name).into());
+        let Node { name, process: Some(process), .. } = &mut self.nodes[node] else {
+            return Ok(());
+        };
+        kill_process(Pid::from_child(process), Signal::TERM)?;
+        let began = Instant::now();
+        while process.try_wait()?.is_none() && began.elapsed() < TIMEOUT {
+            std::thread::sleep(POLL);
         }
+        let status = process.try_wait()?.ok_or_else(|| format!("{name} does not stop"))?;
+        if !status.success() {
+            return Err(format!("{name} ended with {status}").into());
+        }
+        self.nodes[node].process = None;
         Ok(())
     }
 

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use cluster::{Cluster, Server};
+use tokio::signal::unix::{SignalKind, signal};
 
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -23,7 +24,15 @@ fn main() -> ExitCode {
         eprintln!("usage: training PROGRAMS_DIRECTORY EMPTY_DIRECTORY");
         return ExitCode::from(2);
     };
-    match actix::System::new().block_on(train(Path::new(programs), Path::new(directory))) {
+    let result = actix::System::new().block_on(async {
+        // Dropping the training kills its servers, which the signal alone would leave running.
+        let mut terminate = signal(SignalKind::terminate())?;
+        tokio::select! {
+            result = train(Path::new(programs), Path::new(directory)) => result,
+            _ = terminate.recv() => Err("received SIGTERM".into()),
+        }
+    });
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error}\nThe servers' logs are in {}.", directory.display());
