@@ -89,14 +89,26 @@ async fn script(world: &Rc<World>, directory: &Path) -> Result<(), String> {
         host(world, id).others_bytes.set(0);
         heal(world).await;
         sleep(SETTLING_TIME).await;
+        // The members' own writes can add to the memory at any time, and it takes a moment to compact.
+        if highest_percent(&accounts(world)) > 100 {
+            sleep(SETTLING_TIME).await;
+        }
         check(world).await?;
     }
     Ok(())
 }
 
+fn accounts(world: &World) -> Vec<Account> {
+    MEMBERS.into_iter().filter_map(|id| account(world, id)).collect()
+}
+
+fn highest_percent(accounts: &[Account]) -> u64 {
+    accounts.iter().map(kept_percent).max().unwrap_or(0)
+}
+
 async fn check(world: &World) -> Result<(), String> {
-    let accounts = Vec::from_iter(MEMBERS.into_iter().filter_map(|id| account(world, id)));
-    let percent = accounts.iter().map(kept_percent).max().unwrap_or(0);
+    let accounts = accounts(world);
+    let percent = highest_percent(&accounts);
     let compacted = world.within(1, async |_, api| api.v3().status().compacted).await;
     let has_discarded = compacted > Some(0);
     world.count(|counts| counts.fitted_rounds += u64::from(has_discarded));
