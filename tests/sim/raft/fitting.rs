@@ -91,7 +91,7 @@ async fn script(world: &Rc<World>, directory: &Path) -> Result<(), String> {
         sleep(SETTLING_TIME).await;
         // The members' own writes can add to the memory at any time, and it takes a moment to compact.
         if highest_percent(&accounts(world)) > 100 {
-            sleep(SETTLING_TIME).await;
+            sleep(SETTLING_TIME / 2).await;
         }
         check(world).await?;
     }

@@ -79,19 +79,18 @@ impl Replica {
             }
             let is_waiting_for_disk = is_alone && standing.is_candidate;
             let is_reluctant = self.options.priority() == 0 || !self.quorum.may_campaign();
-            let mut pause = dice.random_range(election.0..election.1);
             if is_reluctant && !is_alone && skipped < SKIPPED_CAMPAIGNS {
+                // `random` stays, because a later `first_due` would begin the count again.
                 skipped += u32::from(self.takes_part());
-                // A skipped campaign splits no vote. If all voters are reluctant, a random pause
-                // would only prolong the outage, and undo the order of their slots.
-                pause = election.0;
-            } else if !is_waiting_for_disk
-                && self.prepare_campaign(standing.voters.contains(&me)).await
-            {
-                self.consensus.campaign(!is_alone).await;
+            } else {
+                if !is_waiting_for_disk
+                    && self.prepare_campaign(standing.voters.contains(&me)).await
+                {
+                    self.consensus.campaign(!is_alone).await;
+                }
+                random = dice.random();
             }
-            random = dice.random();
-            retry_at = Instant::now() + round_trip + pause;
+            retry_at = Instant::now() + round_trip + dice.random_range(election.0..election.1);
         }
     }
 
