@@ -30,11 +30,20 @@ build_unless_given() {
 }
 
 # optimize_unless_given: builds the programs that are shipped and sets GRYADKA_BIN to their directory,
-# unless that is set already.
+# unless that is set already. Without the tools for a profile, it warns and builds plain programs.
 optimize_unless_given() {
+  local status=0
   [[ -z ${GRYADKA_BIN:-} ]] || return 0
-  "$root/bin/optimize" --zookeeper >&2
-  GRYADKA_BIN=$root/target/optimized/bin
+  "$root/bin/optimize" --zookeeper >&2 || status=$?
+  case $status in
+    0) GRYADKA_BIN=$root/target/optimized/bin ;;
+    3)
+      echo "warning: building plain programs instead, which are slower" >&2
+      build_unless_given --features zookeeper --target-dir "$root/target"
+      GRYADKA_BIN=$root/target/release
+      ;;
+    *) exit "$status" ;;
+  esac
 }
 
 # fetch_etcd_35: exports ETCD_BIN, a directory with etcd 3.5 and its etcdctl. Unless that is set

@@ -39,7 +39,8 @@ jobs:
       - run: bin/release check "$GITHUB_REF_NAME"
       # The tests are compiled by clippy, as in bin/check.
       - run: rustup component add clippy llvm-tools
-      - run: bin/release programs
+      # Unlike `bin/release programs` alone, this never falls back to a plain build.
+      - run: bin/optimize --zookeeper && GRYADKA_BIN=target/optimized/bin bin/release programs
       - run: bin/release test
       - run: bin/release package
       - run: bin/release image
