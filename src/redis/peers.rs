@@ -1,4 +1,4 @@
-//! The other nodes that serve Redis clients, as discovery presents them.
+//! Tracks the other nodes that serve Redis clients, for the commands with which clients find nodes.
 //!
 //! A node asks their client listeners where they serve Redis. While it has subscribers, it also
 //! checks their health, and offers itself in place of one that is down.
@@ -96,64 +96,77 @@ impl Peers {
     }
 
     pub fn subscribe(&self) -> broadcast::Receiver<Announcement> {
-        if self.announcements.receiver_count() == 0 {
+        if !self.has_subscribers() {
             self.ask_now.notify_waiters();
         }
         self.announcements.subscribe()
     }
 
+    fn has_subscribers(&self) -> bool {
+        self.announcements.receiver_count() > 0
+    }
+
+    /// Polls one node forever. Records its address, and announces each of its outages once.
     async fn follow(self: Arc<Self>, name: String, url: HttpUrl, service: Service) {
         let destination = Destination::default();
-        let (mut client, mut failures) = ((tls_generation(), new_client(&destination)), 0);
+        let mut generation = tls_generation();
+        let mut client = new_client(&destination);
+        let mut failures = 0;
         let mut is_announced = false;
         loop {
-            if client.0 != tls_generation() {
-                client = (tls_generation(), new_client(&destination));
+            if generation != tls_generation() {
+                generation = tls_generation();
+                client = new_client(&destination);
             }
-            let get = |path| client.1.get(format!("{url}{path}")).send();
-            let version = async { get("/version").await.ok()?.json::<Version>().await.ok() };
-            let version = timeout(REQUEST_TIMEOUT, version).await.ok().flatten();
-            let version = version.filter(|it| it.node == name);
-            let has_responded = version.is_some();
-            if let Some(Version { redis, .. }) = version {
+            let version = fetch_version(&client, &url).await.filter(|it| it.node == name);
+            if let Some(version) = &version {
                 destination.report(Responder::Expected);
-                let address = redis.map(|listener| reachable(listener, url.host()));
+                let address = version.redis.map(|listener| reachable(listener, url.host()));
                 self.known.send_modify(|known| drop(known.insert(name.clone(), address)));
             }
-            let address = self.known.borrow().get(&name).cloned();
-            let has_subscribers = || self.announcements.receiver_count() > 0;
-            if let Some(Some(address)) = address.clone().filter(|_| has_subscribers()) {
-                // A node that is out of space still serves reads, and releases locks.
-                let health = async {
-                    Some(get("/health?exclude=NOSPACE").await.ok()?.status().is_success())
-                };
-                if has_responded && timeout(REQUEST_TIMEOUT, health).await == Ok(Some(true)) {
-                    (failures, is_announced) = (0, false);
+            let entry = self.known.borrow().get(&name).cloned();
+            let has_ever_responded = entry.is_some();
+            if self.has_subscribers()
+                && let Some(address) = entry.flatten()
+            {
+                if version.is_some() && is_healthy(&client, &url).await {
+                    failures = 0;
+                    is_announced = false;
                 } else {
                     failures = MAX_FAILURES.min(failures + 1);
                 }
+                // This node offers itself as the replacement only if it has a quorum.
                 if failures == MAX_FAILURES && !is_announced && service.confirm_registers().await {
                     is_announced = self.announcements.send(Announcement::PeerDown(address)).is_ok();
                 }
             }
-            if !has_responded {
+            if version.is_none() {
                 // The node's name may have another address by now.
                 destination.report(Responder::Unknown);
-                client.1 = new_client(&destination);
+                client = new_client(&destination);
             }
-            let interval =
-                if has_subscribers() || address.is_none() { INTERVAL } else { IDLE_INTERVAL };
+            let is_idle = has_ever_responded && !self.has_subscribers();
+            let interval = if is_idle { IDLE_INTERVAL } else { INTERVAL };
             let _ = timeout(interval, self.ask_now.notified()).await;
         }
     }
 }
 
+async fn fetch_version(client: &awc::Client, url: &HttpUrl) -> Option<Version> {
+    let fetch = async { client.get(format!("{url}/version")).send().await.ok()?.json().await.ok() };
+    timeout(REQUEST_TIMEOUT, fetch).await.ok()?
+}
+
+/// A node that is out of space counts as healthy, because it still serves reads and releases locks.
+async fn is_healthy(client: &awc::Client, url: &HttpUrl) -> bool {
+    let request = client.get(format!("{url}/health?exclude=NOSPACE")).send();
+    matches!(timeout(REQUEST_TIMEOUT, request).await, Ok(Ok(it)) if it.status().is_success())
+}
+
 fn new_client(destination: &Destination) -> awc::Client {
     let (connect, handshake) = (REQUEST_TIMEOUT, REQUEST_TIMEOUT);
-    http_client_to(
-        destination,
-        Bounds { connections: 1, connect, handshake, idle: 2 * IDLE_INTERVAL },
-    )
+    let bounds = Bounds { connections: 1, connect, handshake, idle: 2 * IDLE_INTERVAL };
+    http_client_to(destination, bounds)
 }
 
 /// Prefers the node's advertised name, which its certificate has, to the listener's own address.

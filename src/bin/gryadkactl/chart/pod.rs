@@ -1,13 +1,17 @@
-//! Starts a pod's server, as [`standing`] decides from its volume and the cluster's members.
+//! The commands that run inside a server pod of the Helm chart.
+//!
+//! [`start`] is the container's entry point. It compares the pod's volume with the cluster's members
+//! to decide whether the server resumes, joins or bootstraps, and then executes the server.
+//! [`attend`] runs alongside the server. An operator runs [`recover`] after the quorum is lost.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command};
 use std::time::{Duration, SystemTime};
-use std::{env, fs};
+use std::{env, fs, io};
 
 use etcd_bootstrap::directory::{IDENTITY_FILE, Identity, OWN_DIRECTORY};
 use gryadka::ctl::rollout::Ordinal;
@@ -25,9 +29,11 @@ use super::members::{self, View};
 use super::release::{MAX_REPLICAS, Release, failed, is_ready};
 use super::{caspaxos_files, caspaxos_users};
 
-/// The names of empty marker files on the volume.
+/// A marker file: the next start makes this pod's data a new cluster with one member.
 const RECOVERS: &str = "recover";
+/// A marker file: this pod has bootstrapped a cluster that is to be filled from a backup.
 const AWAITS_RESTORE: &str = "awaits-restore";
+/// A marker file: a CASPaxos server has served this volume's data with authentication.
 const HAD_USERS: &str = "had-users";
 
 /// A pod's persistent volume, which holds the server's data and the chart's marker files.
@@ -63,6 +69,18 @@ impl Volume<'_> {
         read_configuration(&self.node().join("configuration.json")).ok()?
     }
 
+    /// Returns the pods that the stored CASPaxos configuration lists. Pod 2 has the acceptor `a2`.
+    fn acceptors(&self) -> Option<BTreeSet<Ordinal>> {
+        let stored = self.configuration()?;
+        let names = stored.configuration.acceptors().map(|id| id.to_string());
+        Some(names.filter_map(|name| name.get(1..)?.parse().ok()).collect())
+    }
+
+    fn has_former_data(&self) -> bool {
+        !self.directories(&former(None)).is_empty()
+    }
+
+    /// Describes the data on this volume, or returns `None` if there is none.
     fn stored(&self, own: Ordinal) -> Option<Stored> {
         let (node, is_raft) = (self.node(), self.0.is_raft());
         let cluster =
@@ -125,30 +143,35 @@ fn former(cluster: Option<ClusterId>) -> String {
 
 /// Replaces this process with the server.
 pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Result {
-    let (volume, (program, flags)) = (Volume(release), server.split_first().ok_or("no command")?);
+    let volume = Volume(release);
+    let (program, flags) = server.split_first().ok_or("no command")?;
     volume.check_settings(own).await?;
     let command = || {
         let mut command = Command::new(program);
         command.args(flags);
         // Pass the password file in a variable, as an unknown flag would fail an earlier release.
-        let is_protected = release.is_raft() && release.kind().has_users;
-        command.envs(
-            is_protected.then(|| ("ETCD_ROOT_PASSWORD_FILE", release.passwords().join("root"))),
-        );
+        if release.is_raft() && release.kind().has_users {
+            command.env("ETCD_ROOT_PASSWORD_FILE", release.passwords().join("root"));
+        }
         command
     };
     let recovers = volume.has(RECOVERS);
     let view = if recovers { None } else { settle(&volume, own).await? };
-    let (mut server, credentials) = (command(), digest_of_credentials(release));
-    server.args((release.restores && volume.has(AWAITS_RESTORE)).then_some("--await-restore"));
-    // Make a new cluster wait for all pods even under `--await-restore`: `restore.from` may be
-    // left over, and an absent pod may have newer data than the backup.
+    let credentials = digest_of_credentials(release);
+    let mut server = command();
+    if release.restores && volume.has(AWAITS_RESTORE) {
+        server.arg("--await-restore");
+    }
+    // With `--await-restore`, a majority of empty pods could otherwise form a cluster. The chart's
+    // value `restore.from` may be set only from an earlier restore, while an absent pod has newer data.
     server.env("GRYADKA_RESTORE_NEEDS_ALL", "1");
-    let mut wanted = BTreeSet::from_iter((0..release.replicas).chain([own]));
-    if view.is_none() && volume.stored(own).is_none() {
-        // After an unfinished shrink, a new cluster must include the members due to leave.
-        wanted
-            .extend(members::unconfirmed(release).await.into_iter().flat_map(|it| it.members.all));
+    let mut wanted: BTreeSet<_> = (0..release.replicas).chain([own]).collect();
+    // After an unfinished shrink, a new cluster must include the members due to leave.
+    if view.is_none()
+        && volume.stored(own).is_none()
+        && let Ok(unconfirmed) = members::unconfirmed(release).await
+    {
+        wanted.extend(unconfirmed.members.all);
     }
     if release.is_raft() {
         if recovers {
@@ -157,13 +180,7 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
         server.args(initial_cluster(release, own, view.as_ref(), wanted));
     } else {
         // Until the acceptors first change, every node must list the initial ones.
-        let stored = volume.configuration().map(|it| {
-            it.configuration
-                .acceptors()
-                .filter_map(|id| id.to_string().get(1..)?.parse().ok())
-                .collect()
-        });
-        let initial = stored.or(view.map(|it| it.members.all)).unwrap_or(wanted);
+        let initial = volume.acceptors().or(view.map(|it| it.members.all)).unwrap_or(wanted);
         let file = caspaxos_files::write_all(release, own, &initial)?;
         if recovers {
             volume.mark(RECOVERS, false)?;
@@ -171,13 +188,17 @@ pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Resu
         }
         server.arg(file);
     }
-    if reloads(release) || !volume.directories(&former(None)).is_empty() {
-        let settings = env::args_os().skip(1).take_while(|word| word != "start");
-        let mut attendant = Command::new(env::current_exe().map_err(|error| error.to_string())?);
-        attendant.args(settings).args(["attend", &own.to_string(), &credentials.to_string()]);
-        attendant.spawn().map_err(|error| error.to_string())?;
+    if reloads(release) || volume.has_former_data() {
+        spawn_attendant(own, credentials).map_err(|error| error.to_string())?;
     }
     Err(failed(Path::new(program))(server.exec()))
+}
+
+/// Runs [`attend`] in a child process, with this process's options.
+fn spawn_attendant(own: Ordinal, credentials: u64) -> io::Result<Child> {
+    let options = env::args_os().skip(1).take_while(|word| word != "start");
+    let arguments = ["attend", &own.to_string(), &credentials.to_string()];
+    Command::new(env::current_exe()?).args(options).args(arguments).spawn()
 }
 
 /// Moves aside data of a former member or another cluster, and on Raft waits until this pod is a
@@ -235,9 +256,11 @@ fn initial_cluster(
             None => format!("{}={}", it.name, it.peer_url),
         })),
     };
-    let joins =
-        (view.is_some() && members.len() > 1).then(|| "--initial-cluster-state=existing".into());
-    [format!("--initial-cluster={}", members.join(","))].into_iter().chain(joins).collect()
+    let mut flags = vec![format!("--initial-cluster={}", members.join(","))];
+    if view.is_some() && members.len() > 1 {
+        flags.push("--initial-cluster-state=existing".into());
+    }
+    flags
 }
 
 /// Runs the server once with `--force-new-cluster`.
@@ -271,8 +294,7 @@ fn digest_of_credentials(release: &Release) -> u64 {
 /// set aside once the member is healthy.
 pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result {
     let (volume, server) = (Volume(release), getppid().ok_or("the server has ended")?);
-    let has_leftovers = || !volume.directories(&former(None)).is_empty();
-    while getppid() == Some(server) && (reloads(release) || has_leftovers()) {
+    while getppid() == Some(server) && (reloads(release) || volume.has_former_data()) {
         let digest = digest_of_credentials(release);
         // The server handles the signal only once it is listening.
         if reloads(release) && digest != loaded && TcpStream::connect("127.0.0.1:2379").is_ok() {
@@ -280,7 +302,7 @@ pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result 
             caspaxos_users::write(release).and_then(reload).unwrap_or_else(warn);
             loaded = digest;
         }
-        if has_leftovers()
+        if volume.has_former_data()
             && is_ready(&release.url(own)).await
             && let Ok(view) = members::read(release, own, true).await
             && view.listing(own).place == Place::Started

@@ -1,5 +1,8 @@
 //! `Budget`, a memory limit that clients share fairly. A reservation waits for its client's turn,
 //! and slow connections that keep it waiting are closed.
+//!
+//! Each kind of message has a budget, whose size follows what the other kinds leave of the `Total`.
+//! A budget can also belong to a pool, which is a second budget that its reservations take from.
 
 mod reservation;
 
@@ -50,13 +53,18 @@ pub struct Budget {
     total: Option<(Arc<Total>, usize)>,
     /// Whether a sixteenth of the budget is kept for small messages of clients that hold little.
     has_room_for_small: bool,
+    /// Grants the units of every reservation.
     all: Limit,
+    /// Grants the units of a large reservation, before that takes them from `all` too.
     large: Limit,
     /// Counts the reserved units whose holders are never evicted.
     lasting: Limit,
-    /// When slow connections were last looked for: of any client, and of other clients only.
-    evicted_at: Mutex<[Option<Instant>; 2]>,
+    /// When a waiter last looked for slow connections of any client.
+    evicted_any_at: Mutex<Option<Instant>>,
+    /// When a waiter last looked for slow connections of clients other than its own.
+    evicted_others_at: Mutex<Option<Instant>>,
     queue: Queue,
+    /// The bytes of [`Budget::charge`], which are in use without a reservation.
     charged_bytes: AtomicUsize,
     peak_bytes: AtomicUsize,
 }
@@ -64,24 +72,23 @@ pub struct Budget {
 impl Budget {
     pub fn new(name: &'static str, limit_bytes: usize, clients: Arc<Registry>) -> Budget {
         let units = to_units(limit_bytes);
-        let (evicted_at, charged_bytes, peak_bytes) = Default::default();
-        let (all, large) = (Limit::new(units), Limit::new(units / 4 * 3));
-        let queue = Queue::new(format!("memory for {}", name.replace('_', " ")));
+        let large_units = units / 4 * 3;
         Budget {
             name,
             clients,
             units: units.into(),
-            large_units: (units / 4 * 3).into(),
+            large_units: large_units.into(),
             pool: None,
             total: None,
             has_room_for_small: false,
-            all,
-            large,
+            all: Limit::new(units),
+            large: Limit::new(large_units),
             lasting: Limit::new(0),
-            evicted_at,
-            queue,
-            charged_bytes,
-            peak_bytes,
+            evicted_any_at: Mutex::default(),
+            evicted_others_at: Mutex::default(),
+            queue: Queue::new(format!("memory for {}", name.replace('_', " "))),
+            charged_bytes: AtomicUsize::new(0),
+            peak_bytes: AtomicUsize::new(0),
         }
     }
 
@@ -211,6 +218,7 @@ impl Budget {
         self.pool.as_ref().filter(|_| !ShortcutBug::SkipsPool.is_planted())
     }
 
+    /// Reserves bytes of this budget alone, without its pool.
     async fn reserve_own(
         self: &Arc<Self>,
         bytes: usize,
@@ -220,8 +228,9 @@ impl Budget {
         if reservation.try_resize_own(bytes) || reservation.try_borrow(bytes) {
             return Ok(reservation);
         }
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        let grace = OWN_GRACE_PERIOD.min(time_left / 3);
         // Boxed to keep the futures of ordinary requests small.
-        let grace = OWN_GRACE_PERIOD.min(deadline.saturating_duration_since(Instant::now()) / 3);
         Box::pin(self.queue.wait(deadline, self.wait_for(bytes, grace))).await
     }
 
@@ -261,8 +270,9 @@ impl Budget {
         let units = self.units_for(bytes);
         let reserve = async {
             let large = take(&self.large, large_units(units)).await?;
-            // The budget may have shrunk meanwhile.
-            let all = take(&self.all, large.as_ref().map_or(units, Grant::amount)).await?;
+            // The first grant is smaller than requested if the budget has shrunk meanwhile.
+            let units = large.as_ref().map_or(units, Grant::amount);
+            let all = take(&self.all, units).await?;
             self.record_peak();
             Ok(Reservation { granted_bytes: bytes, all, large, ..self.nothing() })
         };
@@ -278,13 +288,14 @@ impl Budget {
         loop {
             sleep(RETRY_INTERVAL).await;
             let spares_own = Instant::now() < spares_own_until;
-            let evicted_at = &mut lock(&self.evicted_at)[usize::from(spares_own)];
+            let mut evicted_at =
+                lock(if spares_own { &self.evicted_others_at } else { &self.evicted_any_at });
             if evicted_at.is_none_or(|at| at.elapsed() >= RETRY_INTERVAL) {
                 *evicted_at = Some(Instant::now());
                 let why = "it transfers large messages slowly, and others wait for their memory";
-                [&self.large, &self.all].iter().for_each(|limit| {
-                    limit.evict_slow_holders(&self.clients, UNIT_BYTES, spares_own, why)
-                });
+                for limit in [&self.large, &self.all] {
+                    limit.evict_slow_holders(&self.clients, UNIT_BYTES, spares_own, why);
+                }
             }
         }
     }
