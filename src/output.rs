@@ -14,8 +14,8 @@ use prometheus::{IntCounter, IntCounterVec, register_int_counter_vec};
 
 const MAX_WAITING_BYTES: usize = 4 << 20;
 /// The timeout of [`Output::push_and_wait`], and how long callers stop waiting after it expires.
-const PATIENCE: Duration = Duration::from_millis(100);
-const IMPATIENT_FOR: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
+const NO_WAIT_PERIOD: Duration = Duration::from_secs(30);
 /// How long lines are batched for one write, unless a caller is waiting for them.
 const BATCH_TIME: Duration = Duration::from_millis(10);
 /// How soon a marker that could not be written is tried again.
@@ -55,7 +55,7 @@ struct State {
     finished: u64,
     is_awaited: bool,
     is_asleep: bool,
-    impatient_until: Option<Instant>,
+    no_wait_until: Option<Instant>,
 }
 
 impl Output {
@@ -90,8 +90,8 @@ impl Output {
     /// process that is killed has logged what it did.
     pub fn push_and_wait(&self, lines: &[u8]) {
         self.push(lines);
-        if lock(&self.0.state).impatient_until < Some(Instant::now()) && !self.wait(PATIENCE) {
-            lock(&self.0.state).impatient_until = Some(Instant::now() + IMPATIENT_FOR);
+        if lock(&self.0.state).no_wait_until < Some(Instant::now()) && !self.wait(WRITE_TIMEOUT) {
+            lock(&self.0.state).no_wait_until = Some(Instant::now() + NO_WAIT_PERIOD);
         }
     }
 

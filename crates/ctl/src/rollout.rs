@@ -21,7 +21,7 @@ pub use self::removal::next_removal;
 pub type Ordinal = u32;
 
 /// How long a pod may be unhealthy before it is no longer assumed to be restarting.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
 /// The settings that the pods of a running cluster cannot change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -218,7 +218,7 @@ fn await_quorum(facts: &Facts) -> Option<Step> {
     // If every pod has started but none is ready, their old settings may be at fault, so update
     // them. An update that keeps a server from starting then stops after one pod.
     let is_stuck = |n| facts.pod(n).has_started && !facts.pod(n).is_ready;
-    let is_due = |n: &Ordinal| facts.pod(*n).is_outdated && facts.pod(*n).since >= PATIENCE;
+    let is_due = |n: &Ordinal| facts.pod(*n).is_outdated && facts.pod(*n).since >= GRACE_PERIOD;
     Some(match (0..facts.replicas).find(is_due).filter(|_| (0..facts.replicas).all(is_stuck)) {
         Some(n) => Step::Replace(n, Reason::NoneIsReady),
         None => Step::Wait("the cluster has no quorum".into()),
@@ -307,7 +307,7 @@ fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
     // An unhealthy pod goes first: no other may stop while it is down, and the update may fix it.
     let next = *outdated.iter().find(|n| !facts.pod(**n).is_healthy).or(outdated.last())?;
     // A pod with the new template is not considered lost, because the update may keep it down.
-    let is_lost = |pod: &Pod| (pod.is_outdated || !pod.exists) && pod.since >= PATIENCE;
+    let is_lost = |pod: &Pod| (pod.is_outdated || !pod.exists) && pod.since >= GRACE_PERIOD;
     let is_in_the_way = |n: &&Ordinal| **n != next && !facts.pod(**n).is_healthy;
     Some(match members.iter().find(is_in_the_way) {
         // A member that is lost anyway must not block the upgrade that removes it.

@@ -21,7 +21,7 @@ const ACCEPTORS_SERVE: &str = "it has no store of its own to verify, and all acc
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
 /// How long the members may take to compare states, on top of twice the scrub's duration.
-const PATIENCE: Duration = Duration::from_secs(30);
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Makes every node verify its store, and prints the results. Fails unless all are intact.
 pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
@@ -41,14 +41,14 @@ pub async fn scrub(cluster: &ClusterHandle) -> Result<(), ControlError> {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
         let started = join_all(started).await;
         let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
-        let patience = 2 * began.elapsed() + PATIENCE;
+        let timeout = 2 * began.elapsed() + COMPARE_TIMEOUT;
         let scrubbed = nodes.iter().zip(started).zip(results);
         let compared = scrubbed.map(async |((node, started), result)| {
             if result == Ok(None) {
                 return result;
             }
             started.map_err(|error| error.to_string())?;
-            wait(node, index, patience).await.map(Some)
+            wait(node, index, timeout).await.map(Some)
         });
         results = join_all(compared).await;
     }
@@ -84,7 +84,7 @@ async fn names(cluster: &ClusterHandle) -> Vec<String> {
     cluster.nodes().iter().zip(versions).map(name).collect()
 }
 
-async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result<String, String> {
+async fn wait(node: &Operator, index: Option<u64>, timeout: Duration) -> Result<String, String> {
     let began = Instant::now();
     loop {
         let told = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
@@ -103,7 +103,7 @@ async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result
                 let megabytes = state.scrub.bytes.div_ceil(1_000_000);
                 let compared = if index.is_some() { ", and a majority has its state" } else { "" };
                 return Ok(format!("{megabytes} MB are intact{compared}"));
-            } else if began.elapsed() > patience {
+            } else if began.elapsed() > timeout {
                 return Err("its bytes are intact, but the comparison has no result".into());
             }
         }

@@ -17,12 +17,12 @@ use crate::kinship::{InitialCluster, Kinship};
 
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
 /// left out needs a snapshot later.
-const CONVERSION_PATIENCE: Duration = Duration::from_secs(60);
+const CONVERSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a member that has lost its data looks for itself in a running cluster before it may
 /// exit.
-const LOOKUP_PATIENCE: Duration = Duration::from_secs(10);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the listed peers must be unreachable before a member joins a [`Kinship::Namesake`].
-const PEERS_PATIENCE: Duration = Duration::from_secs(30);
+const PEERS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limits the number of URLs that other members can make this member poll.
 pub const MAX_URLS: usize = 300;
 
@@ -102,7 +102,7 @@ impl Lookout {
                 return format!(
                     "cluster {cluster} at {url} lists this member's name and URL, but has another \
                      token. This member joins it if no peer in its settings responds for \
-                     {PEERS_PATIENCE:?}"
+                     {PEERS_TIMEOUT:?}"
                 );
             }
             format!(
@@ -128,7 +128,7 @@ impl Lookout {
             (Step::Promise(_) | Step::Accept(..), Start::Rejoin) => Step::Wait(lost()),
             (Step::Promise(_) | Step::Accept(..), Start::Wait(why)) => Step::Wait(why.to_string()),
             (Step::Exit(why), _)
-                if may_be_repaired && (listened < LOOKUP_PATIENCE || has_lost_its_data) =>
+                if may_be_repaired && (listened < LOOKUP_TIMEOUT || has_lost_its_data) =>
             {
                 Step::Wait(why)
             }
@@ -143,7 +143,7 @@ impl Lookout {
     /// the earlier cluster still exists.
     fn needs(&self, may_be_repaired: bool, listened: Duration, is_settled: bool) -> Needs {
         let is_converting = self.heard.values().any(|peer| *peer == PeerStatus::Converting);
-        let has_waited = is_settled && (!is_converting || listened >= CONVERSION_PATIENCE);
+        let has_waited = is_settled && (!is_converting || listened >= CONVERSION_TIMEOUT);
         match self.signs.obstacle(false, listened) {
             Some(sign) if may_be_repaired => Needs::All(sign.to_string()),
             None if may_be_repaired && !self.awaits_restore => Needs::All(
@@ -187,7 +187,7 @@ impl Lookout {
         else {
             return None;
         };
-        let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_PATIENCE;
+        let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_TIMEOUT;
         match initial.kinship(url, roster) {
             // A peer that is being repaired knows no members yet.
             _ if roster.members.is_empty() => {

@@ -183,10 +183,10 @@ impl Failover {
         let Some(url) = self.consensus.url_of(leader) else { return false };
         let fails = async || {
             // A timeout proves nothing, so the call is abandoned before it can time out.
-            let patience = self.election.0 / 2;
-            let probe = || self.peers.call(leader, &url, Lane::Control, Call::Probe, 2 * patience);
+            let max_wait = self.election.0 / 2;
+            let probe = || self.peers.call(leader, &url, Lane::Control, Call::Probe, 2 * max_wait);
             self.connections.is_disconnected(leader)
-                && timeout(patience, probe()).await.is_ok_and(|reply| reply.is_err())
+                && timeout(max_wait, probe()).await.is_ok_and(|reply| reply.is_err())
         };
         if !fails().await {
             return false;

@@ -27,7 +27,7 @@ const STEP_PAUSE: Duration = Duration::from_millis(20);
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 const SILENCE_PAUSE: Duration = Duration::from_millis(200);
 /// The minimum time that a majority waits for the other voters.
-const MIN_PATIENCE: Duration = Duration::from_secs(1);
+const MIN_WAIT: Duration = Duration::from_secs(1);
 const QUEUED_CALLS: usize = 64;
 
 /// A member that is looking for its cluster.
@@ -106,7 +106,7 @@ impl Bootstrapping<'_> {
                             url,
                             inquirer.clone(),
                             lookout.clone(),
-                            self.patience(),
+                            self.max_wait(),
                             began,
                         ));
                     }
@@ -115,7 +115,7 @@ impl Bootstrapping<'_> {
                 if std::mem::replace(&mut count, now) < now {
                     since = Instant::now();
                 }
-                let is_settled = since.elapsed() >= self.patience();
+                let is_settled = since.elapsed() >= self.max_wait();
                 let step = || seen.next(me, self.flags, began.elapsed(), is_settled);
                 ((seen.tried == asked).then(step), members)
             };
@@ -133,10 +133,10 @@ impl Bootstrapping<'_> {
                 Some(step @ (Step::Promise(_) | Step::Accept(..))) => me.take(step),
                 Some(Step::Exit(why)) => {
                     // Wait before exiting, so the others see this member and log the reason too.
-                    sleep(MIN_PATIENCE).await;
+                    sleep(MIN_WAIT).await;
                     return Err(refusal(me, &why));
                 }
-                Some(Step::Wait(why)) if began.elapsed() >= self.patience() => {
+                Some(Step::Wait(why)) if began.elapsed() >= self.max_wait() => {
                     let why = format!("no cluster yet: {why}");
                     warning.say(&why);
                     let own = me.origin.members.get(&me.id).cloned().unwrap_or_default();
@@ -156,8 +156,8 @@ impl Bootstrapping<'_> {
         }
     }
 
-    fn patience(&self) -> Duration {
-        self.election_timeout.max(MIN_PATIENCE)
+    fn max_wait(&self) -> Duration {
+        self.election_timeout.max(MIN_WAIT)
     }
 
     fn heeds_signs(&self, me: &Candidate) -> bool {
@@ -238,7 +238,7 @@ async fn keep_asking(
     url: HttpUrl,
     inquirer: Rc<Inquirer>,
     lookout: Rc<RefCell<Lookout>>,
-    patience: Duration,
+    max_wait: Duration,
     started: Instant,
 ) {
     let observe = |seen| lookout.borrow_mut().observe(&url, seen);
@@ -251,16 +251,16 @@ async fn keep_asking(
         // A timeout does not distinguish a hung process from a host that is down.
         let probe = async {
             sleep(SILENCE_PAUSE).await;
-            let accepts = resolver::connect(url.host(), url.port(), patience).await.is_ok();
+            let accepts = resolver::connect(url.host(), url.port(), max_wait).await.is_ok();
             observe(if accepts { Observation::Unresponsive } else { Observation::Absent });
             std::future::pending().await
         };
         let began = Instant::now();
         let status = tokio::select! {
-            status = ask(&inquirer, &url, 2 * patience) => status,
+            status = ask(&inquirer, &url, 2 * max_wait) => status,
             never = probe => never,
         };
-        if status.is_none() && began.elapsed() < patience {
+        if status.is_none() && began.elapsed() < max_wait {
             observe(Observation::Absent);
         }
         let pause = if status.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };

@@ -31,7 +31,7 @@ const RESTORE_NEEDS_ALL: &str = "GRYADKA_RESTORE_NEEDS_ALL";
 /// The file to which the [`Record`] is renamed once the member has its identity.
 const FOUNDED: &str = "founded.json";
 /// How long a new member looks for itself in the member list before it exits.
-const JOIN_PATIENCE: Duration = Duration::from_secs(60);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the member's identity and whether it has data. Afterwards etcd cannot use the directory.
 pub fn prepare(plan: &Plan, front: &EtcdFront) -> Result<(Identity, bool), String> {
@@ -67,7 +67,7 @@ pub fn prepare(plan: &Plan, front: &EtcdFront) -> Result<(Identity, bool), Strin
 
 fn look_up(plan: &Plan) -> Result<Identity, String> {
     let Ok(Bootstrap::Existing { own, others }) = &plan.bootstrap else { unreachable!("it joins") };
-    let (id, members) = actix::System::new().block_on(rpc::discover(own, others, JOIN_PATIENCE))?;
+    let (id, members) = actix::System::new().block_on(rpc::discover(own, others, JOIN_TIMEOUT))?;
     Ok(Identity { id, members, join: true })
 }
 

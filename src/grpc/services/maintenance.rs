@@ -134,7 +134,7 @@ pub async fn hash_kv(call: Call, request: HashKvRequest) -> Result<HashKvRespons
 /// Waits until compacted versions are removed, and briefly for their space to be returned.
 pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentResponse, Error> {
     /// etcdctl gives up after five seconds.
-    const PATIENCE: Duration = Duration::from_secs(4);
+    const MAX_WAIT: Duration = Duration::from_secs(4);
     let v3 = call.v3();
     if v3.quota_bytes().is_some() {
         v3.try_catch_up().await?;
@@ -143,7 +143,7 @@ pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentRe
         free_deleted_names(v3).await?;
     }
     v3.reclaimed(v3.status().compacted).await?;
-    v3.raft().ask(PATIENCE, Task::Defragment).await.map_err(|_| Error::Stopped)?;
+    v3.raft().ask(MAX_WAIT, Task::Defragment).await.map_err(|_| Error::Stopped)?;
     Ok(DefragmentResponse { header: Some(call.header()) })
 }
 

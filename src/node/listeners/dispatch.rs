@@ -272,11 +272,11 @@ impl Entrance {
         // The cap and injected faults also apply to a client that has sent nothing yet.
         let (connection, chaos) =
             (self.cap.connections.track(), self.chaos.note_client(tcp(&stream)));
-        let patience = if matches!(stream, Stream::Right(_)) { TLS_TIMEOUT } else { HEAD_TIMEOUT };
+        let max_wait = if matches!(stream, Stream::Right(_)) { TLS_TIMEOUT } else { HEAD_TIMEOUT };
         let is_http2 = tokio::select! {
             biased;
             () = connection.dismissed() => return,
-            is_http2 = timeout(patience, is_http2(&mut stream)) => is_http2,
+            is_http2 = timeout(max_wait, is_http2(&mut stream)) => is_http2,
         };
         match is_http2 {
             Ok(Ok(true)) => {

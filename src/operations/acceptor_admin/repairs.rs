@@ -23,13 +23,13 @@ const POLL: Duration = Duration::from_millis(500);
 /// How long a corrupt acceptor waits for another acceptor's status.
 const SPARING_TIMEOUT: Duration = Duration::from_millis(300);
 /// The takeover timeout: how long another proposer may take per step, and per key of a rescan.
-const PATIENCE: Duration = Duration::from_secs(2);
-const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(2);
+const TIME_PER_KEY: Duration = Duration::from_millis(1);
 /// The longest takeover timeout while a rescan copies keys to the acceptor under repair. It is
 /// short because the acceptor's growing key count shows the progress.
-const MAX_FILLING_PATIENCE: Duration = Duration::from_secs(3);
+const MAX_FILLING_TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest takeover timeout for any other rescan.
-const MAX_PATIENCE: Duration = Duration::from_secs(30);
+const MAX_RESCAN_TIMEOUT: Duration = Duration::from_secs(30);
 const RESUMING: &str = "the acceptors have come back from copies of their data; going on from the \
     newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
     with release 0.6.0 or later, and with free space for a safety copy to which you can go back \
@@ -64,11 +64,11 @@ impl AcceptorAdmin {
                 if matches!(&next, Next::Step(it) if it.is_rescanned) { keys } else { 0 };
             let is_filling =
                 now.patient().is_some_and(|patient| now.accept.acceptors.contains(&patient.id));
-            let limit = if is_filling { MAX_FILLING_PATIENCE } else { MAX_PATIENCE };
+            let limit = if is_filling { MAX_FILLING_TIMEOUT } else { MAX_RESCAN_TIMEOUT };
             let is_its_turn = now.patient().is_none() && now.resumption().is_none()
                 || own == now.epoch
                 || seen.1.elapsed()
-                    > limit.min(PATIENCE + PATIENCE_PER_KEY.mul_f64(rescanned as f64));
+                    > limit.min(TAKEOVER_TIMEOUT + TIME_PER_KEY.mul_f64(rescanned as f64));
             let done = match next {
                 Next::Wait(why) | Next::Halt(why) => Err(why),
                 Next::Step(step) if is_its_turn => {

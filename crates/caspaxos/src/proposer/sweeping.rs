@@ -234,9 +234,9 @@ impl Sweeping {
             return;
         };
         let (heard, took) = &sweep.heard;
-        let patience = (context.settings.round_timeout / 2).max(*took * 2);
+        let max_wait = (context.settings.round_timeout / 2).max(*took * 2);
         let since = if heard.len() < self.acceptors.len() { context.now } else { self.replied_at };
-        match sweep.deadline.min(since + patience).checked_sub(context.now) {
+        match sweep.deadline.min(since + max_wait).checked_sub(context.now) {
             Some(after) if !after.is_zero() => {
                 context.set_timer(Token { key: Key::configuration(), round }, after);
             }

@@ -20,9 +20,9 @@ const CONTESTED_FOR: Duration = Duration::from_millis(200);
 /// A rival that was not heard for this many round trips has finished.
 const QUIET_ROUND_TRIPS: u32 = 3;
 /// About how many round trips a proposer waits for a rival that keeps writing.
-const PATIENCE_ROUND_TRIPS: u32 = 16;
+const WAIT_ROUND_TRIPS: u32 = 16;
 /// Caps the mean wait for a rival on slow links and disks. Jitter adds or removes up to half.
-const MAX_PATIENCE: Duration = Duration::from_millis(30);
+const MAX_MEAN_WAIT: Duration = Duration::from_millis(30);
 
 impl Context {
     fn contest(&mut self, key: &Key) -> Option<Contest> {
@@ -63,7 +63,7 @@ impl Round<'_> {
         let heard_at = context.contest(key)?.heard_at?;
         let (now, quiet) = (context.now, context.round_trip * QUIET_ROUND_TRIPS);
         if now >= heard_at + quiet
-            || quiet > MAX_PATIENCE
+            || quiet > MAX_MEAN_WAIT
             || context.cached.contains(key)
             || work.waiting.has_urgent()
         {
@@ -73,8 +73,8 @@ impl Round<'_> {
         work.is_contended = true;
         // The jitter keeps two waiting proposers from starting together.
         let jitter: f64 = context.random.random();
-        let patience = (context.round_trip * PATIENCE_ROUND_TRIPS).min(MAX_PATIENCE);
-        let turn_at = *work.turn_at.get_or_insert(now + patience.mul_f64(0.5 + jitter));
+        let mean_wait = (context.round_trip * WAIT_ROUND_TRIPS).min(MAX_MEAN_WAIT);
+        let turn_at = *work.turn_at.get_or_insert(now + mean_wait.mul_f64(0.5 + jitter));
         if now >= turn_at {
             context.note_contest(key);
             return None;

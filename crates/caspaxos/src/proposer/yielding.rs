@@ -105,11 +105,11 @@ impl Round<'_> {
         let Round { key, work, context } = self;
         let Some(known) = context.large_keys.slow(key) else { return false };
         let Some(rival_since) = known.rival_since else { return false };
-        let patience = known.phase_time * (RIVAL_PHASES + work.failures.min(MAX_ADDED_PHASES));
+        let turn_time = known.phase_time * (RIVAL_PHASES + work.failures.min(MAX_ADDED_PHASES));
         // Cap the total wait, or rivals that react sooner could pass the key around forever.
         let rivals = context.configuration.accept.acceptors.len().max(2) as u32 - 1;
-        let turn_at = *work.yielding_since.get_or_insert(context.now) + patience * rivals;
-        let left = turn_at.min(rival_since + patience).saturating_sub(context.now);
+        let turn_at = *work.yielding_since.get_or_insert(context.now) + turn_time * rivals;
+        let left = turn_at.min(rival_since + turn_time).saturating_sub(context.now);
         if left.is_zero() {
             return false;
         }

@@ -145,7 +145,7 @@ impl Connection {
         if let Some(name) = &request.name {
             sending = sending.insert_header((NAME_HEADER, name.as_str()));
         }
-        if request.is_patient {
+        if request.waits_long {
             sending = sending.insert_header(("Prefer", format!("wait={}", ttl::seconds(timeout))));
         }
         if request.wants_bytes {

@@ -144,10 +144,10 @@ impl Lock {
     async fn confirm_claim(&mut self) -> Result<Written, ClientError> {
         let within = self.reader.retries.map(|retries| retries.within).unwrap_or_default();
         let timeout = within.min(self.ttl / 2).max(self.writer.request_timeout);
-        let mut patient = self.writer.fork_with_timeout(timeout);
-        patient.follow(&self.writer);
-        let written = patient.renew(&self.key, &self.claim, self.ttl).await;
-        self.writer.follow(&patient);
+        let mut forked = self.writer.fork_with_timeout(timeout);
+        forked.follow(&self.writer);
+        let written = forked.renew(&self.key, &self.claim, self.ttl).await;
+        self.writer.follow(&forked);
         written
     }
 

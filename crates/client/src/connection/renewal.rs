@@ -85,8 +85,8 @@ impl Renewer {
         // Start the next attempt within a sixth of the TTL. A renewal may take half of the TTL, so
         // two unresponsive nodes leave time for a third. Doubling the wait bounds the number of
         // open attempts if the TTL is long.
-        let patience = self.nodes.request_timeout.saturating_mul(1 << self.open.len().min(31));
-        self.next_attempt = Instant::now() + patience.min(self.ttl / 6);
+        let backoff = self.nodes.request_timeout.saturating_mul(1 << self.open.len().min(31));
+        self.next_attempt = Instant::now() + backoff.min(self.ttl / 6);
         let mut connection = self.connection_to(node);
         let (key, claim, ttl) = (self.key.clone(), self.claim.clone(), self.ttl);
         let response = async move {

@@ -24,7 +24,7 @@ pub struct Request {
     pub wants_bytes: bool,
     pub is_for_directory: bool,
     /// Whether the node should wait for the outcome as long as the client does.
-    pub is_patient: bool,
+    pub waits_long: bool,
     pub max_response_bytes: usize,
 }
 
@@ -38,7 +38,7 @@ impl Request {
             name: None,
             wants_bytes: false,
             is_for_directory: false,
-            is_patient: false,
+            waits_long: false,
             max_response_bytes: MAX_ANSWER_BYTES,
         }
     }

@@ -72,7 +72,7 @@ impl Connection {
         ttl: Duration,
     ) -> Result<Written, ClientError> {
         let request = refresh(key, Some(Expected::Value(claim.as_bytes())), ttl);
-        self.mutate(Request { is_patient: true, ..request }).await
+        self.mutate(Request { waits_long: true, ..request }).await
     }
 
     /// A separate connection to the current node, whose requests may take `timeout`.

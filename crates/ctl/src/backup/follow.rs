@@ -48,11 +48,11 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often old files are removed, and a failure is reported again.
 const HOUSEKEEPING: Duration = Duration::from_secs(60);
 /// How long the first full backup of an archive may keep failing.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// The failures required before giving up, because one attempt may outlast `PATIENCE`.
+const START_TIMEOUT: Duration = Duration::from_secs(20);
+/// The failures required before giving up, because one attempt may outlast `START_TIMEOUT`.
 const MIN_FAILURES: u32 = 3;
 /// How long the disk may reject every change before the command exits.
-const DISK_PATIENCE: Duration = Duration::from_secs(300);
+const DISK_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy)]
 #[doc(hidden)]
@@ -125,12 +125,12 @@ pub async fn follow(
             }
             Err(Stop::Denied(why)) => return Err(ControlError::Refused(why)),
             Err(Stop::Node(status)) => nodes.describe(&status),
-            Err(Stop::Disk(error)) if follower.stuck_for() >= DISK_PATIENCE => return Err(error),
+            Err(Stop::Disk(error)) if follower.stuck_for() >= DISK_TIMEOUT => return Err(error),
             Err(Stop::Disk(error)) => error.to_string(),
             Err(Stop::Other(why)) => why,
         };
         failures = MIN_FAILURES.min(failures + 1);
-        if first_failure.get_or_insert_with(Instant::now).elapsed() >= PATIENCE
+        if first_failure.get_or_insert_with(Instant::now).elapsed() >= START_TIMEOUT
             && failures == MIN_FAILURES
             && !follower.directory.list()?.iter().any(FileName::is_full)
         {

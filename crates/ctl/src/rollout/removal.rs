@@ -1,6 +1,6 @@
 //! The order in which members leave, so that the rest keep a quorum and no request fails.
 
-use super::{Facts, Ordinal, PATIENCE, Reason, Step, Tried, Wanted, has_done};
+use super::{Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Wanted, has_done};
 
 /// The next step towards a cluster without the members from the ordinal `from` on.
 pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried) -> Option<Step> {
@@ -22,7 +22,7 @@ pub fn next_removal(wanted: &Wanted, from: Ordinal, facts: &Facts, tried: &Tried
     Some(match (members.unsettled.range(from..).next(), down) {
         (Some(n), _) => Step::Remove(*n),
         (_, Some(n))
-            if moves_early && n == lowest && has_moved(n) && facts.pod(n).since < PATIENCE =>
+            if moves_early && n == lowest && has_moved(n) && facts.pod(n).since < GRACE_PERIOD =>
         {
             Step::Wait(format!("{}-{n} has not restarted", wanted.name))
         }

@@ -25,7 +25,7 @@ fn facts(wanted: &Wanted, pods: &str) -> Facts {
             is_ready: is_healthy,
             is_serving: true,
             is_healthy,
-            since: PATIENCE,
+            since: GRACE_PERIOD,
             version: Some(("1".into(), u64::from(letter == 'o'))),
             ..Pod::default()
         }

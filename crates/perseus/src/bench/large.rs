@@ -55,8 +55,8 @@ pub(super) async fn measure(
 
 async fn compact(client: &Client) -> Result<i64, Status> {
     let revision = client.put("probe", "").await?.header.unwrap_or_default().revision;
-    let patient = client.clone().with_timeout(TIMEOUT);
-    patient.call(CompactionRequest { revision, physical: true }).await.map(|_| revision)
+    let compactor = client.clone().with_timeout(TIMEOUT);
+    compactor.call(CompactionRequest { revision, physical: true }).await.map(|_| revision)
 }
 
 /// Waits until a member has applied a revision.

@@ -54,7 +54,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// How long the peers in its flags get to start, before a replica follows a cluster that lists
 /// them at other URLs.
-const FLAGS_PATIENCE: Duration = Duration::from_secs(5);
+const PEERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity that each other member has reported, or `None` if it did not respond.
 type Answers = [(ReplicaId, Option<Identity>)];
@@ -204,7 +204,7 @@ impl Replica {
         let (given, announced) = (&self.settings.members, self.discovery.announced());
         let differ = announced.iter().any(|(id, url)| given.get(id).is_some_and(|it| it != url));
         let are_outdated = differ
-            && self.started.elapsed() >= FLAGS_PATIENCE
+            && self.started.elapsed() >= PEERS_TIMEOUT
             && self.identify(given).await.iter().all(|(_, identity)| identity.is_none());
         let were_outdated = self.discovery.set_flags_outdated(are_outdated);
         if are_outdated && !were_outdated {

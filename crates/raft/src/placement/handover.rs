@@ -109,8 +109,8 @@ impl Handover {
             let _turn = self.turn.lock().await;
             // The lock is fair, so it delays new entries even while a slow one is still in flight.
             let mut exclusive = pin!(maybe_done(self.entries_in_flight.write()));
-            let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
-            let _ = timeout(patience, exclusive.as_mut()).await;
+            let max_wait = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
+            let _ = timeout(max_wait, exclusive.as_mut()).await;
             let has_all = |it: &Metrics| matched(it, to).map(|id| id.index) == it.last_log_index;
             let drained_at = Instant::now();
             if timeout(round, self.consensus.until_metrics(has_all)).await.is_ok() {

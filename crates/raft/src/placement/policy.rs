@@ -25,7 +25,7 @@ use identity::ReplicaId;
 pub const DEFAULT_PRIORITY: u32 = 1;
 
 /// How long a reason must hold before a transfer, without any backoff.
-const PATIENCE: Duration = Duration::from_secs(2);
+const BASE_DELAY: Duration = Duration::from_secs(2);
 /// Members notice the loss of a voter within this many election timeouts of one another.
 pub const NOTICE_ELECTIONS: u32 = 3;
 const MAX_DOUBLINGS: u32 = 6;
@@ -170,8 +170,8 @@ impl Incidents {
         self.0 = Some((self.count(now) + 1, now));
     }
 
-    fn patience(self, now: Instant) -> Duration {
-        PATIENCE * (1 << self.count(now).min(MAX_DOUBLINGS))
+    fn delay(self, now: Instant) -> Duration {
+        BASE_DELAY * (1 << self.count(now).min(MAX_DOUBLINGS))
     }
 }
 
@@ -226,7 +226,7 @@ impl Policy {
         self.outreached_since = best.map(|_| self.outreached_since.unwrap_or(now));
         let lasted = now - self.outreached_since?;
         let notice = NOTICE_ELECTIONS * voters.election_timeout;
-        best.filter(|id| lasted >= self.failures(*id).patience(now).max(notice))
+        best.filter(|id| lasted >= self.failures(*id).delay(now).max(notice))
     }
 
     fn advise_by_fitness(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
@@ -238,14 +238,13 @@ impl Policy {
         let known = self.preferred.filter(|(id, _)| Some(*id) == preferred);
         self.preferred = known.or(preferred.map(|id| (id, now)));
 
-        let patience = self.slow_handovers.patience(now);
+        let delay = self.slow_handovers.delay(now);
         let probation = |id| {
-            let after_losses = self.losses.get(&id).map_or(PATIENCE, |it| it.patience(now));
-            after_losses.max(self.failures(id).patience(now))
+            let after_losses = self.losses.get(&id).map_or(BASE_DELAY, |it| it.delay(now));
+            after_losses.max(self.failures(id).delay(now))
         };
         // One slow sync before an idle period does not show a lasting problem.
-        let stays_slow =
-            self.slow_since.is_some_and(|it| voters.observed_at >= Some(it + patience));
+        let stays_slow = self.slow_since.is_some_and(|it| voters.observed_at >= Some(it + delay));
         let is_doubtful = |it: &Voter| {
             it.priority > leader.priority
                 && it.is_eligible

@@ -21,7 +21,7 @@ use kv::Refusal;
 /// The shortest and the longest pause between requests for the other members' digests.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
 /// How long to keep asking. A member that got a snapshot instead of the entry never has a digest.
-const PATIENCE: Duration = Duration::from_secs(1800);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(1800);
 /// Hashing pauses for a millisecond after this many bytes, which leaves the disk to clients.
 const BYTES_PER_MS: usize = 128 << 10;
 
@@ -88,7 +88,7 @@ impl Replica {
 
     async fn compare(&self, digest @ (index, _): (u64, u64)) {
         let (Some(cluster), began) = (self.peers.cluster().get(), Instant::now()) else { return };
-        while began.elapsed() < PATIENCE {
+        while began.elapsed() < RETRY_TIMEOUT {
             let (roster, reports) = self.gather_reports(cluster).await;
             if let Some(result) = comparison(digest, &roster, &reports) {
                 if result == Comparison::Differs && self.options.self_repair == SelfRepair::On {

@@ -197,10 +197,10 @@ impl Replica {
     async fn takes_entry(&self, commands: &[Command], index: u64, deadline: Instant) -> bool {
         let may_grow = commands.iter().any(|it| matches!(it, Command::V3(it) if it.may_grow()));
         let is_rejected = may_grow && self.full_quorum().is_none();
-        let patience = if is_rejected { Duration::ZERO } else { APPLY_TIMEOUT };
+        let max_wait = if is_rejected { Duration::ZERO } else { APPLY_TIMEOUT };
         let mut appended = self.appended.subscribe();
         let arrival = appended.wait_until(|last| *last >= Some(index));
-        timeout_at(deadline.min(Instant::now() + patience), arrival).await.is_ok()
+        timeout_at(deadline.min(Instant::now() + max_wait), arrival).await.is_ok()
     }
 
     /// Checks a forwarded command, and returns the command to append for it.

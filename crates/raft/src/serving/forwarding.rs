@@ -25,7 +25,7 @@ use kv::{Answer, LogPosition, Refusal};
 /// How long a follower waits to apply a write that it forwarded. The write is done either way.
 pub const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// The minimum time to wait for a write that a working leader may have received.
-const MIN_PATIENCE: Duration = Duration::from_secs(1);
+const MIN_WAIT: Duration = Duration::from_secs(1);
 const LOST: &str = "the write was lost before the leader had committed it";
 
 /// The output of a command, or an error that says whether it may have taken effect.
@@ -192,10 +192,10 @@ impl Replica {
     /// Resolves after a timeout, if the leader of `term` still sends heartbeats then. This ends the
     /// wait for a write that has neither been applied nor revoked, whose outcome stays unknown.
     async fn term_goes_on(&self, term: u64) {
-        let patience = self.settings.election.1.max(MIN_PATIENCE);
+        let wait = self.settings.election.1.max(MIN_WAIT);
         loop {
-            sleep(patience).await;
-            if self.term() == term && self.leader_contact.silence() < patience / 2 {
+            sleep(wait).await;
+            if self.term() == term && self.leader_contact.silence() < wait / 2 {
                 return;
             }
         }

@@ -27,7 +27,7 @@ pub struct Gatherer {
 
 impl Gatherer {
     /// After this many consecutive batches of one request, the next batch is sent immediately.
-    const PATIENCE: u8 = 8;
+    const MAX_LONE_BATCHES: u8 = 8;
 
     /// Yields to the event loop with [`gather`], but only if a recent batch had several requests.
     pub async fn gather(&self, is_full: impl Fn() -> bool) {
@@ -38,7 +38,7 @@ impl Gatherer {
 
     /// Whether a recent batch had several requests.
     pub fn expects_company(&self) -> bool {
-        self.lone_batches < Self::PATIENCE
+        self.lone_batches < Self::MAX_LONE_BATCHES
     }
 
     /// Records that a batch of this many requests was sent.
@@ -54,7 +54,7 @@ mod tests {
     #[test]
     fn a_lone_client_soon_stops_waiting_for_company() {
         let mut gatherer = Gatherer::default();
-        (0..Gatherer::PATIENCE).for_each(|_| gatherer.note(1));
+        (0..Gatherer::MAX_LONE_BATCHES).for_each(|_| gatherer.note(1));
         assert!(!gatherer.expects_company());
         gatherer.note(2);
         gatherer.note(1);

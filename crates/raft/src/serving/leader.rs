@@ -149,8 +149,8 @@ impl Replica {
             }
         };
         let delay_until = || self.queues.delay_until();
-        let patience = || self.entry_patience();
-        append_groups(queue, InFlight::COMMANDS, patience, delay_until, append).await;
+        let max_wait = || self.max_entry_wait();
+        append_groups(queue, InFlight::COMMANDS, max_wait, delay_until, append).await;
     }
 
     /// Appends the queued renewals of leases and TTLs. Their entries do not wait for one another.
@@ -159,13 +159,13 @@ impl Replica {
             let replica = self.clone();
             async move { _ = replica.append(group).await }
         };
-        append_groups(queue, InFlight::RENEWALS, || self.entry_patience(), || None, append).await;
+        append_groups(queue, InFlight::RENEWALS, || self.max_entry_wait(), || None, append).await;
     }
 
     /// The longest that commands wait behind a partly filled entry that is not yet applied. It is
     /// an election timeout, since that entry may be stuck and the leader may have changed. With a
     /// distant quorum it is a fraction of the round trip, which the wait would otherwise add.
-    fn entry_patience(&self) -> Duration {
+    fn max_entry_wait(&self) -> Duration {
         match self.quorum_distance() {
             Some(distance) if distance >= DISTANT => distance / ENTRIES_PER_ROUND_TRIP,
             _ => self.settings.election.1,

@@ -15,11 +15,11 @@ use kv::Refusal;
 /// How long a leader may take to confirm a read index.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a lagging replica may go without applying an entry.
-const PATIENCE: Duration = Duration::from_secs(5);
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Extra time for each row in the state, because one entry may delete them all.
-const PATIENCE_PER_ROW: Duration = Duration::from_micros(10);
+const TIME_PER_ROW: Duration = Duration::from_micros(10);
 /// The timeout while the disk is full, when the replica is more likely stuck than busy.
-const FULL_DISK_PATIENCE: Duration = Duration::from_secs(3);
+const FULL_DISK_TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest that reaching the read index may take, even if entries are applied steadily.
 const MAX_LAG: Duration = Duration::from_secs(30);
 
@@ -53,12 +53,12 @@ impl Replica {
                 Err(refusal) => return Err(Lag::Unconfirmed(refusal)),
             };
             let rows = self.state.row_count().try_into().unwrap_or(u32::MAX);
-            let patience = match self.rejects_entries() {
-                true => FULL_DISK_PATIENCE,
-                false => PATIENCE + PATIENCE_PER_ROW * rows,
+            let timeout = match self.rejects_entries() {
+                true => FULL_DISK_TIMEOUT,
+                false => STALL_TIMEOUT + TIME_PER_ROW * rows,
             };
             let wait = async |index| self.state.applied(index).await;
-            follow(target, patience, applied, wait).await.map_err(|applied| {
+            follow(target, timeout, applied, wait).await.map_err(|applied| {
                 Lag::Behind(Refusal::Failed(format!(
                     "this replica has applied entry {applied} and needs {target}; use another one"
                 )))
@@ -70,7 +70,7 @@ impl Replica {
 /// Waits until `target` is applied. Fails with the applied index if that stalls or takes too long.
 async fn follow(
     target: u64,
-    patience: Duration,
+    timeout: Duration,
     applied: impl Fn() -> u64,
     wait: impl AsyncFn(u64),
 ) -> Result<(), u64> {
@@ -80,7 +80,7 @@ async fn follow(
         if index >= target {
             return Ok(());
         }
-        if now >= limit || timeout_at(limit.min(now + patience), wait(index + 1)).await.is_err() {
+        if now >= limit || timeout_at(limit.min(now + timeout), wait(index + 1)).await.is_err() {
             return Err(index);
         }
     }
@@ -101,7 +101,7 @@ mod tests {
             sleep(Duration::from_secs(entry_seconds(index))).await;
             applied.set(index);
         };
-        (follow(target, PATIENCE, || applied.get(), wait).await, began.elapsed().as_secs())
+        (follow(target, STALL_TIMEOUT, || applied.get(), wait).await, began.elapsed().as_secs())
     }
 
     #[tokio::test(start_paused = true)]

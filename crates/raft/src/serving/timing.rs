@@ -23,7 +23,7 @@ impl ElectionState {
     ///
     /// Followers grant no vote until the leader's lease, `max`, has expired. They then campaign in
     /// id order, in separate time slots, so that the first attempt does not split the vote.
-    fn patience(
+    fn timeout(
         &self,
         me: ReplicaId,
         (min, max): (Duration, Duration),
@@ -64,11 +64,11 @@ impl Replica {
             rivals.retain(|id, _| Some(*id) != standing.leader);
             let round_trip = rivals.values().map(|it| it.round_trip).min().unwrap_or_default();
             let is_alone = standing.voters == [me];
-            let patience = match is_alone {
+            let timeout = match is_alone {
                 true => Duration::ZERO,
-                false => standing.patience(me, election, round_trip, random),
+                false => standing.timeout(me, election, round_trip, random),
             };
-            let first_due = standing.since.unwrap_or(self.started) + patience;
+            let first_due = standing.since.unwrap_or(self.started) + timeout;
             let due = retry_at.max(first_due);
             if Instant::now() < first_due {
                 skipped = 0;
@@ -131,7 +131,7 @@ mod tests {
             };
             let mut previous = ELECTION.1;
             for id in (1..=count).filter(|id| *id != 2) {
-                let at = |random| standing.patience(id, ELECTION, Duration::ZERO, random);
+                let at = |random| standing.timeout(id, ELECTION, Duration::ZERO, random);
                 assert!(at(0.0) > previous + Duration::from_millis(5), "{id} of {count}");
                 previous = at(1.0);
             }

@@ -80,12 +80,12 @@ impl InFlight {
 }
 
 /// Passes the queued commands to `append`, one entry at a time, until the queue closes. Commands
-/// wait behind a partly filled entry for at most the timeout `patience`. An entry that has room
+/// wait behind a partly filled entry for at most `max_wait`. An entry that has room
 /// waits for more commands as long as `delay_until` returns a time.
 pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
     in_flight: InFlight,
-    patience: impl Fn() -> Duration,
+    max_wait: impl Fn() -> Duration,
     delay_until: impl Fn() -> Option<Instant>,
     append: impl Fn(Vec<WaitingWrite>) -> Appended,
 ) {
@@ -101,9 +101,9 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     {
         let short = (!is_full).then_some(short);
         // Spawning copies a future several times, and this one is large.
-        let (mut appended, patience) = (Box::pin(append(group)), patience());
+        let (mut appended, max_wait) = (Box::pin(append(group)), max_wait());
         tokio::task::spawn_local(async move {
-            let is_pending = timeout(patience, &mut appended).await.is_err();
+            let is_pending = timeout(max_wait, &mut appended).await.is_err();
             drop(short);
             if is_pending {
                 appended.await;

@@ -40,7 +40,7 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last one may take, which installs the snapshot.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long it retries without progress, and how often.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 /// How often the memory of the view is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -119,7 +119,7 @@ pub async fn send_snapshot(
             }
             Err(Interruption::Lost(error)) => {
                 let (bytes, at) = transfer.confirmed;
-                if bytes == 0 || at.elapsed() > PATIENCE || state.is_disk_full() {
+                if bytes == 0 || at.elapsed() > STALL_TIMEOUT || state.is_disk_full() {
                     return Err(error);
                 }
             }

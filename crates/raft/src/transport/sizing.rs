@@ -112,7 +112,7 @@ mod tests {
         timeouts.count()
     }
 
-    fn is_patient(sizing: Sizing, now: Instant) -> bool {
+    fn waits_long(sizing: Sizing, now: Instant) -> bool {
         sizing.timeout(now, 1 << 20) > Duration::from_secs(9)
     }
 
@@ -121,11 +121,11 @@ mod tests {
         let (mut sizing, mut now) = (Sizing::default(), Instant::now());
         assert_eq!(send(&mut sizing, &mut now, Duration::from_micros(8)), 1);
         assert_eq!(sizing.max_bytes(), Some(128 << 10));
-        assert!(is_patient(sizing, now) && !is_patient(sizing, now + SLOW_FOR));
+        assert!(waits_long(sizing, now) && !waits_long(sizing, now + SLOW_FOR));
 
         assert_eq!(send(&mut sizing, &mut now, Duration::from_nanos(10)), 0);
         assert_eq!(sizing.max_bytes(), None);
-        assert!(!is_patient(sizing, now));
+        assert!(!waits_long(sizing, now));
     }
 
     #[test]
@@ -134,7 +134,7 @@ mod tests {
         let end = start + sizing.timeout(start, CHUNK_BYTES);
         sizing.note_end(start..end, CHUNK_BYTES, false);
         sizing.note_end(end..end + Duration::from_millis(200), MIN_BYTES, false);
-        assert!(!is_patient(sizing, end));
+        assert!(!waits_long(sizing, end));
     }
 
     #[test]
@@ -151,6 +151,6 @@ mod tests {
             sizing.note_end(now..now + took, MIN_BYTES, true);
             now += took;
         }
-        assert!(!is_patient(sizing, now));
+        assert!(!waits_long(sizing, now));
     }
 }

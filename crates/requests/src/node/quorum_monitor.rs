@@ -23,8 +23,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const SHORT_INTERVAL: Duration = Duration::from_millis(50);
 /// A probe is overdue after four times the recent peak latency, within these bounds. So a slow
 /// network or a busy machine does not look like a partition.
-const MIN_PATIENCE: Duration = Duration::from_millis(200);
-const MAX_PATIENCE: Duration = Duration::from_secs(1);
+const MIN_TIMEOUT: Duration = Duration::from_millis(200);
+const MAX_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long probes may fail before an outage begins, so that clients outlast an election.
 const GRACE: Duration = Duration::from_secs(3);
 
@@ -64,12 +64,12 @@ pub struct QuorumMonitor {
 impl QuorumMonitor {
     /// Probes until the node stops.
     pub(crate) async fn run(&self, node: &impl Monitored) {
-        let mut peak = MAX_PATIENCE / 4;
+        let mut peak = MAX_TIMEOUT / 4;
         while !self.is_stopping.load(Relaxed) {
             let mut is_urgent = false;
             if node.is_in_use() || self.outage().is_some() {
-                let latency = self.check(node, (4 * peak).max(MIN_PATIENCE)).await;
-                peak = latency.map_or(peak, |it| it.max(peak * 7 / 8).min(MAX_PATIENCE / 4));
+                let latency = self.check(node, (4 * peak).max(MIN_TIMEOUT)).await;
+                peak = latency.map_or(peak, |it| it.max(peak * 7 / 8).min(MAX_TIMEOUT / 4));
                 is_urgent = self.connections() > 0
                     && (latency.is_none() || self.has_sentinel_clients.load(Relaxed));
             } else {
@@ -80,11 +80,11 @@ impl QuorumMonitor {
         }
     }
 
-    /// Runs a probe, which is overdue after the timeout `patience`, and publishes the result.
+    /// Runs a probe, which is overdue after `max_wait`, and publishes the result.
     /// Returns the probe's latency if it passes.
-    async fn check(&self, node: &impl Monitored, patience: Duration) -> Option<Duration> {
+    async fn check(&self, node: &impl Monitored, max_wait: Duration) -> Option<Duration> {
         let (began, mut probe) = (Instant::now(), pin!(node.probe()));
-        let result = match timeout(patience, &mut probe).await {
+        let result = match timeout(max_wait, &mut probe).await {
             Ok(result) => result,
             Err(_) => {
                 self.is_late.send_replace(true);
@@ -289,7 +289,7 @@ mod tests {
     async fn a_slow_network_is_not_an_outage() {
         let (quorum, latency) = start();
         let mut pooled = quorum.watch();
-        latency.set(2 * MIN_PATIENCE);
+        latency.set(2 * MIN_TIMEOUT);
         assert!(quorum.confirm().await);
         assert!(timeout(10 * PROBE_TIMEOUT, pooled.must_leave()).await.is_err());
     }

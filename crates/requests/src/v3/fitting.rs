@@ -15,7 +15,7 @@ use super::counters::COUNTERS;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 /// How long a write waits for a compaction to make room in the quota.
-const QUOTA_PATIENCE: Duration = Duration::from_secs(2);
+const QUOTA_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Resets `awaited_bytes` when a write stops waiting for quota. Other waiting writes set it again.
 struct Awaited<'a>(&'a AtomicU64);
@@ -96,7 +96,7 @@ impl V3 {
     /// Waits until compaction makes room in the quota. It raises no alarm, which only an operator
     /// could clear.
     pub(super) async fn await_quota(&self, proposal: &Proposal) -> Result<(), Error> {
-        let deadline = Instant::now() + QUOTA_PATIENCE;
+        let deadline = Instant::now() + QUOTA_TIMEOUT;
         let bytes = proposal.size_bytes() as u64;
         let awaited = Awaited(&self.member.awaited_bytes);
         while self.exceeds_quota(proposal) {

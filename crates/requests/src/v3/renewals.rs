@@ -15,7 +15,7 @@ use crate::limits::clients::{self, Holder};
 /// How long one attempt may wait for a quorum at most.
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout multiplier for the second attempt, while the member is in contact with a leader.
-const PATIENCE: u32 = 3;
+const RETRY_FACTOR: u32 = 3;
 /// How often a batch checks for a leader, and how long without one until its attempt is dropped.
 const LEADER_POLL: Duration = Duration::from_millis(100);
 const LEADERLESS: Duration = Duration::from_millis(300);
@@ -122,8 +122,8 @@ impl V3 {
                 return Ok(self.replica().state().v3().lease(id).map_or(0, |lease| lease.ttl));
             }
             // A live leader gets more time: ending the stream would waste all renewals in flight.
-            let patience = if self.replica().hears_leader() { PATIENCE } else { 1 };
-            renewed = attempt(patience * timeout).await;
+            let factor = if self.replica().hears_leader() { RETRY_FACTOR } else { 1 };
+            renewed = attempt(factor * timeout).await;
         }
         match renewed {
             Err(Error::LeaseNotFound) => Ok(0),

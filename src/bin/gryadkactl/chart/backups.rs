@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use gryadka::ctl::rollout::PATIENCE;
+use gryadka::ctl::rollout::GRACE_PERIOD;
 use gryadka::ctl::say;
 use serde_json::Value;
 use structopt::StructOpt;
@@ -40,7 +40,7 @@ pub async fn run(release: &Release, command: Command) -> Result {
     match command {
         Command::Save => {
             release.run(all, &["backup", &backup]).await?;
-            let view = within(PATIENCE, async || members::confirmed(release).await);
+            let view = within(GRACE_PERIOD, async || members::confirmed(release).await);
             write(CLUSTER_ID, view.await?.cluster.to_string())
         }
         Command::Check { seconds } => {

@@ -5,7 +5,7 @@
 //! the others. A server of any release accepts that password only once it has the hook's users.
 
 use gryadka::config::{Role, Token, User, Users};
-use gryadka::ctl::rollout::{Ordinal, PATIENCE};
+use gryadka::ctl::rollout::{GRACE_PERIOD, Ordinal};
 use gryadka::ctl::{say, warn};
 use serde_json::json;
 
@@ -74,7 +74,7 @@ pub async fn confirm(release: &Release, n: Ordinal, has_hooks_tools: bool) -> Re
         return Ok(());
     }
     Kubernetes(release).refresh_mounts(n).await?;
-    match within(PATIENCE, is_loaded).await {
+    match within(GRACE_PERIOD, is_loaded).await {
         Err(why) if !has_hooks_tools && is_rejected().await? == Some(true) => {
             say(&format!("warning: {why}"))
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use gryadka::client::Operator;
 use gryadka::ctl::rollout::{
-    self, Change, Facts, Ordinal, PATIENCE, Reason, Step, Tried, Verdict, Wanted,
+    self, Change, Facts, GRACE_PERIOD, Ordinal, Reason, Step, Tried, Verdict, Wanted,
 };
 use gryadka::ctl::say;
 use serde_json::Value;
@@ -89,7 +89,7 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
         }
         set => Ok(set),
     };
-    let set = within(PATIENCE, disown).await?;
+    let set = within(GRACE_PERIOD, disown).await?;
     if set.as_ref().zip(arguments.values).is_some_and(|(set, values)| set.has_values(&values)) {
         // The new values are applied already. With `kubectl apply`, this hook runs after the
         // change, concurrently with the `apply` hook.
@@ -106,13 +106,13 @@ pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
             .zip(arguments.other_values)
             .is_some_and(|(set, it)| !set.has_other_values(&it)),
     };
-    let deadline = Instant::now() + hook.wait.min(PATIENCE);
+    let deadline = Instant::now() + hook.wait.min(GRACE_PERIOD);
     loop {
         if !hook.wanted.kind.has_users {
             change.requires_login = requires_login(&Operator::new(&release.service())).await;
         }
         let facts = match set.as_ref().is_some_and(|it| replicas < it.replicas()) {
-            true => hook.survey_patiently().await?.facts,
+            true => hook.survey_with_retry().await?.facts,
             false => Facts::default(),
         };
         match rollout::check_change(&hook.wanted, &change, &facts) {
@@ -150,7 +150,7 @@ pub async fn apply(release: &Release, arguments: Apply) -> Result {
         Some(set) if set.has_values(&arguments.values) => Ok(()),
         _ => Err("the StatefulSet does not have these values, so no member was changed".into()),
     };
-    within(hook.wait.min(PATIENCE), is_applied).await?;
+    within(hook.wait.min(GRACE_PERIOD), is_applied).await?;
     if hook.wanted.kind.has_users && !release.is_raft() {
         // Reading the members may need root's new password, so have the pods refresh their Secrets.
         // A failure here only delays the refresh.
@@ -188,10 +188,10 @@ impl<'a> Hook<'a> {
         decide: impl Fn(&Wanted, &Facts, &Tried) -> Step,
     ) -> Result<Facts> {
         let id = format!("{:016x}", rand::random::<u64>());
-        within(PATIENCE, async || self.kubernetes.claim(&id).await).await?;
+        within(GRACE_PERIOD, async || self.kubernetes.claim(&id).await).await?;
         let (mut tried, mut deadline) = (Tried::new(), Instant::now() + self.wait);
         loop {
-            let survey = self.survey_patiently().await?;
+            let survey = self.survey_with_retry().await?;
             // Stop if a later upgrade has begun, because a hook outlives Helm's wait for it.
             if !survey.set.is_claimed_by(&id) || values.is_some_and(|it| !survey.set.has_values(it))
             {
@@ -226,7 +226,7 @@ impl<'a> Hook<'a> {
         }
     }
 
-    async fn survey_patiently(&mut self) -> Result<Survey> {
+    async fn survey_with_retry(&mut self) -> Result<Survey> {
         let mut survey = within(self.wait, async || self.survey().await).await?;
         for ((n, pod), json) in (0..).zip(&mut survey.facts.pods).zip(&survey.pods) {
             let state = (kubernetes::incarnation(json), pod.is_healthy);

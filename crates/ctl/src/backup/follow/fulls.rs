@@ -30,7 +30,7 @@ use crate::v3_data::when::Time;
 /// The pause after a failed full backup, if the timeline has none yet or there is no v3 data.
 const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
 /// How long changes that do not fit on the disk are retried before a full backup replaces them.
-const BACKLOG_PATIENCE: Duration = Duration::from_secs(30);
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(50);
 
 impl Follower<'_> {
@@ -117,9 +117,9 @@ impl Follower<'_> {
         recording: &Recording<'_>,
         source: &Source<'_>,
     ) -> bool {
-        let patience = BACKLOG_PATIENCE.min(self.retention.keep);
-        if self.stuck_for() < patience
-            || (recording.is_restorable() && !self.rest_of(patience).is_zero())
+        let timeout = BACKLOG_TIMEOUT.min(self.retention.keep);
+        if self.stuck_for() < timeout
+            || (recording.is_restorable() && !self.rest_of(timeout).is_zero())
         {
             return false;
         }
