@@ -93,8 +93,8 @@ impl Upgrader<'_> {
     }
 
     async fn check_members(&self, level: FeatureLevel) -> Result<(), ChangeError> {
-        if let Some(patient) = self.acceptors.and_then(|it| it.configuration().patient()) {
-            let why = format!("acceptor {} is being repaired; wait for that", patient.id);
+        if let Some(target) = self.acceptors.and_then(|it| it.configuration().repairing()) {
+            let why = format!("acceptor {} is being repaired; wait for that", target.id);
             return Err(Refusal::Failed(why).into());
         }
         let checks = self.peers().into_iter().map(|peer| self.check_member(peer, level));

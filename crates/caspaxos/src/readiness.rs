@@ -111,9 +111,9 @@ impl ReachRequest {
 
 /// The cluster in whose quorums an acceptor counts, as far as it knows.
 pub fn counts_in(own: &Membership) -> Option<ClusterId> {
-    let patient = own.fence.configuration.as_ref().and_then(Configuration::patient);
-    let is_patient = patient.is_some_and(|patient| Some(patient.id) == own.id);
-    own.cluster.filter(|_| own.generations.serves() && !is_patient)
+    let target = own.fence.configuration.as_ref().and_then(Configuration::repairing);
+    let is_target = target.is_some_and(|target| Some(target.id) == own.id);
+    own.cluster.filter(|_| own.generations.serves() && !is_target)
 }
 
 /// The acceptor that is embedded in a node.
@@ -135,7 +135,7 @@ pub fn check(
         return Err(NotReady::Resuming);
     }
     let Some(OwnAcceptor { id, counts_in, reach }) = own else { return Ok(()) };
-    if configuration.patient().is_some_and(|patient| patient.id == id) {
+    if configuration.repairing().is_some_and(|target| target.id == id) {
         return Err(NotReady::Repairing(id));
     }
     if configuration.acceptors().all(|member| *member != id) {

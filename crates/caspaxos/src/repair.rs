@@ -13,8 +13,8 @@
 //! 4. **Rescan** with [`rewrite`], which gives it each value, and return it to the prepare list.
 //!
 //! From the first step to the last, the configuration names the acceptor under repair (the
-//! [`Patient`]). So any proposer can finish the repair, and no second one begins. Any other change
-//! of the acceptor lists ends the repair.
+//! [`RepairTarget`]). So any proposer can finish the repair, and no second one begins. Any other
+//! change of the acceptor lists ends the repair.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,8 @@ use super::{
 use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
 
-/// The entry of [`Configuration::addresses`] that names the acceptor under repair ([`Patient`]).
+/// The entry of [`Configuration::addresses`] that names the acceptor under repair
+/// ([`RepairTarget`]).
 const ENTRY: &str = "#repair";
 
 /// A key in [`AcceptorStatus::known`] that means a scrub has found corruption, or may soon.
@@ -40,7 +41,7 @@ pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
 
 /// The acceptor that is being repaired.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Patient {
+pub struct RepairTarget {
     pub id: AcceptorId,
     pub address: Option<AcceptorAddress>,
     /// Its positions in the prepare list and the accept list before the repair removed it.
@@ -56,7 +57,7 @@ pub enum Next {
     Wait(String),
     /// Perform this step. If it has `is_rescanned` set, rescan all keys first.
     Step(ConfigurationStep),
-    Wipe(Patient),
+    Wipe(RepairTarget),
     /// Send this fence to these acceptors, to restart the cluster from old copies of its stores.
     Resume(Fence, Vec<AcceptorId>),
     /// An operator must decide, for this reason. The proposer runs no round meanwhile, because old
@@ -133,16 +134,16 @@ impl Repairer {
         };
         let damaged = Vec::from_iter(now.acceptors().filter(is_damaged));
         let named = now
-            .patient()
+            .repairing()
             .filter(|_| damaged.is_empty() || !is_planted!(self.planted, RepairsTwoAtOnce));
-        let Some(patient) = named.or_else(|| Some(Patient::new(now, damaged.first()?))) else {
+        let Some(target) = named.or_else(|| Some(RepairTarget::new(now, damaged.first()?))) else {
             return Next::Nothing;
         };
-        let id = &patient.id;
+        let id = &target.id;
         let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
         if !now.is_quorum(others.map(|(other, _)| other)) {
             if is_planted!(self.planted, DiscardsLastCopy) {
-                return Next::Wipe(patient);
+                return Next::Wipe(target);
             }
             return Next::Wait(format!("acceptor {id} waits for a quorum of intact acceptors"));
         }
@@ -159,19 +160,19 @@ impl Repairer {
             }
             Some(status) if !is_member && status.registers + status.dead > 0 => {
                 if now.held.is_empty() {
-                    return Next::Wipe(patient);
+                    return Next::Wipe(target);
                 }
                 (prepare.clone(), accept.clone(), true)
             }
-            Some(_) if !is_member && patient.accept.is_some() => {
-                (prepare.clone(), with(accept, id, patient.accept), false)
+            Some(_) if !is_member && target.accept.is_some() => {
+                (prepare.clone(), with(accept, id, target.accept), false)
             }
             Some(_) => {
-                let lists = (with(prepare, id, patient.prepare), accept.clone());
-                return Next::Step(patient.step(now, lists, true, true));
+                let lists = (with(prepare, id, target.prepare), accept.clone());
+                return Next::Step(target.step(now, lists, true, true));
             }
         };
-        Next::Step(patient.step(now, (prepare, accept), is_rescanned, false))
+        Next::Step(target.step(now, (prepare, accept), is_rescanned, false))
     }
 }
 
@@ -256,21 +257,21 @@ pub fn can_spare(
         it.cluster == Some(ours) && it.is_confirmed && !is_suspect
     };
     let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
-    now.patient().is_none() && now.is_quorum(others.map(|(other, _)| other))
+    now.repairing().is_none() && now.is_quorum(others.map(|(other, _)| other))
 }
 
 /// The first step of a repair, for an acceptor that still serves. Only one step can follow a
 /// configuration, so two acceptors cannot leave at the same time.
 pub fn leave(now: &Configuration, id: &AcceptorId) -> ConfigurationStep {
     let lists = (without(&now.prepare, id), without(&now.accept, id));
-    Patient::new(now, id).step(now, lists, false, false)
+    RepairTarget::new(now, id).step(now, lists, false, false)
 }
 
-impl Patient {
-    fn new(now: &Configuration, id: &AcceptorId) -> Patient {
+impl RepairTarget {
+    fn new(now: &Configuration, id: &AcceptorId) -> RepairTarget {
         let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);
         let (prepare, accept) = (position(&now.prepare), position(&now.accept));
-        Patient { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
+        RepairTarget { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
     }
 
     fn step(
@@ -304,13 +305,13 @@ fn with(quorum: &Quorum, id: &AcceptorId, position: Option<usize>) -> Quorum {
 impl Configuration {
     /// The acceptor that is being repaired.
     #[doc(hidden)]
-    pub fn patient(&self) -> Option<Patient> {
+    pub fn repairing(&self) -> Option<RepairTarget> {
         serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
     }
 
     /// Copies the entry for the acceptor under repair from the step's addresses (`named`), or else
     /// from `before` if the acceptor lists are unchanged.
-    pub(crate) fn inherit_patient(
+    pub(crate) fn inherit_repair(
         &mut self,
         before: &Configuration,
         named: &BTreeMap<AcceptorId, AcceptorAddress>,
@@ -327,7 +328,7 @@ impl Configuration {
 pub fn whole_in(own: &Membership) -> Option<(ClusterId, BTreeMap<u64, String>)> {
     let (now, id) = (own.fence.configuration.as_ref()?, own.id.as_ref()?);
     let is_whole =
-        own.generations.serves() && now.patient().is_none() && now.acceptors().any(|it| it == id);
+        own.generations.serves() && now.repairing().is_none() && now.acceptors().any(|it| it == id);
     Some((
         own.cluster.filter(|_| is_whole)?,
         (0..).zip(now.acceptors().map(ToString::to_string)).collect(),

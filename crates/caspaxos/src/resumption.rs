@@ -107,7 +107,7 @@ pub(crate) fn begin(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Result<Fen
     let mut next = configuration.ok_or("no copy has a configuration")?;
     let is_alike = |it: &Configuration| {
         (it.is_settled() || it.resumption().is_some())
-            && it.patient().is_none()
+            && it.repairing().is_none()
             && it.accept == next.accept
     };
     if !copies.values().all(|it| it.fence.configuration.as_ref().is_some_and(is_alike)) {

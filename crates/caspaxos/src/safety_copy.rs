@@ -56,8 +56,8 @@ pub fn cause(
         // store's epoch may be ahead of the copies from which the others resumed.
         None => next.resumption().is_some() || skipped >= SKIPPED_EPOCHS / 2,
     };
-    let is_patient = |it: &Configuration| it.patient().is_some_and(|patient| patient.id == *id);
-    let is_repair = is_patient(next) && !is_patient(current) && !status.is_confirmed;
+    let is_target = |it: &Configuration| it.repairing().is_some_and(|target| target.id == *id);
+    let is_repair = is_target(next) && !is_target(current) && !status.is_confirmed;
     match (is_resumption, is_repair) {
         (true, _) => Some(Cause::Resumption),
         (false, true) => Some(Cause::Repair),

@@ -40,7 +40,7 @@ async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Opti
     let members = statuses.into_iter().map(|(id, status)| {
         let link = proposer.acceptors.get(&id).cloned().unwrap_or_default();
         let problem = acceptor_problem(status, link, full.contains(&id), cluster);
-        let is_repaired = configuration.patient().is_some_and(|it| it.id.to_string() == id);
+        let is_repaired = configuration.repairing().is_some_and(|it| it.id.to_string() == id);
         let problem = problem.or(is_repaired.then(|| failed("it is being repaired")));
         (id, problem.unwrap_or_else(serving))
     });

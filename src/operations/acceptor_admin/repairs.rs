@@ -49,7 +49,7 @@ impl AcceptorAdmin {
             let now = self.configuration();
             let statuses = self.survey(&now).await;
             let keys = statuses.values().map(|it| it.registers).max().unwrap_or(0);
-            let fetched = now.patient().and_then(|it| Some(statuses.get(&it.id)?.registers));
+            let fetched = now.repairing().and_then(|it| Some(statuses.get(&it.id)?.registers));
             let missing = keys - fetched.unwrap_or(0);
             if now.epoch != seen.0 || missing < fewest_missing {
                 (seen, fewest_missing) = ((now.epoch, Instant::now()), missing);
@@ -63,9 +63,9 @@ impl AcceptorAdmin {
             let rescanned =
                 if matches!(&next, Next::Step(it) if it.is_rescanned) { keys } else { 0 };
             let is_filling =
-                now.patient().is_some_and(|patient| now.accept.acceptors.contains(&patient.id));
+                now.repairing().is_some_and(|target| now.accept.acceptors.contains(&target.id));
             let limit = if is_filling { MAX_FILLING_TIMEOUT } else { MAX_RESCAN_TIMEOUT };
-            let is_its_turn = now.patient().is_none() && now.resumption().is_none()
+            let is_its_turn = now.repairing().is_none() && now.resumption().is_none()
                 || own == now.epoch
                 || seen.1.elapsed()
                     > limit.min(TAKEOVER_TIMEOUT + TIME_PER_KEY.mul_f64(rescanned as f64));
@@ -74,9 +74,9 @@ impl AcceptorAdmin {
                 Next::Step(step) if is_its_turn => {
                     self.make_repair_step(&now, step, keys).await.map(|epoch| own = epoch)
                 }
-                Next::Wipe(patient) if is_its_turn => {
-                    let id = patient.id;
-                    let wiped = self.wipe(id.clone(), patient.address).await;
+                Next::Wipe(target) if is_its_turn => {
+                    let id = target.id;
+                    let wiped = self.wipe(id.clone(), target.address).await;
                     wiped.map_err(|it| it.to_string()).inspect(|()| {
                         log::warn!(
                             "acceptor {id}: the others hold all keys, so it has been emptied"
@@ -120,7 +120,7 @@ impl AcceptorAdmin {
     pub(crate) async fn take_turn(&self, id: &AcceptorId) -> bool {
         let now = self.configuration();
         now.acceptors().all(|member| member != id)
-            || now.patient().is_some_and(|patient| patient.id == *id)
+            || now.repairing().is_some_and(|target| target.id == *id)
             || (self.can_spare(&now, id).await
                 && self.make_repair_step(&now, leave(&now, id), 0).await.is_ok())
     }
@@ -140,17 +140,17 @@ impl AcceptorAdmin {
         let surveyed = self.view.store_problems.repair();
         // The repair may have begun or ended since the last survey.
         let now = self.configuration();
-        match now.patient() {
+        match now.repairing() {
             None => surveyed.filter(|it| it.acceptor == Some(None)),
             Some(_) => surveyed.or_else(|| describe(&now, &Next::Nothing, None, 0)),
         }
     }
 
     pub(super) async fn survey(&self, now: &Configuration) -> Statuses {
-        let outside = now.patient().filter(|it| now.acceptors().all(|id| *id != it.id));
+        let outside = now.repairing().filter(|it| now.acceptors().all(|id| *id != it.id));
         let outside = async {
-            let patient = outside?;
-            Some((patient.id.clone(), self.status(patient.id, patient.address).await))
+            let target = outside?;
+            Some((target.id.clone(), self.status(target.id, target.address).await))
         };
         let (members, outside) = futures::join!(self.statuses(), outside);
         members.into_iter().chain(outside).filter_map(|(id, it)| Some((id, it?))).collect()
@@ -169,7 +169,7 @@ impl AcceptorAdmin {
                     sleep(POLL).await;
                     let statuses = self.survey(now).await;
                     let fetched =
-                        now.patient().and_then(|it| Some(statuses.get(&it.id)?.registers));
+                        now.repairing().and_then(|it| Some(statuses.get(&it.id)?.registers));
                     self.view.store_problems.set_repair(describe(
                         now,
                         &Next::Nothing,
@@ -184,9 +184,9 @@ impl AcceptorAdmin {
             }
         }
         let epoch = self.reconfigure(step).await.map_err(|it| it.to_string())?;
-        match (now.patient(), self.configuration().patient()) {
-            (None, Some(patient)) => log::warn!("acceptor {} is being repaired", patient.id),
-            (Some(patient), None) => log::info!("acceptor {} is repaired", patient.id),
+        match (now.repairing(), self.configuration().repairing()) {
+            (None, Some(target)) => log::warn!("acceptor {} is being repaired", target.id),
+            (Some(target), None) => log::info!("acceptor {} is repaired", target.id),
             _ => {}
         }
         Ok(epoch)
@@ -195,7 +195,7 @@ impl AcceptorAdmin {
 
 /// Returns a message if the acceptor under repair must save a safety copy before it can continue.
 fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) -> Option<String> {
-    let id = now.patient()?.id;
+    let id = now.repairing()?.id;
     let status = statuses.get(&id)?;
     let fence = Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() };
     let request = Request::Membership(MembershipRequest::RaiseFence { fence });
@@ -209,13 +209,13 @@ fn awaited_copy(cluster: ClusterId, now: &Configuration, statuses: &Statuses) ->
 
 fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -> Option<Repair> {
     let waits_for = if let Next::Wait(why) | Next::Halt(why) = next { Some(why) } else { None };
-    let patient = now.patient();
-    (patient.is_some() || waits_for.is_some()).then(|| Repair {
+    let target = now.repairing();
+    (target.is_some() || waits_for.is_some()).then(|| Repair {
         is_under_way: true,
-        acceptor: Some(patient.as_ref().map(|it| it.id.to_string())),
+        acceptor: Some(target.as_ref().map(|it| it.id.to_string())),
         waits_for: waits_for.cloned(),
         fetched_keys: fetched.unwrap_or(0),
-        total_keys: if patient.is_some() { keys } else { 0 },
+        total_keys: if target.is_some() { keys } else { 0 },
         ..Repair::default()
     })
 }

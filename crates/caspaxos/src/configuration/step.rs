@@ -78,7 +78,7 @@ impl Configuration {
         next.addresses = next.acceptors().filter_map(address).collect();
         next.inherit_numbers(&self.addresses);
         next.inherit_numbers(&addresses);
-        next.inherit_patient(self, &addresses);
+        next.inherit_repair(self, &addresses);
         next.inherit_resumption(self, is_rescanned);
         Ok(next)
     }

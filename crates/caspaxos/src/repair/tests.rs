@@ -124,9 +124,9 @@ fn a_newer_store_halts_serving_copies_only_if_it_has_kept_running() {
 fn only_another_change_of_the_lists_ends_a_repair() {
     let removed = after(&three(2, 2), AcceptorStatus::default());
     let mut step = removed.step_to_raise(Raise::IndexFloor(9)).unwrap();
-    assert!(removed.after(step.clone()).unwrap().patient().is_some());
+    assert!(removed.after(step.clone()).unwrap().repairing().is_some());
     step.accept.acceptors.push("d".into());
-    assert_eq!(removed.after(step).unwrap().patient(), None);
+    assert_eq!(removed.after(step).unwrap().repairing(), None);
 }
 
 #[test]

@@ -125,8 +125,8 @@ impl World {
     pub(super) fn survey(&mut self, node: usize, purpose: Purpose) {
         let round = self.next_serial();
         let configuration = self.process(node).proposer.configuration().clone();
-        let patient = configuration.patient().map(|patient| patient.id);
-        let awaited = BTreeSet::from_iter(configuration.acceptors().cloned().chain(patient));
+        let target = configuration.repairing().map(|target| target.id);
+        let awaited = BTreeSet::from_iter(configuration.acceptors().cloned().chain(target));
         awaited.iter().for_each(|id| self.inquire(node, round, id, Request::Status));
         let survey = Survey { purpose, configuration, awaited, statuses: Statuses::new() };
         self.process(node).tasks.surveys.insert(round, survey);
@@ -189,8 +189,8 @@ impl World {
         let is_current = self.process(node).proposer.configuration().epoch == now.epoch;
         match next {
             Next::Step(step) => self.make_step(node, step),
-            Next::Wipe(patient) => {
-                self.inquire(node, 0, &patient.id, Request::Membership(MembershipRequest::Wipe));
+            Next::Wipe(target) => {
+                self.inquire(node, 0, &target.id, Request::Membership(MembershipRequest::Wipe));
             }
             Next::Resume(fence, acceptors) if is_current => {
                 let raise = Request::Membership(MembershipRequest::RaiseFence { fence });

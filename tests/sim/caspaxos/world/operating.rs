@@ -162,7 +162,7 @@ impl World {
                 }
                 Some(plan) => return self.make_step(plan),
                 None if self.is_whole()
-                    && configuration.patient().is_none()
+                    && configuration.repairing().is_none()
                     && self.parameters.changes.is_some() => {}
                 None => {
                     self.retry_operator();

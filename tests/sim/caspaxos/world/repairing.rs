@@ -49,7 +49,7 @@ impl World {
                 && (membership.generations.serves() || !self.repairing.damaged.contains(&at))
         };
         let is_whole =
-            now.patient().is_none() && now.acceptors().all(|id| serves(self.index_of(id)));
+            now.repairing().is_none() && now.acceptors().all(|id| serves(self.index_of(id)));
         if is_whole {
             self.statistics.repairs += self.repairing.damaged.drain(..).count() as u64;
         }
@@ -134,8 +134,8 @@ impl World {
         let (now, caller) =
             (self.proposers[proposer].configuration().clone(), self.proposers[proposer].caller());
         let Some(cluster) = caller.cluster else { return Ok(None) };
-        let (mut statuses, patient) = (Statuses::new(), now.patient().map(|it| it.id));
-        for id in now.acceptors().chain(&patient) {
+        let (mut statuses, target) = (Statuses::new(), now.repairing().map(|it| it.id));
+        for id in now.acceptors().chain(&target) {
             let at = self.index_of(id);
             if self.acceptors[at].is_down() || self.random.random_bool(0.05) {
                 continue;
@@ -149,10 +149,10 @@ impl World {
             }
         }
         match self.repairing.repairer.next(cluster, &now, statuses) {
-            Next::Wipe(_) if self.repairing.has_lost_majority && now.patient().is_none() => {
+            Next::Wipe(_) if self.repairing.has_lost_majority && now.repairing().is_none() => {
                 return Err("a store is discarded while no majority is intact".into());
             }
-            Next::Wipe(patient) => self.wipe(&patient.id)?,
+            Next::Wipe(target) => self.wipe(&target.id)?,
             Next::Step(step) => {
                 self.repairing.planned_from = self.repairing.planned_from.max(Some(step.from));
                 return Ok(Some(step));
