@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
-use etcd_bootstrap::kinship::Roster;
+use etcd_bootstrap::cluster_match::Roster;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;

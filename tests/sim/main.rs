@@ -2,10 +2,10 @@
 
 mod bootstrap;
 mod caspaxos;
+mod cluster_match;
 mod environment;
 mod exhaustive;
 mod hosts;
-mod kinship;
 mod raft;
 mod scripts;
 mod timing;

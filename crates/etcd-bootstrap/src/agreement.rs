@@ -24,7 +24,7 @@ use config::HttpUrl;
 use identity::{ClusterId, Founding, Nonce, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-use crate::kinship::Roster;
+use crate::cluster_match::Roster;
 use crate::origin::{Data, Origin};
 
 /// A round, and the member that leads it.

@@ -3,15 +3,15 @@
 //! Each member starts from an `origin`: its flags, or the data that it converted from etcd's files.
 //! Its `lookout` collects the peers' responses, and decides whether it may take the next step of
 //! the `agreement`, which is the file to read first. The server and the simulator both drive these.
-//! `kinship` distinguishes a member's own cluster from another that used its URL, and `directory`
-//! decides what a start does with the files that it finds.
+//! `cluster_match` distinguishes a member's own cluster from another that used its URL, and
+//! `directory` decides what a start does with the files that it finds.
 
 #[doc(hidden)]
 pub mod agreement;
 #[doc(hidden)]
-pub mod directory;
+pub mod cluster_match;
 #[doc(hidden)]
-pub mod kinship;
+pub mod directory;
 #[doc(hidden)]
 pub mod lookout;
 #[doc(hidden)]

@@ -13,7 +13,7 @@ use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 
 use crate::agreement::{Candidate, Heard, Needs, PeerStatus, Step};
-use crate::kinship::{InitialCluster, Kinship};
+use crate::cluster_match::{InitialCluster, Match};
 
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
 /// left out needs a snapshot later.
@@ -21,7 +21,7 @@ const CONVERSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a member that has lost its data looks for itself in a running cluster before it may
 /// exit.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the listed peers must be unreachable before a member joins a [`Kinship::Namesake`].
+/// How long the listed peers must be unreachable before a member joins a [`Match::NameOnly`].
 const PEERS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limits the number of URLs that other members can make this member poll.
 pub const MAX_URLS: usize = 300;
@@ -66,8 +66,8 @@ pub struct Lookout {
     met_peer_at: Duration,
     /// Whether such a peer has made a promise, so that a new cluster may count on this member.
     is_bootstrapping: bool,
-    /// The latest cluster that is a [`Kinship::Namesake`].
-    namesake: Option<ClusterId>,
+    /// The latest cluster that is a [`Match::NameOnly`].
+    name_match: Option<ClusterId>,
     /// The URLs that callers have announced.
     announced: BTreeMap<ReplicaId, HttpUrl>,
 }
@@ -98,7 +98,7 @@ impl Lookout {
         let lost = || "it was a member of a running cluster, but its data is gone".into();
         let start = if is_empty { choose(flags, peers) } else { Start::Bootstrap };
         let foreign = self.foreign.iter().next().filter(|_| self.own.is_none()).map(|(url, cluster)| {
-            if self.namesake == Some(*cluster) && !self.is_bootstrapping {
+            if self.name_match == Some(*cluster) && !self.is_bootstrapping {
                 return format!(
                     "cluster {cluster} at {url} lists this member's name and URL, but has another \
                      token. This member joins it if no peer in its settings responds for \
@@ -188,15 +188,15 @@ impl Lookout {
             return None;
         };
         let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_TIMEOUT;
-        match initial.kinship(url, roster) {
+        match initial.classify(url, roster) {
             // A peer that is being repaired knows no members yet.
             _ if roster.members.is_empty() => {
                 return Some(*cluster).filter(|it| self.foreign.values().any(|known| known == it));
             }
-            Kinship::Own => self.own = Some(*cluster),
-            Kinship::Namesake if is_deserted => self.own = Some(*cluster),
-            Kinship::Namesake => self.namesake = Some(*cluster),
-            Kinship::Foreign => {}
+            Match::Own => self.own = Some(*cluster),
+            Match::NameOnly if is_deserted => self.own = Some(*cluster),
+            Match::NameOnly => self.name_match = Some(*cluster),
+            Match::Foreign => {}
         }
         self.foreign.retain(|_, foreign| Some(*foreign) != self.own);
         Some(*cluster).filter(|it| Some(*it) != self.own)

@@ -195,7 +195,7 @@ pub use types::{
 pub use {
     envelope::Envelope,
     format::decode_entry,
-    membership::kinship,
+    membership::cluster_match,
     message::{AppendResponse, VoteRequest},
     types::{AppendRequest, Membership, Payload, TransferRequest, VoteResponse},
 };

@@ -72,8 +72,8 @@ fn create<N: NodesMut>(
         return reject(nodes, ErrorCode::NotADirectory, &parent);
     }
     let replaces = write.operation == Operation::Set;
-    let namesake = nodes.directory(key.as_str())?;
-    let is_blind = replaces && !needs_previous && !write.dir && namesake.is_none();
+    let same_name = nodes.directory(key.as_str())?;
+    let is_blind = replaces && !needs_previous && !write.dir && same_name.is_none();
     let before = if is_blind { nodes.replaced_record(key)? } else { nodes.record(key)? };
     if !replaces && before.is_live() {
         let mut error = Error::at(ErrorCode::NodeExists, key.as_str(), nodes.index());
@@ -82,14 +82,14 @@ fn create<N: NodesMut>(
     }
     let is_taken = match write.dir {
         true => directory(nodes, key)?.is_some(),
-        false => namesake.is_some_and(|it| it.is_explicit) && !before.is_live(),
+        false => same_name.is_some_and(|it| it.is_explicit) && !before.is_live(),
     };
     if is_taken {
         let code = if replaces { ErrorCode::NotAFile } else { ErrorCode::NodeExists };
         return reject(nodes, code, key);
     }
     let (previous, index) = (key_node(nodes, key, before)?, nodes.index() + 1);
-    if namesake.is_some_and(|it| !it.is_explicit) && nodes.first_below(key.as_str())?.is_none() {
+    if same_name.is_some_and(|it| !it.is_explicit) && nodes.first_below(key.as_str())?.is_none() {
         nodes.set_directory(key.as_str(), None);
     }
     if write.dir && previous.is_some() {
@@ -138,8 +138,8 @@ fn delete<N: NodesMut>(
     };
     if node.dir && write.recursive {
         let record = nodes.record(key)?;
-        if let Some(namesake) = key_node(nodes, key, record)? {
-            remove(nodes, Action::Delete, namesake)?;
+        if let Some(same_name) = key_node(nodes, key, record)? {
+            remove(nodes, Action::Delete, same_name)?;
         }
     } else if node.dir && !write.dir {
         return reject(nodes, ErrorCode::NotAFile, key);

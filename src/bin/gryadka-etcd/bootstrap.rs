@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use etcd_bootstrap::kinship::InitialCluster;
+use etcd_bootstrap::cluster_match::InitialCluster;
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
 use sha1::{Digest, Sha1};

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use etcd_bootstrap::agreement::{Candidate, Charter, Heard, PeerStatus, Step, candidates};
+use etcd_bootstrap::cluster_match::InitialCluster;
 use etcd_bootstrap::directory::Identity;
-use etcd_bootstrap::kinship::InitialCluster;
 use etcd_bootstrap::lookout::{ClusterCall, Lookout, MAX_URLS};
 use futures::future::join_all;
 use gryadka::config::HttpUrl;

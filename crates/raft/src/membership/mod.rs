@@ -6,10 +6,10 @@
 pub mod admission;
 pub mod announcing;
 pub mod belonging;
+#[doc(hidden)]
+pub mod cluster_match;
 pub mod discovery;
 pub mod generations;
-#[doc(hidden)]
-pub mod kinship;
 pub mod members;
 pub mod participation;
 pub mod publishing;

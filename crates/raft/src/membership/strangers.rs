@@ -1,11 +1,11 @@
-//! Collects the evidence on [whether a calling cluster is this replica's own](super::kinship), and
-//! ignores calls from a foreign cluster.
+//! Collects the evidence on [whether a calling cluster is this replica's
+//! own](super::cluster_match), and ignores calls from a foreign cluster.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::kinship::{Evidence, Kinship, Testimony};
+use super::cluster_match::{Evidence, Match, Testimony};
 use crate::message::Identity;
 use crate::planted::ShortcutBug;
 use crate::repair::reports::{RepairCall, RepairReply};
@@ -41,19 +41,19 @@ impl Replica {
             testimonies: Vec::new(),
         };
         for (id, identity) in answers.iter().filter(|(id, _)| !is_given(id)) {
-            if evidence.kinship() != Kinship::Own
+            if evidence.classify() != Match::Own
                 && let Some((identity, url)) = identity.as_ref().zip(asked.get(id))
             {
                 evidence.testimonies.extend(self.testimony_of(*id, url, identity).await);
             }
         }
-        let kinship = evidence.kinship();
-        if matches!(kinship, Kinship::Own | Kinship::Presumed) {
+        let verdict = evidence.classify();
+        if matches!(verdict, Match::Own | Match::Presumed) {
             return;
         }
         answers.retain(|(id, _)| given.contains_key(id));
         answers.iter_mut().filter(|(id, _)| !is_given(id)).for_each(|(_, it)| *it = None);
-        if let Kinship::Foreign(cluster) = kinship {
+        if let Match::Foreign(cluster) = verdict {
             log::warn!(
                 "replica {me}: cluster {cluster}, with the members {announced:?}, calls this \
                  replica's URL, but has none of the peers in its flags, so it is ignored; to join \

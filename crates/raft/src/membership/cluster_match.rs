@@ -32,7 +32,7 @@ pub enum Testimony {
 
 /// Whether the calling cluster is the replica's own.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Kinship {
+pub enum Match {
     /// It is the replica's own cluster. No further response changes this.
     Own,
     /// Assumed to be the replica's own: an old release cannot say, and a repair cannot wait.
@@ -43,23 +43,23 @@ pub enum Kinship {
 
 impl Evidence<'_> {
     /// Classifies the calling cluster by the evidence so far.
-    pub fn kinship(&self) -> Kinship {
+    pub fn classify(&self) -> Match {
         let is_listed = |id| self.announced.get(id) == self.given.get(id);
         // Flags that list only this replica provide no further evidence.
         if self.given.len() == 1 || self.peers().any(is_listed) {
-            return Kinship::Own;
+            return Match::Own;
         }
-        let mut kinship = Kinship::Unknown;
+        let mut verdict = Match::Unknown;
         for testimony in &self.testimonies {
-            kinship = match testimony {
-                Testimony::SharesFlags => return Kinship::Own,
-                Testimony::Retired { ids, .. } if self.explains_peers(ids) => return Kinship::Own,
-                Testimony::Retired { cluster, .. } => Kinship::Foreign(*cluster),
-                Testimony::OlderRelease if kinship == Kinship::Unknown => Kinship::Presumed,
-                Testimony::OlderRelease => kinship,
+            verdict = match testimony {
+                Testimony::SharesFlags => return Match::Own,
+                Testimony::Retired { ids, .. } if self.explains_peers(ids) => return Match::Own,
+                Testimony::Retired { cluster, .. } => Match::Foreign(*cluster),
+                Testimony::OlderRelease if verdict == Match::Unknown => Match::Presumed,
+                Testimony::OlderRelease => verdict,
             };
         }
-        kinship
+        verdict
     }
 
     /// Whether removals and moves explain all configured peers. Matching IDs alone are too common.

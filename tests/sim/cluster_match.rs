@@ -10,8 +10,8 @@ use ::caspaxos::bootstrap_guard::BootstrapGuard;
 use ::caspaxos::{
     AcceptorId, Age, Call, Configuration, Epoch, Fence, Membership, MembershipRequest, Request,
 };
-use ::raft::kinship::{Evidence, Kinship, Testimony};
-use etcd_bootstrap::kinship::{self as etcd, InitialCluster, Roster};
+use ::raft::cluster_match::{Evidence, Match, Testimony};
+use etcd_bootstrap::cluster_match::{self as etcd, InitialCluster, Roster};
 use identity::ClusterId;
 
 /// The ID and the host of each member. The empty member is 1, at host 1.
@@ -50,17 +50,17 @@ impl Case {
         urls(self.founders).into_keys().filter(|id| !urls(self.members).contains_key(id))
     }
 
-    fn raft_kinship(&self, testimonies: Vec<Testimony>) -> Kinship {
+    fn raft_match(&self, testimonies: Vec<Testimony>) -> Match {
         let given = &urls(self.flags);
         let has_same_founder_ids = urls(self.founders).keys().eq(given.keys());
         let announced = &urls(self.members);
-        Evidence { own: 1, given, announced, has_same_founder_ids, testimonies }.kinship()
+        Evidence { own: 1, given, announced, has_same_founder_ids, testimonies }.classify()
     }
 
     fn raft_joins(&self) -> bool {
         let shares_flags = self.founders == self.flags;
         let testimony = if shares_flags { Testimony::SharesFlags } else { retired(self.removed()) };
-        self.raft_kinship(vec![testimony]) == Kinship::Own
+        self.raft_match(vec![testimony]) == Match::Own
     }
 
     fn etcd_joins(&self) -> bool {
@@ -77,7 +77,7 @@ impl Case {
             members: urls(self.members).into_iter().map(member).collect(),
             removed: self.removed().map(hashed).collect(),
         };
-        flags.kinship(&parsed(self.members[1].1), &roster) == etcd::Kinship::Own
+        flags.classify(&parsed(self.members[1].1), &roster) == etcd::Match::Own
     }
 
     /// Whether the acceptor declines to bootstrap just after a call.
@@ -127,14 +127,14 @@ fn each_rule_judges_the_same_clusters() {
 fn raft_trusts_an_older_release_only_if_no_other_member_can_tell() {
     use Testimony::OlderRelease;
     let case = Case { flags: THREE, founders: ELSEWHERE, members: ALL_NEW, is_own: true };
-    let foreign = Kinship::Foreign(ClusterId::new(1).unwrap());
+    let foreign = Match::Foreign(ClusterId::new(1).unwrap());
     for (testimonies, expected) in [
-        (vec![], Kinship::Unknown),
-        (vec![OlderRelease], Kinship::Presumed),
+        (vec![], Match::Unknown),
+        (vec![OlderRelease], Match::Presumed),
         (vec![OlderRelease, retired([])], foreign),
         (vec![retired([]), OlderRelease], foreign),
-        (vec![retired([2]), retired([2, 3])], Kinship::Own),
+        (vec![retired([2]), retired([2, 3])], Match::Own),
     ] {
-        assert_eq!(case.raft_kinship(testimonies), expected);
+        assert_eq!(case.raft_match(testimonies), expected);
     }
 }

@@ -29,11 +29,11 @@ pub struct Roster {
 
 /// How well a running cluster matches a member's flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kinship {
+pub enum Match {
     Own,
     /// Only the member's URL and name match. The cluster may have been restored with another token
     /// and had all peers replaced since, or the peers in the flags have not started yet.
-    Namesake,
+    NameOnly,
     Foreign,
 }
 
@@ -44,33 +44,32 @@ impl InitialCluster {
     }
 
     /// Compares the flags with the roster of the member that responded at the URL `at`.
-    pub fn kinship(&self, at: &HttpUrl, Roster { members, removed }: &Roster) -> Kinship {
+    pub fn classify(&self, at: &HttpUrl, Roster { members, removed }: &Roster) -> Match {
         let has_id = |id: &ReplicaId| match members.get(id) {
             Some((name, _)) => {
                 self.has_token || *name == self.names[id] || name.is_empty() && *id == self.own
             }
             None => self.has_token && removed.contains(id),
         };
-        let has_namesake = |id: &ReplicaId| {
+        let has_name = |id: &ReplicaId| {
             let is_at =
                 |listed: &String| listed.parse().is_ok_and(|it| self.urls[id].contains(&it));
             members.values().any(|(name, url)| *name == self.names[id] && is_at(url))
         };
-        let is_sign =
-            |id| has_id(id) || has_namesake(id) && (*id != self.own || self.urls.len() == 1);
+        let is_sign = |id| has_id(id) || has_name(id) && (*id != self.own || self.urls.len() == 1);
         if self.is_peer(at) || self.urls.keys().any(is_sign) {
-            Kinship::Own
-        } else if has_namesake(&self.own) {
-            Kinship::Namesake
+            Match::Own
+        } else if has_name(&self.own) {
+            Match::NameOnly
         } else {
-            Kinship::Foreign
+            Match::Foreign
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Kinship::{Foreign, Namesake, Own};
+    use super::Match::{Foreign, NameOnly, Own};
     use super::*;
 
     fn url(host: u64) -> HttpUrl {
@@ -89,7 +88,7 @@ mod tests {
             ("a new name, with all peers replaced", 3, true, vec![(1, "p", 1)], vec![], Own),
             ("a new URL too", 3, true, vec![(11, "p", 1)], vec![2], Own),
             ("a restore with another token", 3, true, vec![(12, "m2", 2)], vec![], Own),
-            ("the same, with all peers replaced", 3, true, vec![(11, "m1", 1)], vec![], Namesake),
+            ("the same, with all peers replaced", 3, true, vec![(11, "m1", 1)], vec![], NameOnly),
         ] {
             let urls = (1..=size).map(|id| (id, vec![url(id)])).collect();
             let names = (1..=size).map(|id| (id, format!("m{id}"))).collect();
@@ -100,8 +99,8 @@ mod tests {
                 members: members.into_iter().map(member).collect(),
                 removed: BTreeSet::from_iter(removed),
             };
-            assert_eq!(flags.kinship(&url(9), &roster), expected, "{what}");
-            assert!(size == 1 || flags.kinship(&url(2), &roster) == Own, "{what}");
+            assert_eq!(flags.classify(&url(9), &roster), expected, "{what}");
+            assert!(size == 1 || flags.classify(&url(2), &roster) == Own, "{what}");
         }
     }
 }
