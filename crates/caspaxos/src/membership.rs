@@ -107,7 +107,7 @@ impl Membership {
     /// has missed a step, because it may have been removed and replaced under the same name.
     pub fn check(&self, call: &Call) -> Option<Reply> {
         use MembershipRequest::{Admit, AdmitStore, Confirm, Mark, Note, RaiseFence, Wipe};
-        let (is_for_strangers, is_for_unconfirmed) = match &call.request {
+        let (is_for_nonmembers, is_for_unconfirmed) = match &call.request {
             Request::Status => return None,
             Request::Membership(Admit { .. } | AdmitStore { .. } | Wipe) => (true, true),
             Request::Membership(Note { .. } | Confirm { .. } | RaiseFence { .. }) => (false, true),
@@ -120,7 +120,7 @@ impl Membership {
             Some(held) if call.cluster != Some(held) => {
                 return Some(Reply::OtherCluster { held });
             }
-            None if call.cluster.is_none() || !is_for_strangers => return Some(Reply::NotAMember),
+            None if call.cluster.is_none() || !is_for_nonmembers => return Some(Reply::NotAMember),
             Some(_) if !self.generations.serves() && !is_for_unconfirmed => {
                 return Some(Reply::Unconfirmed(self.claim()));
             }

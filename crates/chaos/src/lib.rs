@@ -129,8 +129,8 @@ impl Chaos {
     /// Activates a matrix. It must list this node and be newer than the active one.
     pub fn install(&self, matrix: ConnectionMatrix) -> Result<(), ChaosError> {
         let state = self.state()?;
-        let stranger = || ChaosError::Stranger(state.node.clone());
-        let own = matrix.place_of(&state.node).ok_or_else(stranger)?;
+        let unlisted = || ChaosError::Stranger(state.node.clone());
+        let own = matrix.place_of(&state.node).ok_or_else(unlisted)?;
         let mut installed = state.matrix.write().expect(UNPOISONED);
         if let Some(found) = installed.as_ref().map(|installed| installed.matrix.version)
             && found >= matrix.version

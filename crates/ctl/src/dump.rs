@@ -88,8 +88,8 @@ impl AcceptorControl {
         let is_founded = shown.iter().any(|acceptor| acceptor["status"]["isMember"] == true);
         for acceptor in &mut shown {
             let is_listed = acceptor["prepares"] == true || acceptor["accepts"] == true;
-            let is_stranger = acceptor["status"]["isMember"] == false;
-            acceptor["lostMemory"] = (is_founded && is_listed && is_stranger).into();
+            let is_nonmember = acceptor["status"]["isMember"] == false;
+            acceptor["lostMemory"] = (is_founded && is_listed && is_nonmember).into();
         }
         shown
     }

@@ -81,16 +81,16 @@ fn nodes_and_clients_are_told_apart_by_their_certificates() {
 fn certificates_are_replaced_and_those_of_another_authority_are_refused() {
     let (ours, others) = (directory(), directory());
     let node = load(ours.path(), Some("p1"));
-    let stranger = load(others.path(), Some("p1"));
-    assert!(connect(&stranger, &node, Callers::Certified, "p1").is_err());
-    assert!(connect(&node, &stranger, Callers::All, "p1").is_err());
+    let foreign = load(others.path(), Some("p1"));
+    assert!(connect(&foreign, &node, Callers::Certified, "p1").is_err());
+    assert!(connect(&node, &foreign, Callers::All, "p1").is_err());
     for file in ["ca.pem", "p1.pem", "p1.key"] {
         assert_eq!(node.reload().is_err(), file == "p1.key");
         fs::copy(others.path().join(file), ours.path().join(file)).unwrap();
     }
-    assert!(connect(&node, &stranger, Callers::All, "p1").is_err(), "it goes on as before");
+    assert!(connect(&node, &foreign, Callers::All, "p1").is_err(), "it goes on as before");
     node.reload().unwrap();
-    let caller = connect(&node, &stranger, Callers::Certified, "p1").unwrap().unwrap();
+    let caller = connect(&node, &foreign, Callers::Certified, "p1").unwrap().unwrap();
     assert!(caller.is_node("p1"));
 }
 

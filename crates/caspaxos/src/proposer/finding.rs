@@ -329,9 +329,9 @@ mod tests {
         // The proposer joins its own cluster, with the newest configuration reported there.
         let newer = configuration(4, "a3 a4", 2);
         let own = [("a3", of(7, 3, newer.clone())), ("a4", of(7, 4, newer))];
-        let stranger = ("a1", of(8, 1, configuration(9, "a1", 1)));
+        let foreign = ("a1", of(8, 1, configuration(9, "a1", 1)));
         let [a3, a4] = own;
-        assert_eq!(found_by(7, &three(), &[stranger, a3, a4]), belongs(7));
+        assert_eq!(found_by(7, &three(), &[foreign, a3, a4]), belongs(7));
     }
 
     #[test]

@@ -215,7 +215,7 @@ impl Replica {
             );
         }
         let mut answers = self.identify(&self.seed_members()).await;
-        self.drop_strangers(&mut answers).await;
+        self.drop_foreign(&mut answers).await;
         answers
     }
 

@@ -20,7 +20,7 @@ const UNREADABLE: &str = "not a valid peer message";
 impl Replica {
     /// Drops the responses of members that only a caller has named, unless there is further
     /// evidence that their cluster is this replica's.
-    pub(super) async fn drop_strangers(&self, answers: &mut Vec<(ReplicaId, Option<Identity>)>) {
+    pub(super) async fn drop_foreign(&self, answers: &mut Vec<(ReplicaId, Option<Identity>)>) {
         let (me, given, asked) = (self.settings.id, &self.settings.members, self.seed_members());
         let announced = self.discovery.announced();
         let is_given = |id: &ReplicaId| given.get(id) == asked.get(id);
