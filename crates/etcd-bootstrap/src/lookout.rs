@@ -159,8 +159,8 @@ impl Lookout {
     /// The URLs of an existing cluster to persist, because they stop `me` from bootstrapping.
     #[doc(hidden)]
     pub fn urls_to_remember(&self, me: &Candidate, flags: Flags) -> Vec<HttpUrl> {
-        let is_restrained = !flags.replaces_cluster || self.awaits_restore && flags.self_repair;
-        if me.origin.data.is_none() && is_restrained { self.member_urls() } else { Vec::new() }
+        let is_blocked = !flags.replaces_cluster || self.awaits_restore && flags.self_repair;
+        if me.origin.data.is_none() && is_blocked { self.member_urls() } else { Vec::new() }
     }
 
     /// Records an observation about a URL that has not responded.

@@ -1,8 +1,8 @@
 //! The `Account`: a member's usage and limits for memory, disk and quota, and its memory stage.
 
+use crate::backpressure::Backpressure;
 use crate::limit::{Limit, Resource, limit_of, of_majority};
 use crate::memory::{Cause, Memory};
-use crate::restraint::Restraint;
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
 /// The use and the limit of one resource.
@@ -36,8 +36,8 @@ pub struct Account {
     /// Whether the member may fall behind when it is full, as a Raft follower does. An acceptor
     /// may not, because garbage collection needs every acceptor.
     pub may_lag: bool,
-    /// The strongest backpressure on deletes that any member [asks for](Account::asked_restraint).
-    pub peer_restraint: Restraint,
+    /// The strongest backpressure on deletes that any member [asks for](Account::asked_pressure).
+    pub peer_backpressure: Backpressure,
     /// The level of memory pressure, as of the latest [`Account::update_stage`].
     pub stage: Stage,
     /// The lowest memory stage that a majority of the members is at or below, if that is known.

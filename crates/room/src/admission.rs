@@ -2,8 +2,8 @@
 //! before a command is applied, so replicas never differ in what they apply.
 
 use crate::account::Account;
+use crate::backpressure::Backpressure;
 use crate::cost::{Cost, Effect};
-use crate::restraint::Restraint;
 use crate::stage::{HYSTERESIS_PERCENT, Stage};
 
 /// The role of a member in handling the command that it admits or rejects.
@@ -85,8 +85,8 @@ impl Account {
     }
 
     fn admit_at_entry(&self, is_heavy: bool, cost: Cost) -> Result<(), Shortage> {
-        let least = if is_heavy { Restraint::Heavy } else { Restraint::All };
-        if cost.effect == Effect::Frees && cost.history_bytes > 0 && self.restraint() >= least {
+        let least = if is_heavy { Backpressure::Heavy } else { Backpressure::All };
+        if cost.effect == Effect::Frees && cost.history_bytes > 0 && self.backpressure() >= least {
             return Err(Shortage::History);
         }
         if cost.adds_data() && is_heavy && self.limits_clients() && self.lasting_bytes(cost) > 0 {
@@ -160,31 +160,31 @@ impl Account {
 
     /// Whether the member rejects some or all of its clients' deletes until history is freed.
     pub fn holds_back_deletes(&self) -> bool {
-        self.restraint() > Restraint::None
+        self.backpressure() > Backpressure::None
     }
 
-    fn restraint(&self) -> Restraint {
-        self.own_restraint().max(self.peer_restraint)
+    fn backpressure(&self) -> Backpressure {
+        self.own_backpressure().max(self.peer_backpressure)
     }
 
     /// The backpressure on deletes that this member asks the other members to apply.
-    pub fn asked_restraint(&self) -> Restraint {
-        if self.may_lag { Restraint::None } else { self.own_restraint() }
+    pub fn asked_pressure(&self) -> Backpressure {
+        if self.may_lag { Backpressure::None } else { self.own_backpressure() }
     }
 
-    fn own_restraint(&self) -> Restraint {
+    fn own_backpressure(&self) -> Backpressure {
         let memory = &self.memory;
         let is_nearly_full = memory.reaches(memory.held_bytes(), Stage::Full, HYSTERESIS_PERCENT);
         if memory.holdings.history_bytes < memory.bytes_at(HYSTERESIS_PERCENT) {
             // Freeing the history would not help.
-            Restraint::None
+            Backpressure::None
         } else if self.stage == Stage::Exhausted || memory.is_overcommitted() {
-            Restraint::All
+            Backpressure::All
         } else if !self.may_lag && is_nearly_full {
             // An acceptor keeps no memory for deletes, so it slows them before they fill it.
-            Restraint::Heavy
+            Backpressure::Heavy
         } else {
-            Restraint::None
+            Backpressure::None
         }
     }
 

@@ -14,18 +14,18 @@
 //! | `cost` | what a command does to the stored data |
 //! | `memory` | the parts of the memory, and the pool that they leave for responses |
 //! | `stage` | how close the memory is to its limit |
-//! | `restraint` | backpressure on deletes |
+//! | `backpressure` | backpressure on deletes |
 //! | `account` | the `Account`, and the stage that follows from it |
 //! | `admission` | whether a command is admitted |
 //! | `limit`, `history` | how much history fits under one limit, and under all of a cluster's |
 
 mod account;
 mod admission;
+mod backpressure;
 mod cost;
 mod history;
 mod limit;
 mod memory;
-mod restraint;
 mod stage;
 #[cfg(test)]
 mod tests;
@@ -34,10 +34,10 @@ mod tests;
 pub use {
     account::{Account, Usage},
     admission::{Role, Shortage, Source},
+    backpressure::Backpressure,
     cost::{Cost, Effect, SET_ASIDE_BYTES},
     history::{Budget, Excess},
     limit::{Limit, Resource, kept_bytes},
     memory::{Cause, Holdings, Measurement, Memory, Traffic},
-    restraint::Restraint,
     stage::Stage,
 };

@@ -111,14 +111,16 @@ fn deletes_wait_only_at_the_last_stage_and_only_for_a_compaction_that_helps() {
 
 #[test]
 fn only_a_member_that_cannot_lag_holds_back_the_deletes_of_others() {
-    let asked =
-        [(800, 50), (820, 40), (900, 40)].map(|it| holding(it.0, it.1, 0).asked_restraint());
-    assert_eq!(asked, [Restraint::None, Restraint::Heavy, Restraint::All]);
-    assert_eq!(Account { may_lag: true, ..holding(900, 40, 0) }.asked_restraint(), Restraint::None);
-    let peer = Account { peer_restraint: Restraint::Heavy, ..holding(1, 0, 0) };
+    let asked = [(800, 50), (820, 40), (900, 40)].map(|it| holding(it.0, it.1, 0).asked_pressure());
+    assert_eq!(asked, [Backpressure::None, Backpressure::Heavy, Backpressure::All]);
+    assert_eq!(
+        Account { may_lag: true, ..holding(900, 40, 0) }.asked_pressure(),
+        Backpressure::None
+    );
+    let peer = Account { peer_backpressure: Backpressure::Heavy, ..holding(1, 0, 0) };
     assert_eq!(peer.admit(HEAVY, Cost::dead_register(9)), Err(Shortage::History));
     assert_eq!(peer.admit(MODEST, Cost::dead_register(9)), Ok(Source::Free));
-    assert_eq!(peer.asked_restraint(), Restraint::None);
+    assert_eq!(peer.asked_pressure(), Backpressure::None);
 }
 
 #[test]
@@ -306,9 +308,12 @@ fn a_member_warns_exactly_if_a_delete_of_all_keys_would_lose_its_history() {
 fn an_acceptor_holds_back_deletes_when_its_process_is_nearly_full() {
     let asked = |used: u64| {
         changed(holding(700, 50, 0), |it| it.memory.measurement.used_bytes = used * UNIT)
-            .asked_restraint()
+            .asked_pressure()
     };
-    assert_eq!([920, 935, 970].map(asked), [Restraint::None, Restraint::Heavy, Restraint::All]);
+    assert_eq!(
+        [920, 935, 970].map(asked),
+        [Backpressure::None, Backpressure::Heavy, Backpressure::All]
+    );
 }
 
 #[test]

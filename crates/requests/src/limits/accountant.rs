@@ -11,7 +11,7 @@ use disk::Ledger;
 use kv::Refusal;
 use node_status::MemoryUse;
 use raft::ShortcutBug;
-use room::{Account, Budget, Cause, Cost, Resource, Restraint, Role, Shortage, Stage, Usage};
+use room::{Account, Backpressure, Budget, Cause, Cost, Resource, Role, Shortage, Stage, Usage};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use util::lock;
@@ -32,6 +32,7 @@ pub struct RoomReport {
     pub memory: MemoryReport,
     /// How much history the node has room for, given what other programs currently use.
     budget: Option<Budget>,
+    /// The [`Backpressure`] that the node asks for, as a number.
     restraint: u8,
     /// The memory in bytes that the node's live data and history take.
     data_bytes: Option<u64>,
@@ -187,7 +188,7 @@ impl Accountant {
         RoomReport {
             memory: MemoryReport { stage: account.stage as u8, top_bytes },
             budget: Some(account.present_budget()),
-            restraint: account.asked_restraint() as u8,
+            restraint: account.asked_pressure() as u8,
             data_bytes: Some(account.memory.holdings.data_bytes()),
         }
     }
@@ -214,8 +215,8 @@ impl Accountant {
         self.ledger.update(|account| {
             account.quorum_stage = quorum_stage;
             account.note_data(reports.iter().map(|it| it.and_then(|it| it.data_bytes)));
-            let restraint = reports.iter().flatten().map(|it| it.restraint).max();
-            account.peer_restraint = Restraint::from_number(restraint.unwrap_or(0));
+            let level = reports.iter().flatten().map(|it| it.restraint).max();
+            account.peer_backpressure = Backpressure::from_number(level.unwrap_or(0));
         });
         let top_bytes = reports.iter().flatten().map(|it| it.memory.top_bytes).max();
         self.peers_top_bytes.store(top_bytes.unwrap_or(0), Relaxed);
@@ -302,7 +303,7 @@ mod tests {
             [Ok(Cost::default()), Ok(delete)]
         );
 
-        accountant.ledger.update(|account| account.peer_restraint = Restraint::All);
+        accountant.ledger.update(|account| account.peer_backpressure = Backpressure::All);
         assert_eq!(admit(delete).await, Ok(Cost::default()));
         assert!(accountant.admit_write(delete, async || Ok(delete)).await.is_err());
     }

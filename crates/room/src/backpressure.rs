@@ -2,7 +2,7 @@
 
 /// The level of backpressure on deletes until history is freed. Members exchange it as a number.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Restraint {
+pub enum Backpressure {
     /// No deletes are rejected.
     #[default]
     None,
@@ -12,7 +12,7 @@ pub enum Restraint {
     All,
 }
 
-impl Restraint {
+impl Backpressure {
     /// Returns the variant at this position, or the last variant if the number is too high.
     pub fn from_number(number: u8) -> Self {
         [Self::None, Self::Heavy].get(usize::from(number)).copied().unwrap_or(Self::All)
