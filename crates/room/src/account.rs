@@ -102,7 +102,7 @@ impl Account {
         let Some(limit) = self.present_limit(Resource::Memory) else { return true };
         let Usage { live_bytes, history_bytes, .. } = self.usage(Resource::Memory);
         let Some(budget_bytes) = limit.history_budget(live_bytes) else { return false };
-        history_bytes <= budget_bytes.midpoint(limit.wall_bytes - live_bytes)
+        history_bytes <= budget_bytes.midpoint(limit.hard_bytes - live_bytes)
     }
 
     /// The bytes that clients can add before the heaviest are rejected. `None` without a limit.

@@ -1,5 +1,5 @@
 //! Computes how much history fits under one resource's limit. Live data plus history should stay
-//! below a *target*, which is at or below the *wall*, the hard limit at which writes are rejected.
+//! below a *target*, which is at or below the *hard limit*, at which writes are rejected.
 
 use crate::stage::Stage;
 
@@ -43,8 +43,8 @@ impl Resource {
 pub struct Limit {
     /// The soft limit: history is discarded to stay below it, unless live data comes close to it.
     pub target_bytes: u64,
-    /// The hard limit: writes are rejected once the sum reaches it.
-    pub wall_bytes: u64,
+    /// The hard limit ("wall" in metrics): writes are rejected once the sum reaches it.
+    pub hard_bytes: u64,
 }
 
 impl Limit {
@@ -52,11 +52,11 @@ impl Limit {
     /// hard limit. `None` if the live data alone reaches that limit, because discarding history
     /// could not end the shortage.
     pub fn history_budget(self, live_bytes: u64) -> Option<u64> {
-        if live_bytes >= self.wall_bytes {
+        if live_bytes >= self.hard_bytes {
             return None;
         }
         let below_target = self.target_bytes.saturating_sub(live_bytes);
-        Some(below_target.max((self.wall_bytes - live_bytes) / 2))
+        Some(below_target.max((self.hard_bytes - live_bytes) / 2))
     }
 }
 
@@ -68,9 +68,9 @@ pub fn kept_bytes(budget_bytes: u64) -> u64 {
 
 /// The soft and hard limits on live data plus history, given a resource's capacity.
 pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Limit {
-    let between = |target_percent, wall_percent| Limit {
+    let between = |target_percent, hard_percent| Limit {
         target_bytes: percent_of(capacity_bytes, target_percent),
-        wall_bytes: percent_of(capacity_bytes, wall_percent),
+        hard_bytes: percent_of(capacity_bytes, hard_percent),
     };
     let limit = match resource {
         Resource::Quota => between(QUOTA_TARGET_PERCENT, 100),
@@ -80,23 +80,23 @@ pub fn limit_of(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Lim
             // The exception is when that would leave hardly any room for history.
             let bytes = largest_snapshot_bytes(capacity_bytes);
             if live_bytes < bytes / 8 * 7 {
-                Limit { target_bytes: bytes, wall_bytes: bytes }
+                Limit { target_bytes: bytes, hard_bytes: bytes }
             } else {
                 between(DISK_TARGET_PERCENT, 100)
             }
         }
     };
-    assert!(limit.target_bytes <= limit.wall_bytes, "history goes before writes are rejected");
-    assert!(limit.wall_bytes <= capacity_bytes, "writes are rejected before the resource ends");
+    assert!(limit.target_bytes <= limit.hard_bytes, "history goes before writes are rejected");
+    assert!(limit.hard_bytes <= capacity_bytes, "writes are rejected before the resource ends");
     limit
 }
 
 /// The history budget that a voter enforces regardless of the others. If live data alone makes its
 /// memory `Full`, the hard limit moves to `Exhausted`, up to which it can still follow the leader.
 pub fn own_budget(resource: Resource, capacity_bytes: u64, live_bytes: u64) -> Option<u64> {
-    let wall_bytes = percent_of(capacity_bytes, Stage::Exhausted.percent());
+    let hard_bytes = percent_of(capacity_bytes, Stage::Exhausted.percent());
     let following =
-        Some(Limit { target_bytes: 0, wall_bytes }).filter(|_| resource == Resource::Memory);
+        Some(Limit { target_bytes: 0, hard_bytes }).filter(|_| resource == Resource::Memory);
     let usual = limit_of(resource, capacity_bytes, live_bytes).history_budget(live_bytes);
     usual.or_else(|| following?.history_budget(live_bytes))
 }
@@ -123,8 +123,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_budget_falls_with_the_live_data_and_ends_at_the_wall() {
-        let limit = Limit { target_bytes: 850, wall_bytes: 1000 };
+    fn the_budget_falls_with_the_live_data_and_ends_at_the_hard_limit() {
+        let limit = Limit { target_bytes: 850, hard_bytes: 1000 };
         let budgets = [0, 500, 700, 870, 999, 1000].map(|live| limit.history_budget(live));
         assert_eq!(budgets, [Some(850), Some(350), Some(150), Some(65), Some(0), None]);
     }

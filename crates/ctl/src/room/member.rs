@@ -48,13 +48,13 @@ impl Member {
         // For a while, each value is in the Raft log too.
         let log_bytes = if resource == Resource::Disk { change.total_bytes() } else { 0 };
         match self.account(resource) {
-            // On disk, the hard limit (wall) reserves room for a snapshot; live data may exceed it.
+            // On disk, the hard limit reserves room for a snapshot; live data may exceed it.
             Some(account) if resource == Resource::Disk => {
                 let left = self.room(resource)?.saturating_add(account.history_bytes);
                 Some((left, change.live_bytes + log_bytes))
             }
             Some(Account { limit, live_bytes, .. }) => {
-                Some((limit.wall_bytes.saturating_sub(live_bytes), change.live_bytes))
+                Some((limit.hard_bytes.saturating_sub(live_bytes), change.live_bytes))
             }
             None => {
                 let freed = if frees_history { self.all_history(resource) } else { 0 };
@@ -94,7 +94,7 @@ impl Member {
     fn kept_after(&self, growth: Growth, resource: Resource) -> Option<u64> {
         let (account, change) = (self.account(resource)?, growth.of(resource));
         account.limit.history_budget(account.live_bytes)?;
-        // As live data approaches the hard limit (wall), it displaces all history.
+        // As live data approaches the hard limit, it displaces all history.
         let live_bytes = account.live_bytes.saturating_add_signed(change.live_bytes);
         let budget = account.limit.history_budget(live_bytes).unwrap_or(0);
         let history_bytes = account.history_bytes.saturating_add_signed(change.history_bytes);
@@ -105,7 +105,7 @@ impl Member {
     fn account(&self, resource: Resource) -> Option<Account> {
         let get = |part| self.gauge(part, resource);
         Some(Account {
-            limit: Limit { target_bytes: get("target")?, wall_bytes: get("wall")? },
+            limit: Limit { target_bytes: get("target")?, hard_bytes: get("wall")? },
             live_bytes: get("live")?,
             history_bytes: get("history")?,
         })
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn live_data_may_pass_the_wall_of_a_disk_at_the_cost_of_the_history() {
+    fn live_data_may_pass_the_hard_limit_of_a_disk_at_the_cost_of_the_history() {
         let member =
             Member(Metrics::parse(&(gauges("disk", 0, 1000) + "gryadka_disk_room_bytes 29000")));
         assert_eq!(member.shortage(write(None, Some(15_000)), false), None);

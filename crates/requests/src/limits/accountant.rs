@@ -238,7 +238,7 @@ impl Accountant {
             let mut shown = json!({ "liveBytes": live_bytes, "historyBytes": history_bytes });
             if account.fits_history {
                 shown["targetBytes"] = limit.target_bytes.into();
-                shown["wallBytes"] = limit.wall_bytes.into();
+                shown["wallBytes"] = limit.hard_bytes.into();
             }
             Some((resource.name().to_owned(), shown))
         });
