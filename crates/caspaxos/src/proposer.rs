@@ -8,7 +8,7 @@
 //! only reads wait:      Reading ─▶ answer; if the answers differ, as a change
 //! a promise is cached:  Accepting ─▶ answer
 //! none is cached:       Preparing ─▶ Accepting ─▶ answer
-//! refused, or too late: BackingOff ─▶ begins anew
+//! refused, or too late: BackingOff ─▶ starts again
 //! ```
 //!
 //! Proposers that keep writing one key take [`turns`]. If its value is large and slow to
@@ -362,7 +362,7 @@ impl Proposer {
 
     /// Restarts the round of every key whose phase satisfies `is_meant`. The keys are sorted, so
     /// that simulations are deterministic.
-    fn begin_anew(&mut self, is_meant: impl Fn(&Phase) -> bool) {
+    fn restart_rounds(&mut self, is_meant: impl Fn(&Phase) -> bool) {
         let meant = self.works.iter().filter(|(_, work)| is_meant(&work.phase));
         let mut keys: Vec<Key> = meant.map(|(key, _)| key.clone()).collect();
         keys.sort_unstable();

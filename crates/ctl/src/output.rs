@@ -24,7 +24,7 @@ pub fn say(line: &str) {
 const CLEAR: &str = "\x1b[H\x1b[2J";
 
 /// Prints one frame of a refreshing display. A terminal is cleared first.
-pub(super) fn say_anew(lines: &[String]) {
+pub(super) fn redraw(lines: &[String]) {
     if *IS_TERMINAL {
         print(CLEAR.as_bytes());
     }

@@ -20,7 +20,7 @@ use super::ControlError;
 use super::denial::explain;
 use super::dump::{Format, aligned, row};
 use super::handle::{Timeouts, etcd_id};
-use super::output::{is_output_closed, say, say_anew};
+use super::output::{is_output_closed, redraw, say};
 use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
 
@@ -129,7 +129,7 @@ async fn show(
         };
         if let Some(pause) = watch {
             lines.extend(mismatch.filter(|_| matches!(format, Format::Table)));
-            say_anew(&lines);
+            redraw(&lines);
             if is_output_closed() {
                 return Ok(());
             }

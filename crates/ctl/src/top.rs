@@ -8,7 +8,7 @@ use super::ControlError;
 use super::dump::{aligned, row};
 use super::handle::{ClusterHandle, Node};
 use super::metrics::Metrics;
-use super::output::{is_output_closed, say_anew};
+use super::output::{is_output_closed, redraw};
 use config::Cluster;
 
 /// How long a node may take to return metrics.
@@ -90,7 +90,7 @@ async fn show(
             .extend(now.iter().filter_map(|(node, told)| {
                 told.as_ref().err().map(|why| format!("{node}: {why}"))
             }));
-        say_anew(&lines);
+        redraw(&lines);
         (before, since) = (now, at);
         left -= 1;
     }

@@ -18,7 +18,7 @@ use crate::rpc::CallId;
 use crate::rpc::RepeatedWarning;
 
 /// The advice for an acceptor that has lost data.
-const ANEW: &str =
+const ADVICE: &str =
     "unless self-repair does so, remove it and add it again: gryadkactl acceptors shrink";
 
 /// How long a successful round counts as evidence that there is a quorum.
@@ -87,7 +87,7 @@ impl Proposer {
             told.generation.count, told.epoch.0, known.generation.count, known.epoch.0,
         );
         let remedy = format!(
-            "If you have newer data of it, start it on that. Otherwise, {ANEW} {acceptor}, then wipe \
+            "If you have newer data of it, start it on that. Otherwise, {ADVICE} {acceptor}, then wipe \
              its data and grow {acceptor}"
         );
         self.complain(acceptor, &why, Some(remedy));
@@ -98,7 +98,7 @@ impl Proposer {
         let (why, remedy) = match reply {
             Reply::NotAMember => (
                 "is not admitted, so it has lost its data (was its data directory removed?)".into(),
-                Some(format!("To repair it, {ANEW} {id}, then grow {id}")),
+                Some(format!("To repair it, {ADVICE} {id}, then grow {id}")),
             ),
             Reply::OtherCluster { held } => {
                 let ours = self.core.cluster().map_or("none".into(), |ours| ours.to_string());
@@ -106,7 +106,7 @@ impl Proposer {
                     "belongs to cluster {held}, and this node to cluster {ours}; stop whichever \
                      has the data of another cluster, and move that data away"
                 );
-                (why, Some(format!("If that is the acceptor, {ANEW} {id}, then grow {id}")))
+                (why, Some(format!("If that is the acceptor, {ADVICE} {id}, then grow {id}")))
             }
             Reply::TooHigh => {
                 let why = "rejects this node's ballots as implausibly high; check both nodes for corrupt data";

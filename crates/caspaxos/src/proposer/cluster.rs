@@ -151,7 +151,7 @@ impl Proposer {
             self.confirmations.clear();
             self.sweeping.follow_configuration(context);
         }
-        self.begin_anew(|phase| !matches!(phase, Phase::BackingOff));
+        self.restart_rounds(|phase| !matches!(phase, Phase::BackingOff));
         true
     }
 
@@ -340,7 +340,7 @@ impl Proposer {
                 self.follow(fence);
             }
             self.context.skip_ballots(&fence);
-            self.begin_anew(|_| true);
+            self.restart_rounds(|_| true);
         }
     }
 
