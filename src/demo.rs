@@ -167,7 +167,7 @@ async fn put_load(
                 is_stopped = true;
             }
             () = tokio::time::sleep(WATCH) => {
-                nodes.iter_mut().zip(&mut ended).for_each(|(node, ended)| tell_if_ended(node, ended));
+                nodes.iter_mut().zip(&mut ended).for_each(|(node, ended)| report_exit(node, ended));
             }
         }
     };
@@ -181,9 +181,9 @@ async fn put_load(
 }
 
 /// Prints a notice, only once, if the node has exited.
-fn tell_if_ended(node: &mut Node, is_told: &mut bool) {
+fn report_exit(node: &mut Node, is_reported: &mut bool) {
     if let Some(status) = node.process.ended()
-        && !std::mem::replace(is_told, true)
+        && !std::mem::replace(is_reported, true)
     {
         let (name, log) = (&node.name, node.process.log_path().display());
         let program = own_command();

@@ -254,7 +254,7 @@ pub fn run_as_etcd(
 #[doc(hidden)]
 pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
     static IS_AWAITED: AtomicBool = AtomicBool::new(false);
-    let (tell, told) = tokio::sync::oneshot::channel();
+    let (sender, receiver) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {
         let why = actix::System::new().block_on(async {
             let _ignored = signal(SignalKind::hangup());
@@ -264,11 +264,11 @@ pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
             log::info!("{why} while starting");
             output::exit(0);
         }
-        let _ = tell.send(why);
+        let _ = sender.send(why);
     });
     Box::pin(async {
         IS_AWAITED.store(true, Ordering::SeqCst);
-        told.await.expect("the thread ends only after a signal")
+        receiver.await.expect("the thread ends only after a signal")
     })
 }
 

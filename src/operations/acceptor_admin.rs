@@ -387,11 +387,11 @@ impl AcceptorAdmin {
             .iter()
             .map(async |id| (id.clone(), self.list(id.clone(), None, request.clone()).await));
         let mut pages: FuturesUnordered<_> = asked.collect();
-        let (mut told, mut keys, mut end) = (Vec::new(), Vec::new(), None::<Key>);
-        while !configuration.prepare.is_met_by(&told) {
+        let (mut responded, mut keys, mut end) = (Vec::new(), Vec::new(), None::<Key>);
+        while !configuration.prepare.is_met_by(&responded) {
             let Some((id, page)) = pages.next().await else { return Err(RescanError::NoQuorum) };
             let Ok(page) = page else { continue };
-            told.push(id);
+            responded.push(id);
             keys.extend(page.entries.into_iter().map(|entry| entry.key));
             // The union is complete only up to the earliest end of a page.
             end = match (end, page.more_after) {

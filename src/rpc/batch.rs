@@ -53,7 +53,7 @@ fn level_of_request(request: &Request) -> FeatureLevel {
         }
         Request::Register(_, RegisterRequest::Accept { value, .. }) => value.feature_level(),
         Request::Membership(MembershipRequest::RaiseFence { fence }) => {
-            fence.configuration.as_ref().map(|told| told.feature_level()).unwrap_or_default()
+            fence.configuration.as_ref().map(|sent| sent.feature_level()).unwrap_or_default()
         }
         Request::Membership(_) | Request::Register(..) | Request::List(_) | Request::Status => {
             FeatureLevel::BASE

@@ -164,9 +164,9 @@ impl PeerClient {
         {
             result = self.exchange_in(version, batch).await;
         }
-        let told = self.version.get().max(least);
-        if told != version && matches!(result, Err(Failure::Unread(_))) {
-            result = self.exchange_in(told, batch).await;
+        let offered = self.version.get().max(least);
+        if offered != version && matches!(result, Err(Failure::Unread(_))) {
+            result = self.exchange_in(offered, batch).await;
         }
         match &result {
             Ok(replies) => {
@@ -352,8 +352,8 @@ impl PeerClient {
         asked_clock_at: Option<Instant>,
     ) -> Result<BatchReplies, Failure> {
         TRAFFIC.received_bytes.inc_by(response.body.len() as u64);
-        let told = response.number(WIRE_HEADER).unwrap_or(OLDEST_WIRE_VERSION);
-        self.version.set(told.clamp(OLDEST_WIRE_VERSION, WIRE_VERSION));
+        let offered = response.number(WIRE_HEADER).unwrap_or(OLDEST_WIRE_VERSION);
+        self.version.set(offered.clamp(OLDEST_WIRE_VERSION, WIRE_VERSION));
         if let Some(Copies { tickets, .. }) = self.copies.as_deref()
             && let Some(session) = response.number(SESSION_HEADER)
             && tickets.borrow().len() < MAX_BATCHES

@@ -47,7 +47,7 @@ pub struct Listing {
     prefix: String,
     scope: Scope,
     /// How far each acceptor has reported.
-    told: BTreeMap<AcceptorId, Told>,
+    ends: BTreeMap<AcceptorId, Extent>,
     /// The newest entry so far of each key up to which no prepare quorum has reported yet.
     open: BTreeMap<Key, ListEntry>,
     /// The live records of the settled keys, which precede those in `open`.
@@ -61,7 +61,7 @@ pub struct Listing {
 
 /// How much of its keys an acceptor has reported.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-enum Told {
+enum Extent {
     /// All keys up to and including this one.
     UpTo(Key),
     /// All of its keys.
@@ -82,7 +82,7 @@ impl Listing {
             configuration,
             prefix,
             scope,
-            told: BTreeMap::new(),
+            ends: BTreeMap::new(),
             open: BTreeMap::new(),
             records: Vec::new(),
             bytes: 0,
@@ -165,21 +165,21 @@ impl Listing {
             }
             return Ok(None);
         };
-        let settled = self.told_by_quorum();
+        let settled = self.quorum_extent();
         let annotations = annotations.into_iter().chain(std::iter::repeat(None));
         let entries = page.entries.into_iter().zip(annotations);
         // No client may see the cluster's own keys.
         for (entry, annotation) in entries.filter(|(entry, _)| !entry.key.is_reserved()) {
-            let is_settled = settled.as_ref().is_some_and(|told| match told {
-                Told::UpTo(key) => entry.key <= *key,
-                Told::All => true,
+            let is_settled = settled.as_ref().is_some_and(|end| match end {
+                Extent::UpTo(key) => entry.key <= *key,
+                Extent::All => true,
             });
             if !is_settled {
                 self.merge(entry, annotation);
             }
         }
         let next = page.more_after.clone().map(|after| self.request(Some(after)));
-        self.told.insert(from, page.more_after.map_or(Told::All, Told::UpTo));
+        self.ends.insert(from, page.more_after.map_or(Extent::All, Extent::UpTo));
         self.settle();
         if self.scope == Scope::Any && self.bytes > Self::AHEAD_BYTES {
             // No quorum has confirmed this key, so the caller must expect that it was deleted.
@@ -211,19 +211,19 @@ impl Listing {
     }
 
     /// How far every acceptor of some prepare quorum has reported.
-    fn told_by_quorum(&self) -> Option<Told> {
+    fn quorum_extent(&self) -> Option<Extent> {
         let Quorum { acceptors, size } = &self.configuration.prepare;
-        let mut told: Vec<&Told> = acceptors.iter().filter_map(|id| self.told.get(id)).collect();
-        told.sort_unstable();
-        told.len().checked_sub(*size).map(|place| told[place].clone())
+        let mut ends: Vec<&Extent> = acceptors.iter().filter_map(|id| self.ends.get(id)).collect();
+        ends.sort_unstable();
+        ends.len().checked_sub(*size).map(|place| ends[place].clone())
     }
 
     /// Moves the settled keys from `open` to `records`, and drops their tombstones.
     fn settle(&mut self) {
-        let mut settled = match self.told_by_quorum() {
+        let mut settled = match self.quorum_extent() {
             None => return,
-            Some(Told::All) => std::mem::take(&mut self.open),
-            Some(Told::UpTo(last)) => {
+            Some(Extent::All) => std::mem::take(&mut self.open),
+            Some(Extent::UpTo(last)) => {
                 let mut rest = self.open.split_off(&last);
                 let entry = rest.remove(&last);
                 let mut settled = std::mem::replace(&mut self.open, rest);
@@ -242,7 +242,7 @@ impl Listing {
     /// Whether a prepare quorum has reported all its keys, or `Scope::Any` has found a key.
     pub fn is_complete(&self) -> bool {
         let is_found = self.scope == Scope::Any && !self.records.is_empty();
-        is_found || self.told_by_quorum() == Some(Told::All)
+        is_found || self.quorum_extent() == Some(Extent::All)
     }
 
     /// The live records with their leases, in key order.

@@ -219,7 +219,7 @@ impl Membership {
     /// Returns the rejection if the fence must not be raised to `fence`.
     fn refuse_fence(&self, epoch: Epoch, fence: &Fence, counter: u64) -> Option<Reply> {
         let known = &self.fence;
-        let carried = fence.configuration.as_ref().map_or(Epoch(0), |told| told.epoch);
+        let carried = fence.configuration.as_ref().map_or(Epoch(0), |sent| sent.epoch);
         if epoch.max(fence.epoch) > known.epoch.max(carried) {
             return Some(Reply::Behind);
         }
@@ -251,16 +251,16 @@ impl Membership {
     }
 
     /// Returns the rejection if another acceptor's store version must not be recorded.
-    fn refuse_note(&self, epoch: Epoch, of: &AcceptorId, told: &StoreClaim) -> Option<Reply> {
+    fn refuse_note(&self, epoch: Epoch, of: &AcceptorId, sent: &StoreClaim) -> Option<Reply> {
         let configuration = self.fence.configuration.as_ref();
         let is_member = configuration.is_some_and(|it| it.acceptors().any(|id| id == of));
         if epoch > self.fence.epoch || !is_member {
             return Some(Reply::Behind);
         }
         let known = self.known.get(of).copied().unwrap_or_default();
-        let is_plausible = told.epoch <= epoch
-            && told.claim.tried.len() <= Claim::MAX_TRIED
-            && is_near(known.generation.count, told.claim.generation.count);
+        let is_plausible = sent.epoch <= epoch
+            && sent.claim.tried.len() <= Claim::MAX_TRIED
+            && is_near(known.generation.count, sent.claim.generation.count);
         (!is_plausible).then_some(Reply::TooHigh)
     }
 
@@ -306,12 +306,12 @@ impl Membership {
     /// no earlier than the current epoch. An older store with the same name is then detected as
     /// stale.
     fn note_newcomers(&mut self, fence: &Fence) {
-        let (Some(known), Some(told)) = (&self.fence.configuration, &fence.configuration) else {
+        let (Some(known), Some(sent)) = (&self.fence.configuration, &fence.configuration) else {
             return;
         };
         let least = StoreVersion { epoch: known.epoch, ..StoreVersion::default() };
         let is_new = |id: &&AcceptorId| !known.acceptors().any(|member| member == *id);
-        for id in told.acceptors().filter(|_| told.epoch > known.epoch).filter(is_new) {
+        for id in sent.acceptors().filter(|_| sent.epoch > known.epoch).filter(is_new) {
             let noted = self.known.entry(id.clone()).or_default();
             if noted.epoch < least.epoch {
                 *noted = least;

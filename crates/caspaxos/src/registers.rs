@@ -83,13 +83,13 @@ impl Registers for MemoryRegisters {
         key: &Key,
         step: impl FnOnce(&Register) -> (Option<Register>, T),
     ) -> Result<T, Infallible> {
-        let (written, told) = step(&self.get(key));
+        let (written, output) = step(&self.get(key));
         match written {
             Some(register) if register.is_new() => drop(self.0.remove(key)),
             Some(register) => drop(self.0.insert(key.clone(), register)),
             None => {}
         }
-        Ok(told)
+        Ok(output)
     }
 
     fn set_membership(&mut self, _: &Membership) {}

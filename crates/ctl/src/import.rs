@@ -148,9 +148,9 @@ impl Import {
         let mut answering = Vec::new();
         for address in &self.acceptors {
             match open(address) {
-                Ok((acceptor, told)) => {
-                    say(&format!("{address}: {} keys", told.len()));
-                    keys.extend(told);
+                Ok((acceptor, fetched)) => {
+                    say(&format!("{address}: {} keys", fetched.len()));
+                    keys.extend(fetched);
                     answering.push(acceptor);
                 }
                 Err(error) => say(&format!("{address} is left out: {error}")),
@@ -169,9 +169,9 @@ impl Import {
         let mut read = 0;
         for acceptor in &mut answering {
             match acceptor.read(&keys) {
-                Ok(told) => {
+                Ok(fetched) => {
                     read += 1;
-                    let each = registers.iter_mut().zip(told);
+                    let each = registers.iter_mut().zip(fetched);
                     each.for_each(|(known, register)| known.extend(register));
                 }
                 Err(error) => say(&format!("left out: {error}")),

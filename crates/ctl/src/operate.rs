@@ -91,11 +91,11 @@ impl AcceptorControl {
     /// limits how fast all keys are rewritten between steps.
     pub async fn operate(&self, operation: &Operation, pace: Pace) -> Result<(), ControlError> {
         self.check_names(operation).await?;
-        let mut told_down = Vec::new();
+        let mut warned = Vec::new();
         let mut last_success = Instant::now();
         let mut attempt = 0;
         loop {
-            match self.advance(operation, pace, attempt, &mut told_down).await {
+            match self.advance(operation, pace, attempt, &mut warned).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => last_success = Instant::now(),
                 Err(ControlError::NotNow(why)) if last_success.elapsed() < self.timeout => {
@@ -119,10 +119,10 @@ impl AcceptorControl {
         operation: &Operation,
         pace: Pace,
         attempt: usize,
-        told_down: &mut Vec<String>,
+        warned: &mut Vec<String>,
     ) -> Result<bool, ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
-        self.tell_down(&survey, told_down);
+        self.warn_down(&survey, warned);
         let lists = survey.newest().expect("one answered");
         let next = plan::next(lists, operation)?;
         let up: Vec<usize> = survey.up().map(|(index, _)| index).collect();
@@ -165,7 +165,7 @@ impl AcceptorControl {
         quorum: usize,
     ) -> Result<(), ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
-        self.tell_down(&survey, &mut Vec::new());
+        self.warn_down(&survey, &mut Vec::new());
         let lists = survey.newest().expect("one answered");
         let id = AcceptorId::from(acceptor);
         if !lists.has(&id) {
@@ -343,14 +343,14 @@ impl AcceptorControl {
         Ok(())
     }
 
-    pub(super) fn tell_down(&self, survey: &Survey, told: &mut Vec<String>) {
+    pub(super) fn warn_down(&self, survey: &Survey, warned: &mut Vec<String>) {
         for (proposer, why) in survey.down(&self.cluster) {
-            if !told.iter().any(|name| name == proposer.name()) {
+            if !warned.iter().any(|name| name == proposer.name()) {
                 eprintln!(
                     "proposer {} is down and will catch up when it returns: {why}",
                     proposer.name()
                 );
-                told.push(proposer.name().to_owned());
+                warned.push(proposer.name().to_owned());
             }
         }
     }

@@ -35,7 +35,7 @@ impl AcceptorControl {
     /// interrupted call does not resume: the next one starts at the first key.
     pub async fn rescan(&self, pace: Pace) -> Result<(), ControlError> {
         let survey = Survey::agreed(&self.cluster).await?;
-        self.tell_down(&survey, &mut Vec::new());
+        self.warn_down(&survey, &mut Vec::new());
         let up: Vec<usize> = survey.up().map(|(index, _)| index).collect();
         self.rescan_and_settle(survey.newest().expect("one answered"), &up, pace).await
     }

@@ -87,8 +87,8 @@ async fn names(cluster: &ClusterHandle) -> Vec<String> {
 async fn wait(node: &Operator, index: Option<u64>, timeout: Duration) -> Result<String, String> {
     let began = Instant::now();
     loop {
-        let told = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
-        let mut state: Repair = read(&told);
+        let body = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
+        let mut state: Repair = read(&body);
         if !state.scrub.is_running {
             let is_compared = state.compared_index >= index;
             if index.is_none() || !is_compared {

@@ -186,13 +186,13 @@ struct Standing {
 /// proposers are queried, because one of them may be partitioned from an acceptor.
 async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout: Duration) {
     let asked = nodes.iter().zip(&*statuses);
-    let asked = asked.filter(|(_, told)| told.is_caspaxos() && told.ready == Some(true));
-    let told = join_all(asked.filter_map(|(node, _)| node.admin_url()).map(async |admin| {
+    let asked = asked.filter(|(_, body)| body.is_caspaxos() && body.ready == Some(true));
+    let body = join_all(asked.filter_map(|(node, _)| node.admin_url()).map(async |admin| {
         Operator::new(&admin.to_string()).get("/acceptors", timeout).await.unwrap_or_default()
     }));
-    let told = told.await;
+    let body = body.await;
     let mut standings: BTreeMap<String, Option<Standing>> = BTreeMap::new();
-    for Acceptor { id, status } in told.iter().filter_map(Value::as_array).flatten().map(read) {
+    for Acceptor { id, status } in body.iter().filter_map(Value::as_array).flatten().map(read) {
         let known = standings.entry(id).or_default();
         *known = known.take().or(status);
     }
@@ -234,7 +234,7 @@ async fn status(node: &Deployment, timeout: Duration) -> Report {
     let Some(url) = client else {
         return Report { node: node.node.clone(), shown, ..Report::default() };
     };
-    let told = async {
+    let body = async {
         match admin {
             Some(admin) => Some(Operator::new(&admin).get("/debug", timeout).await),
             None => {
@@ -242,49 +242,49 @@ async fn status(node: &Deployment, timeout: Duration) -> Report {
             }
         }
     };
-    complete(shown, &Operator::new(&url), timeout, told).await
+    complete(shown, &Operator::new(&url), timeout, body).await
 }
 
 /// Collects the report of a client address. Unless the user named the node, its own name is shown.
 async fn status_at(node: &Endpoint, timeout: Duration) -> Report {
     let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
     let client = Operator::new(node.url());
-    let told =
+    let body =
         async { Some(endpoint::describe(&client, timeout).await.map(|status| json!(status))) };
     let mut shown =
-        complete(json!({ "node": name, "client": node.url() }), &client, timeout, told).await;
+        complete(json!({ "node": name, "client": node.url() }), &client, timeout, body).await;
     if shown.node.is_empty() {
         shown.node = node.name().into();
     }
     shown
 }
 
-/// Builds a node's report from its client listener's responses and from `told`, a future that
+/// Builds a node's report from its client listener's responses and from `body`, a future that
 /// yields the node's status in the format of `/debug`.
 async fn complete(
     mut shown: Value,
     client: &Operator,
     timeout: Duration,
-    told: impl Future<Output = Option<Result<Value, OperatorError>>>,
+    body: impl Future<Output = Option<Result<Value, OperatorError>>>,
 ) -> Report {
-    let (version, health, told) =
-        futures::join!(client.get("/version", timeout), client.get("/health", timeout), told);
-    let (told, refused) = match told {
-        Some(Ok(told)) => (told, None),
+    let (version, health, body) =
+        futures::join!(client.get("/version", timeout), client.get("/health", timeout), body);
+    let (body, refused) = match body {
+        Some(Ok(body)) => (body, None),
         Some(Err(error @ OperatorError::Refused { .. })) => {
             (Value::Null, Some(explain(error).to_string()))
         }
         Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
     };
-    let status: NodeStatus = read(&told);
+    let status: NodeStatus = read(&body);
     let own_health = status.health();
     let has_responded = !matches!(health, Err(OperatorError::Silent { .. }));
-    let alarms = match told.is_null() && has_responded {
+    let alarms = match body.is_null() && has_responded {
         true => alarm_of_probe(client, timeout).await,
-        false => told["v3"]["alarms"].clone(),
+        false => body["v3"]["alarms"].clone(),
     };
     // A node that rejects writes for an alarm or for lack of room is still ready if it serves reads.
-    let is_read_only = own_health.as_ref().map_or(told.is_null() && !alarms.is_null(), |it| {
+    let is_read_only = own_health.as_ref().map_or(body.is_null() && !alarms.is_null(), |it| {
         it.serves_reads && (it.lack_of_space().is_some() || it.has(Cause::CorruptAlarm))
     });
     let health = match health {
@@ -319,17 +319,17 @@ async fn complete(
     }
     for field in ["role", "leaderName", "term", "uptimeSeconds", "redundancy", "v3", "memberNames"]
     {
-        shown[field] = told[field].clone();
+        shown[field] = body[field].clone();
     }
-    shown["appliedIndex"] = told["log"]["appliedIndex"].clone();
-    shown["diskBytes"] = told["disk"]["writtenBytes"].clone();
-    shown["diskFreeBytes"] = told["disk"]["freeBytes"].clone();
+    shown["appliedIndex"] = body["log"]["appliedIndex"].clone();
+    shown["diskBytes"] = body["disk"]["writtenBytes"].clone();
+    shown["diskFreeBytes"] = body["disk"]["freeBytes"].clone();
     shown["alarms"] = alarms;
     for field in ["memoryUse", "room", "health"] {
-        shown[field] = told[field].clone();
+        shown[field] = body[field].clone();
     }
-    shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
-    shown["isDiskFull"] = told["disk"]["isFull"].clone();
+    shown["isRepairing"] = body["repair"]["isUnderWay"].clone();
+    shown["isDiskFull"] = body["disk"]["isFull"].clone();
     let mut troubles = Vec::from_iter(refused);
     // Show only these causes here. The others get more detailed lines elsewhere.
     let is_shown = |cause| match cause {

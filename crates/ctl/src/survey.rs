@@ -26,36 +26,36 @@ pub struct Survey {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Told {
+struct RawLists {
     config_version: u64,
-    prepare: ToldQuorum,
-    accept: ToldQuorum,
+    prepare: RawQuorum,
+    accept: RawQuorum,
     rescan_needed: bool,
 }
 
 #[derive(Deserialize)]
-struct ToldQuorum {
-    nodes: Vec<ToldNode>,
+struct RawQuorum {
+    nodes: Vec<RawNode>,
     quorum: usize,
 }
 
 #[derive(Deserialize)]
-struct ToldNode {
+struct RawNode {
     id: String,
 }
 
 /// Parses the response to `GET /configuration`. Returns `None` if it is malformed.
 pub fn parse(answer: &Value) -> Option<Lists> {
-    let told = Told::deserialize(answer).ok()?;
-    let quorum = |told: ToldQuorum| {
-        let acceptors = told.nodes.iter().map(|node| AcceptorId::from(node.id.as_str()));
-        Quorum { acceptors: acceptors.collect(), size: told.quorum }
+    let raw = RawLists::deserialize(answer).ok()?;
+    let quorum = |raw: RawQuorum| {
+        let acceptors = raw.nodes.iter().map(|node| AcceptorId::from(node.id.as_str()));
+        Quorum { acceptors: acceptors.collect(), size: raw.quorum }
     };
     Some(Lists {
-        epoch: Epoch(told.config_version),
-        prepare: quorum(told.prepare),
-        accept: quorum(told.accept),
-        rescan_needed: told.rescan_needed,
+        epoch: Epoch(raw.config_version),
+        prepare: quorum(raw.prepare),
+        accept: quorum(raw.accept),
+        rescan_needed: raw.rescan_needed,
     })
 }
 

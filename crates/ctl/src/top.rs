@@ -66,7 +66,7 @@ pub async fn show_top_at(
 }
 
 async fn show(
-    sample: impl AsyncFn() -> Result<Told, ControlError>,
+    sample: impl AsyncFn() -> Result<Poll, ControlError>,
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), ControlError> {
@@ -79,7 +79,7 @@ async fn show(
             "node", "done/s", "undone/s", "p50 ms", "p99 ms", "clients", "cpu", "memory",
         ])];
         table.extend(now.iter().map(|(node, now)| {
-            let [now, before] = [Some(now), before.get(node)].map(|told| told?.as_ref().ok());
+            let [now, before] = [Some(now), before.get(node)].map(|data| data?.as_ref().ok());
             match (now, before) {
                 (Some(now), Some(before)) => line(node, before, now, at - since),
                 _ => row([node, "-", "-", "-", "-", "-", "-", "-"]),
@@ -87,8 +87,8 @@ async fn show(
         }));
         let mut lines = aligned(&table);
         lines
-            .extend(now.iter().filter_map(|(node, told)| {
-                told.as_ref().err().map(|why| format!("{node}: {why}"))
+            .extend(now.iter().filter_map(|(node, data)| {
+                data.as_ref().err().map(|why| format!("{node}: {why}"))
             }));
         redraw(&lines);
         (before, since) = (now, at);
@@ -97,23 +97,23 @@ async fn show(
     Ok(())
 }
 
-type Told = BTreeMap<String, Result<Figures, String>>;
+type Poll = BTreeMap<String, Result<Figures, String>>;
 
 /// Reads the metrics of each node from the node itself. Fails if no node responds.
-async fn ask_each(cluster: &ClusterHandle) -> Result<Told, ControlError> {
+async fn ask_each(cluster: &ClusterHandle) -> Result<Poll, ControlError> {
     let each = cluster.ask_all(async |node| Ok(Figures::of(&Metrics::read(node, TIMEOUT).await?)));
     let each = each.await.into_iter().map(|it| it.map_err(|error| error.to_string()));
-    let told: Told = cluster.nodes().iter().map(|node| node.name().to_owned()).zip(each).collect();
-    let errors: Option<Vec<_>> = told.values().map(|it| it.as_ref().err().cloned()).collect();
-    errors.map_or(Ok(told), |errors| Err(ControlError::NotNow(errors.join("; "))))
+    let data: Poll = cluster.nodes().iter().map(|node| node.name().to_owned()).zip(each).collect();
+    let errors: Option<Vec<_>> = data.values().map(|it| it.as_ref().err().cloned()).collect();
+    errors.map_or(Ok(data), |errors| Err(ControlError::NotNow(errors.join("; "))))
 }
 
 /// Gets the metrics of all nodes through the first node that responds.
-async fn ask(admins: &ClusterHandle) -> Result<Told, ControlError> {
+async fn ask(admins: &ClusterHandle) -> Result<Poll, ControlError> {
     let get = async |node: &Node| node.get("/nodes", TIMEOUT).await;
     let answer = admins.ask_any(Duration::ZERO, |_| true, get).await?;
-    let each = answer.as_array().into_iter().flatten().map(|told| {
-        let text = |field: &str| told[field].as_str();
+    let each = answer.as_array().into_iter().flatten().map(|data| {
+        let text = |field: &str| data[field].as_str();
         let figures = text("metrics").map(|text| Figures::of(&Metrics::parse(text)));
         let why = || text("error").unwrap_or("no metrics reported").to_owned();
         (text("node").unwrap_or_default().to_owned(), figures.ok_or_else(why))
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn rates_and_times_are_those_between_two_looks() {
-        let told = |count: u64, slow: u64| {
+        let data = |count: u64, slow: u64| {
             let labels = r#"api="raw",method="PUT",outcome="done""#;
             let name = "gryadka_request_duration_seconds";
             Figures::of(&Metrics::parse(&format!(
@@ -201,7 +201,7 @@ mod tests {
                 count as f64 / 1000.0,
             )))
         };
-        let line = line("p1", &told(100, 0), &told(300, 20), Duration::from_secs(2));
+        let line = line("p1", &data(100, 0), &data(300, 20), Duration::from_secs(2));
         assert_eq!(line, ["p1", "100", "0", "0.6", "3.7", "0", "10 %", "0 MB"]);
     }
 }

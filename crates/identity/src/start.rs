@@ -192,12 +192,12 @@ pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Actio
 /// Plans to move the store aside, or to continue doing so after a crash.
 fn set_aside(
     Facts { record, store_id, set_aside, now }: &Facts,
-    told: Option<ClusterId>,
+    reported: Option<ClusterId>,
     then: Action,
 ) -> Vec<Action> {
     let is_recorded = store_id.is_some() && *store_id == record.store_id;
-    let owner = told.or(record.cluster.filter(|_| is_recorded));
-    let kind = if told.is_some() || record.stage == Stage::Diverged { KEPT } else { DAMAGED };
+    let owner = reported.or(record.cluster.filter(|_| is_recorded));
+    let kind = if reported.is_some() || record.stage == Stage::Diverged { KEPT } else { DAMAGED };
     let prefix = owner.map_or(UNIDENTIFIED.into(), |it| format!("{kind}{it}-"));
     let mut free = (1..).map(|number: u64| format!("{prefix}{number}"));
     let name = match &record.stage {
@@ -205,7 +205,7 @@ fn set_aside(
         _ => free.find(|name| !set_aside.contains(name)).expect("the numbers do not end"),
     };
     let before = Record {
-        cluster: told.or(record.cluster),
+        cluster: reported.or(record.cluster),
         stage: Stage::SettingAside(name.clone()),
         ..record.clone()
     };

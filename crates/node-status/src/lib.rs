@@ -23,9 +23,9 @@ const HEALTH: &str = "health";
 
 /// Parses a status from any release. A field that is absent or mistyped gets its default, and
 /// does not hide the others.
-pub fn read<T: DeserializeOwned + Default>(told: &Value) -> T {
-    T::deserialize(told).unwrap_or_else(|_| {
-        let mut fields = told.as_object().cloned().unwrap_or_default();
+pub fn read<T: DeserializeOwned + Default>(body: &Value) -> T {
+    T::deserialize(body).unwrap_or_else(|_| {
+        let mut fields = body.as_object().cloned().unwrap_or_default();
         fields.retain(|name, value| T::deserialize(json!({ name: value })).is_ok());
         T::deserialize(Value::Object(fields)).unwrap_or_default()
     })
@@ -324,10 +324,10 @@ mod tests {
         let raft = include_str!("../tests/recorded/raft.jsonl");
         let caspaxos = include_str!("../tests/recorded/caspaxos.jsonl");
         for line in raft.lines().chain(caspaxos.lines()) {
-            let told: Value = serde_json::from_str(line).unwrap();
-            let status = NodeStatus::deserialize(&told).unwrap();
+            let body: Value = serde_json::from_str(line).unwrap();
+            let status = NodeStatus::deserialize(&body).unwrap();
             assert_eq!(status.replica.voters.len() + status.proposer.acceptors.len(), 3);
-            assert_eq!(json!(status), told);
+            assert_eq!(json!(status), body);
         }
     }
 
@@ -343,9 +343,9 @@ mod tests {
 
     #[test]
     fn a_field_of_another_release_hides_no_other() {
-        let told =
+        let body =
             json!({ "replication": { "2": 7 }, "term": 3, "disk": { "isFull": true }, "new": 1 });
-        let status: NodeStatus = read(&told);
+        let status: NodeStatus = read(&body);
         assert!(status.is_disk_full());
         assert_eq!(status.replica.term, Some(3));
         assert_eq!(status.other["new"], 1);

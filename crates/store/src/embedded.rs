@@ -282,13 +282,13 @@ impl Registers for DiskRegisters {
         };
         let was_dead = register.is_dead();
         let was_leased = register.value.lineage.lease().is_some();
-        let (written, told) = step(register);
+        let (written, output) = step(register);
         let Some(changed) = written else {
             // Absent registers are not cached, because the disk's index answers for them.
             if let Some(register) = read.filter(|register| !register.is_new()) {
                 self.known.insert(key.clone(), register);
             }
-            return Ok(told);
+            return Ok(output);
         };
         let (name, level) = (key.as_str(), changed.value.feature_level());
         match changed.is_new() {
@@ -310,7 +310,7 @@ impl Registers for DiskRegisters {
             true => drop(self.known.take(key)),
             false => self.known.insert(key.clone(), changed),
         }
-        Ok(told)
+        Ok(output)
     }
 
     fn set_membership(&mut self, membership: &Membership) {

@@ -121,8 +121,8 @@ pub enum Chaos {
 /// Runs the command and exits.
 pub fn run(command: Chaos) -> ! {
     let interrupted = "interrupted; the change may have reached only some nodes";
-    let told = async { perform(command).await.map(|done| say(&done)) };
-    runtime::run(told, ControlError::exit_status, interrupted)
+    let work = async { perform(command).await.map(|done| say(&done)) };
+    runtime::run(work, ControlError::exit_status, interrupted)
 }
 
 async fn perform(command: Chaos) -> Result<String, ControlError> {

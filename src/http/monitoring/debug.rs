@@ -220,8 +220,8 @@ fn add_replica(all: &mut NodeStatus, state: &ClientState) {
     let members = state.service.members().unwrap_or_default();
     let named = members.iter().filter(|it| !it.name.is_empty());
     all.member_names = Some(named.map(|it| (it.id.to_string(), it.name.clone())).collect());
-    let Some(told) = state.service.state() else { return };
-    let replica: ReplicaStatus = read(&told);
+    let Some(body) = state.service.state() else { return };
+    let replica: ReplicaStatus = read(&body);
     let leader = members.into_iter().find(|it| it.is_leader).map(|it| it.name);
     let indices = |index: fn(&Progress) -> Option<u64>| match &leader {
         _ if replica.leader == replica.id => {
@@ -234,9 +234,9 @@ fn add_replica(all: &mut NodeStatus, state: &ClientState) {
     all.other.insert("nextIndex".into(), indices(|it| Some(it.next_index)));
     all.leader_name = Some(leader);
     // A third-party `LocalView` may return any JSON, which is passed through unchanged.
-    match json!(replica) == told {
+    match json!(replica) == body {
         true => all.replica = replica,
-        false => all.other.append(&mut read(&told)),
+        false => all.other.append(&mut read(&body)),
     }
 }
 

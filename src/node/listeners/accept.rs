@@ -89,7 +89,7 @@ pub fn start(
         pool.spawn_on_each(QUEUED_SOCKETS, move |queue| serve(shared.clone(), build(), queue));
     let (balancer, is_local) = (pool.balancer(), pool.size() == 0);
     let (closing, closed) = (CancellationToken::new(), CancellationToken::new());
-    let (told, is_open, cap) = (closing.clone(), closed.clone().drop_guard(), entrance.cap.clone());
+    let (stop, is_open, cap) = (closing.clone(), closed.clone().drop_guard(), entrance.cap.clone());
     let task = spawn_background(async move {
         let mut handshakes = Handshakes::for_cap(entrance.cap.connections.cap());
         let mut counted_at = Instant::now();
@@ -97,7 +97,7 @@ pub fn start(
             let (socket, peer) = tokio::select! {
                 biased;
                 accepted = listener.accept() => accepted?,
-                () = told.cancelled() => return Ok(()),
+                () = stop.cancelled() => return Ok(()),
             };
             let counted = loop {
                 match entrance.cap.count_socket() {
@@ -116,7 +116,7 @@ pub fn start(
             queue.send(accepted).await.map_err(|_| io::Error::other("its thread has ended"))
         };
         // Closing a listener resets the connections in its backlog.
-        while !told.is_cancelled() || listener.has_backlog() {
+        while !stop.is_cancelled() || listener.has_backlog() {
             match accept().await {
                 // Lets the loop's other tasks run between two accepts.
                 Ok(()) => yield_now().await,

@@ -159,11 +159,11 @@ impl Proposer {
     /// from a deployment file, which names no level.
     fn learn_founding_level(&mut self, fence: &Fence) {
         let own = &mut self.context.configuration;
-        if let Some(told) = &fence.configuration
-            && told.epoch == own.epoch
-            && told.feature_level() > own.feature_level()
+        if let Some(sent) = &fence.configuration
+            && sent.epoch == own.epoch
+            && sent.feature_level() > own.feature_level()
         {
-            own.inherit_numbers(&told.addresses);
+            own.inherit_numbers(&sent.addresses);
             self.context.index_floor = own.index_floor();
             self.context.effects.push(Effect::Configured(own.clone()));
         }

@@ -41,9 +41,9 @@ impl Answers {
             return &self.given;
         }
         let of_it = all.filter(|status| previous.is_none() || status.cluster == previous);
-        let told = of_it.filter_map(|status| status.fence.configuration.as_ref());
-        let newer = told.filter(|told| told.epoch > self.given.epoch);
-        newer.max_by_key(|told| told.epoch).unwrap_or(&self.given)
+        let seen = of_it.filter_map(|status| status.fence.configuration.as_ref());
+        let newer = seen.filter(|seen| seen.epoch > self.given.epoch);
+        newer.max_by_key(|seen| seen.epoch).unwrap_or(&self.given)
     }
 
     /// The acceptors of that configuration that have not answered.
@@ -161,15 +161,15 @@ impl Answers {
     /// Checks that the acceptors and the proposer agree on the configuration of their epoch.
     fn check_configuration(&self, cluster: ClusterId) -> Result<(), Unidentified> {
         let known = self.newest();
-        let told = self.of(cluster).filter_map(|(id, status)| {
-            let told = status.fence.configuration.as_ref()?;
-            (told.epoch == known.epoch && told.digest() != known.digest()).then_some((id, told))
+        let seen = self.of(cluster).filter_map(|(id, status)| {
+            let seen = status.fence.configuration.as_ref()?;
+            (seen.epoch == known.epoch && seen.digest() != known.digest()).then_some((id, seen))
         });
-        match told.into_iter().next() {
+        match seen.into_iter().next() {
             None => Ok(()),
-            Some((id, told)) => Err(Unidentified::OtherConfiguration {
+            Some((id, seen)) => Err(Unidentified::OtherConfiguration {
                 acceptor: id.clone(),
-                founded: describe(told),
+                founded: describe(seen),
                 given: describe(known),
             }),
         }
@@ -237,9 +237,9 @@ mod tests {
         configuration: &Configuration,
         answers: &[(&str, AcceptorStatus)],
     ) -> Found {
-        let told = answers.iter().map(|(id, status)| (AcceptorId::from(*id), status.clone()));
+        let statuses = answers.iter().map(|(id, status)| (AcceptorId::from(*id), status.clone()));
         let mut answers = Answers::new(configuration.clone(), ClusterId::new(previous));
-        answers.by_acceptor = told.collect();
+        answers.by_acceptor = statuses.collect();
         answers.find()
     }
 
@@ -270,8 +270,8 @@ mod tests {
         assert_eq!(found(&three(), &most(3)), Ok(Finding::Belongs(cluster, vec!["a3".into()])));
         assert_eq!(found(&three(), &most(9)), Ok(Finding::Belongs(cluster, Vec::new())));
         let full = AcceptorStatus { registers: 1, ..empty(3) };
-        let told = why(found(&three(), &[("a1", empty(1)), ("a3", full)]));
-        assert!(told.contains("a3 belongs to no cluster, yet holds registers"), "{told}");
+        let error = why(found(&three(), &[("a1", empty(1)), ("a3", full)]));
+        assert!(error.contains("a3 belongs to no cluster, yet holds registers"), "{error}");
     }
 
     #[test]
@@ -281,16 +281,16 @@ mod tests {
         let one = [("a1", of(7, 1, three())), ("a2", empty(2))];
         assert!(why(found(&three(), &one)).contains("no answer from acceptor a3"));
         let lost = [("a1", of(7, 1, three())), ("a2", empty(2)), ("a3", empty(3))];
-        let told = why(found(&three(), &lost));
-        assert!(told.contains("the data of acceptor a2, acceptor a3 is missing"), "{told}");
+        let error = why(found(&three(), &lost));
+        assert!(error.contains("the data of acceptor a2, acceptor a3 is missing"), "{error}");
     }
 
     #[test]
     fn acceptors_of_two_clusters_are_refused_with_both_ids() {
         let (a1, a2) = (("a1", of(7, 1, three())), ("a2", of(8, 2, configuration(9, "a2", 1))));
-        let told = why(found(&three(), &[a1.clone(), a2.clone(), ("a3", empty(3))]));
-        assert!(told.contains("cluster 0000000000000007"), "{told}");
-        assert!(told.contains("cluster 0000000000000008"), "{told}");
+        let error = why(found(&three(), &[a1.clone(), a2.clone(), ("a3", empty(3))]));
+        assert!(error.contains("cluster 0000000000000007"), "{error}");
+        assert!(error.contains("cluster 0000000000000008"), "{error}");
         // A quorum decides, whichever cluster the third acceptor belongs to.
         let quorum = [a1, a2, ("a3", of(7, 3, three()))];
         assert_eq!(found(&three(), &quorum), belongs(7));
@@ -299,8 +299,8 @@ mod tests {
     #[test]
     fn another_founding_configuration_is_refused() {
         let founded = configuration(1, "a1", 1);
-        let told = why(found(&three(), &[("a1", of(7, 1, founded))]));
-        assert!(told.contains("1 of [a1]") && told.contains("2 of [a1, a2, a3]"), "{told}");
+        let error = why(found(&three(), &[("a1", of(7, 1, founded))]));
+        assert!(error.contains("1 of [a1]") && error.contains("2 of [a1, a2, a3]"), "{error}");
     }
 
     #[test]
@@ -313,17 +313,17 @@ mod tests {
             (&theirs, &quorum[..]),
             (&three(), &[("a1", empty(1)), ("a2", of(8, 2, three())), ("a3", empty(3))]),
         ] {
-            let told = why(found_by(7, given, answers));
+            let error = why(found_by(7, given, answers));
             for part in ["cluster 0000000000000007", "cluster 0000000000000008", "acceptors, data"]
             {
-                assert!(told.contains(part), "{told}");
+                assert!(error.contains(part), "{error}");
             }
         }
         let all = [("a1", empty(1)), ("a2", empty(2)), ("a3", empty(3))];
-        let told = why(found_by(7, &three(), &all));
+        let error = why(found_by(7, &three(), &all));
         assert!(
-            told.contains("cluster 0000000000000007") && told.contains("acceptor a3"),
-            "{told}"
+            error.contains("cluster 0000000000000007") && error.contains("acceptor a3"),
+            "{error}"
         );
         assert!(why(found_by(7, &three(), &all[..2])).contains("no answer from acceptor a3"));
         // The proposer joins its own cluster, with the newest configuration reported there.
@@ -336,7 +336,7 @@ mod tests {
 
     #[test]
     fn one_store_is_not_two_acceptors() {
-        let told = why(found(&three(), &[("a1", empty(1)), ("a2", empty(1))]));
-        assert!(told.contains("a1 and a2 are one and the same store"), "{told}");
+        let error = why(found(&three(), &[("a1", empty(1)), ("a2", empty(1))]));
+        assert!(error.contains("a1 and a2 are one and the same store"), "{error}");
     }
 }

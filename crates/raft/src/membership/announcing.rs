@@ -248,9 +248,9 @@ impl Replica {
     /// Durably records generations of other members, and returns all known generations.
     async fn note_known(
         &self,
-        told: Vec<(ReplicaId, Generation)>,
+        reported: Vec<(ReplicaId, Generation)>,
     ) -> Result<KnownGenerations, String> {
-        let known = self.jobs.run(|done| Job::Note(told, done)).await;
+        let known = self.jobs.run(|done| Job::Note(reported, done)).await;
         known.map_err(|error| error.to_string())
     }
 

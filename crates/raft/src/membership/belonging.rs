@@ -360,9 +360,9 @@ impl Replica {
                 silent.join(", ")
             )));
         }
-        let told = answers.iter().filter_map(|(id, identity)| Some((*id, identity.as_ref()?)));
+        let replies = answers.iter().filter_map(|(id, identity)| Some((*id, identity.as_ref()?)));
         let mut founders = BTreeMap::from([(self.settings.id, self.nonce())]);
-        for (id, identity) in told {
+        for (id, identity) in replies {
             if identity.started_with != self.founding(FeatureLevel::NEWEST) {
                 return Err(NoCluster::NotYet(format!(
                     "member {id} was started with a different member list, or runs another \
@@ -396,21 +396,21 @@ impl Replica {
     /// Returns the cluster of the other members, and the members that reported it.
     pub(crate) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
         let answers = self.identify_seeds().await;
-        let told = answers.iter().filter_map(|(id, identity)| {
+        let replies = answers.iter().filter_map(|(id, identity)| {
             let cluster = identity.as_ref()?.cluster?;
             Some((*id, cluster))
         });
-        let told: Vec<(ReplicaId, ClusterId)> = told.collect();
-        let Some((witness, cluster)) = told.first().copied() else {
+        let replies: Vec<(ReplicaId, ClusterId)> = replies.collect();
+        let Some((witness, cluster)) = replies.first().copied() else {
             return Err("no member of the cluster answers; start one".into());
         };
-        if let Some((other, held)) = told.iter().find(|(_, held)| *held != cluster) {
+        if let Some((other, held)) = replies.iter().find(|(_, held)| *held != cluster) {
             return Err(format!(
                 "member {witness} belongs to cluster {cluster}, and member {other} to cluster \
                  {held}; one of them has the data of another cluster"
             ));
         }
-        Ok((cluster, told.into_iter().map(|(id, _)| id).collect()))
+        Ok((cluster, replies.into_iter().map(|(id, _)| id).collect()))
     }
 
     /// Asks a running member to record that this replica has joined.

@@ -61,7 +61,7 @@ impl Preferences {
     /// Whether this follower should send a report now. If so, the report counts as sent.
     pub fn take_report(&mut self, now: Instant, leader: ReplicaId, standing: Standing) -> bool {
         let is_known = match self.reported {
-            Some((to, told, at)) if to == leader && told == standing => {
+            Some((to, sent, at)) if to == leader && sent == standing => {
                 standing == Standing::USUAL || now - at < REPORT_INTERVAL
             }
             Some(_) => false,

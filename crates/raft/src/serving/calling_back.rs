@@ -78,9 +78,9 @@ impl Replica {
         self.state.restart_countdowns();
         let members = self.state.members();
         let others = members.membership.nodes().filter(|(id, _)| **id != self.settings.id);
-        let told =
+        let calls =
             others.map(|(id, _)| spawn_local(self.ask_member(*id, PeerRequest::RestartCountdowns)));
-        let _ = timeout(self.settings.election.0, join_all(told)).await;
+        let _ = timeout(self.settings.election.0, join_all(calls)).await;
     }
 
     fn ask_member(

@@ -60,7 +60,7 @@ pub struct Network {
     /// The index of the entry that was appended last.
     pub appended: watch::Sender<Option<u64>>,
     /// Rate-limits the warning that a snapshot cannot be sent.
-    pub told_of_snapshot: Arc<Throttle>,
+    pub snapshot_log: Arc<Throttle>,
     /// For each follower, the last log index covered by the latest snapshot sent to it.
     sent_snapshots: Arc<Mutex<BTreeMap<ReplicaId, u64>>>,
     moves: Arc<Mutex<Moves>>,
@@ -112,7 +112,7 @@ impl Network {
                 move || lock(&own_log).waiting_since(),
             ),
             appended: log.appended.clone(),
-            told_of_snapshot: Arc::default(),
+            snapshot_log: Arc::default(),
             sent_snapshots: Arc::default(),
             moves: Arc::default(),
         }
@@ -382,11 +382,10 @@ impl RaftNetworkV2<Types> for Way {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let Network { state, snapshots, retention, told_of_snapshot, .. } = &self.network;
+        let Network { state, snapshots, retention, snapshot_log, .. } = &self.network;
         let call =
             |call, timeout| Box::pin(self.call(self.lane, call, timeout)) as BoxFuture<'_, _>;
-        let sender =
-            Sender { to: self.to, state, snapshots, retention, told_of_snapshot, call: &call };
+        let sender = Sender { to: self.to, state, snapshots, retention, snapshot_log, call: &call };
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),

@@ -56,7 +56,7 @@ pub struct Sender<'a> {
     pub state: &'a State,
     pub snapshots: &'a Snapshots,
     pub retention: &'a Retention,
-    pub told_of_snapshot: &'a Throttle,
+    pub snapshot_log: &'a Throttle,
     pub call: &'a Caller<'a>,
 }
 
@@ -103,7 +103,7 @@ pub async fn send_snapshot(
     let mut transfer =
         Transfer { sender, vote, meta, source, worker, total_bytes, confirmed, was_full };
     loop {
-        let Sender { to, state, told_of_snapshot, .. } = transfer.sender;
+        let Sender { to, state, snapshot_log, .. } = transfer.sender;
         let result = tokio::select! {
             biased;
             result = transfer.send_rest() => result,
@@ -112,7 +112,7 @@ pub async fn send_snapshot(
         match result {
             Ok(vote) => return Ok((vote, transfer.meta.last_log_id)),
             Err(Interruption::Failed(why)) => {
-                if told_of_snapshot.is_due("") {
+                if snapshot_log.is_due("") {
                     log::warn!("cannot send a snapshot to replica {to}: {why}; retrying");
                 }
                 return Err(unreachable(&why));

@@ -257,7 +257,7 @@ fn add_fence(command: &mut Cmd, fence: &Fence) {
     let text = configuration.as_ref().map(serde_json::to_vec);
     let text = text.transpose().expect("a configuration can be written");
     command.arg(text.unwrap_or_default()).arg(encode(collected));
-    let is_valid = configuration.as_ref().is_none_or(|told| told.is_usable());
+    let is_valid = configuration.as_ref().is_none_or(|sent| sent.is_usable());
     command.arg(if is_valid { "valid" } else { "" });
 }
 

@@ -60,9 +60,9 @@ pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<Info
 
 /// The random ID that the server generated when it started.
 pub fn run_id(connection: &mut Connection, address: &RedisAddress) -> Result<String, RedisError> {
-    let told: RedisResult<InfoDict> = redis::cmd("INFO").arg("server").query(connection);
-    let told = told.map_err(|error| not_told(address, "INFO", &error))?;
-    let run: Option<String> = told.get("run_id");
+    let info: RedisResult<InfoDict> = redis::cmd("INFO").arg("server").query(connection);
+    let info = info.map_err(|error| query_error(address, "INFO", &error))?;
+    let run: Option<String> = info.get("run_id");
     run.ok_or_else(|| unreachable(address, "INFO server reports no run_id".into()))
 }
 
@@ -78,11 +78,11 @@ pub fn parse<T: FromRedisValue>(
     reply: RedisResult<Value>,
 ) -> Result<T, RedisError> {
     let parsed = reply.and_then(|reply| Ok(redis::from_redis_value(reply)?));
-    parsed.map_err(|error| not_told(address, command, &error))
+    parsed.map_err(|error| query_error(address, command, &error))
 }
 
 /// Classifies a failed inspection: the server is unreachable, or it forbids the command.
-fn not_told(address: &RedisAddress, command: &str, error: &ClientError) -> RedisError {
+fn query_error(address: &RedisAddress, command: &str, error: &ClientError) -> RedisError {
     if error.is_io_error() || error.is_timeout() || error.is_connection_dropped() {
         return unreachable(address, reason(error));
     }

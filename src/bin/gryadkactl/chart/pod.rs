@@ -206,7 +206,7 @@ fn spawn_attendant(own: Ordinal, credentials: u64) -> io::Result<Child> {
 async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
     let release = volume.0;
     let ask = async || members::confirmed(release).await;
-    let (mut view, mut has_told) = (within(POLL, &ask).await.ok(), false);
+    let (mut view, mut has_warned) = (within(POLL, &ask).await.ok(), false);
     loop {
         let cluster = view.as_ref().map(|it| it.cluster);
         match standing(volume.stored(own), view.as_ref().map(|it| it.listing(own)).as_ref()) {
@@ -221,7 +221,7 @@ async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
             )),
             // A new acceptor must run before it can be added.
             Standing::Wait if release.is_raft() => {
-                if !std::mem::replace(&mut has_told, true) {
+                if !std::mem::replace(&mut has_warned, true) {
                     warn("waiting until the chart's hook adds this pod to the members");
                 }
                 sleep(POLL).await;
