@@ -63,6 +63,7 @@ mod index;
 mod key;
 mod log;
 mod lookup;
+mod maintenance;
 mod manifest;
 mod planted;
 mod readable;
@@ -80,7 +81,6 @@ mod simulated;
 mod stopped;
 mod tail_guard;
 mod throttle;
-mod upkeep;
 mod view;
 mod worker;
 
@@ -93,11 +93,11 @@ pub use index::IndexMemory;
 #[doc(hidden)]
 pub use log::loader::Loader;
 pub use log::{Log, Usage};
+pub use maintenance::RESERVE_BYTES;
 pub use planted::Bug;
 pub use record::Change;
 pub use recovery::TornTail;
 pub use shared::{Durability, Pair, Work};
 pub use simulated::{Dice, SimulatedDirectory};
 pub use stopped::{Contents, destroy, dump, verify};
-pub use upkeep::RESERVE_BYTES;
 pub use view::View;

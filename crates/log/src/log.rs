@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::files::Directory;
 use crate::frame::SECTOR;
 use crate::index::Index;
+use crate::maintenance::{Maintenance, RESERVE_BYTES, create_segment, lock};
 use crate::manifest::{self, Manifest};
 use crate::readable::Readable;
 use crate::record::Change;
@@ -25,7 +26,6 @@ use crate::scrub::scrub;
 use crate::shared::{Durability, NoRoom, Shared, State, Work};
 use crate::tail_guard;
 use crate::throttle::Throttle;
-use crate::upkeep::{RESERVE_BYTES, Upkeep, create_segment, lock};
 use crate::view::View;
 use crate::worker::Worker;
 
@@ -40,7 +40,7 @@ const QUIET_SHARE: u64 = 1024;
 #[derive(Clone)]
 pub struct Log {
     shared: Arc<Shared>,
-    upkeep: Arc<Mutex<Upkeep>>,
+    maintenance: Arc<Mutex<Maintenance>>,
     /// The background thread, which stops when the last clone is dropped.
     worker: Option<Arc<Worker>>,
     was_torn: bool,
@@ -116,8 +116,9 @@ impl Log {
             observer: OnceLock::new(),
         };
         let shared = Arc::new(shared);
-        let upkeep = Upkeep::new(shared.clone(), manifest, manifest_file, found.deletes);
-        Ok((Log { shared, upkeep: Arc::new(Mutex::new(upkeep)), worker: None, was_torn }, torn))
+        let maintenance = Maintenance::new(shared.clone(), manifest, manifest_file, found.deletes);
+        let maintenance = Arc::new(Mutex::new(maintenance));
+        Ok((Log { shared, maintenance, worker: None, was_torn }, torn))
     }
 
     /// Arms a record on disk for the next torn tail (an incomplete last write) that opening
@@ -145,13 +146,13 @@ impl Log {
     /// bytes read, and may block. Corruption is returned as an error, but does not fail the log.
     #[doc(hidden)]
     pub fn scrub(&self, pace: &dyn Fn(u64)) -> Result<(), Error> {
-        scrub(&self.shared, &self.upkeep, pace)
+        scrub(&self.shared, &self.maintenance, pace)
     }
 
     /// Starts a thread for background maintenance, which runs while this handle or a clone exists.
     /// Without it, the caller must call [`Log::tidy`] and [`Log::mark`].
     pub fn with_worker(mut self) -> io::Result<Log> {
-        self.worker = Some(Arc::new(Worker::start(self.shared.clone(), self.upkeep.clone())?));
+        self.worker = Some(Arc::new(Worker::start(self.shared.clone(), self.maintenance.clone())?));
         Ok(self)
     }
 
@@ -246,9 +247,9 @@ impl Log {
                 Ok((sequence, _)) => return Ok(sequence),
                 Err(NoRoom) => {
                     self.shared.blocked_writers.fetch_add(1, Ordering::Relaxed);
-                    let mut upkeep = lock(&self.upkeep);
+                    let mut maintenance = lock(&self.maintenance);
                     self.shared.blocked_writers.fetch_sub(1, Ordering::Relaxed);
-                    upkeep.make_room_for_writer()?;
+                    maintenance.make_room_for_writer()?;
                 }
             }
         }
@@ -421,12 +422,12 @@ impl Log {
 
     /// Performs one step of background maintenance. Returns false if it could take none.
     pub fn tidy(&self) -> Result<bool, Error> {
-        lock(&self.upkeep).tidy().map(|done| done.is_step())
+        lock(&self.maintenance).tidy().map(|done| done.is_step())
     }
 
     /// Records in the manifest how far the log is durable, so that a lost tail is detected.
     pub fn mark(&self) -> Result<(), Error> {
-        lock(&self.upkeep).mark_periodically()
+        lock(&self.maintenance).mark_periodically()
     }
 }
 

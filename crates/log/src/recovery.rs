@@ -20,11 +20,11 @@ use crate::deletes;
 use crate::error::{Damage, Error};
 use crate::files::{Directory, File};
 use crate::index::{Builder, Index};
+use crate::maintenance::{SPARE, TEMPORARY};
 use crate::manifest::{self, Manifest};
 use crate::planted::Bug;
 use crate::segment::{self, Expected, FrameLink, Scan};
 use crate::segment_index::{self, Sizes, Unindexed};
-use crate::upkeep::{SPARE, TEMPORARY};
 
 /// The state of a log as recovery has read it, before `mend` repairs anything on disk.
 pub struct Recovered {

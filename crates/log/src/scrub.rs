@@ -3,21 +3,21 @@
 use std::sync::Mutex;
 
 use crate::error::{Damage, Error};
+use crate::maintenance::{Maintenance, lock};
 use crate::segment::{self, Expected};
 use crate::shared::Shared;
-use crate::upkeep::{Upkeep, lock};
 
 /// Verifies the log's files, except for index files: startup checks those and can do without them.
-pub fn scrub(log: &Shared, upkeep: &Mutex<Upkeep>, pace: &dyn Fn(u64)) -> Result<(), Error> {
+pub fn scrub(log: &Shared, tasks: &Mutex<Maintenance>, pace: &dyn Fn(u64)) -> Result<(), Error> {
     let numbers = Vec::from_iter(log.lock().segments.keys().copied());
     numbers.into_iter().try_for_each(|number| scrub_segment(log, number, pace))?;
     let mut next = Some(0);
     while let Some(from) = next {
-        let verified = lock(upkeep).verify_deletes(from)?;
+        let verified = lock(tasks).verify_deletes(from)?;
         verified.iter().for_each(|(_, bytes)| pace(*bytes));
         next = verified.map(|(number, _)| number + 1);
     }
-    lock(upkeep).renew_manifest()
+    lock(tasks).renew_manifest()
 }
 
 fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), Error> {

@@ -4,10 +4,10 @@ use std::io;
 
 use crate::error::Error;
 use crate::files::Directory;
+use crate::maintenance::{SPARE, TEMPORARY};
 use crate::readable::Source;
 use crate::reading::SegmentReader;
 use crate::recovery::{self, Reading, TornTail};
-use crate::upkeep::{SPARE, TEMPORARY};
 use crate::{deletes, manifest, segment, segment_index};
 
 /// A summary of a log's contents.

@@ -6,8 +6,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::error::Error;
+use crate::maintenance::{Done, Maintenance, lock};
 use crate::shared::{Shared, State};
-use crate::upkeep::{Done, Upkeep, lock};
 
 /// How often the manifest records the durable end of the log.
 const MARK_EVERY: Duration = Duration::from_secs(1);
@@ -22,7 +22,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    pub fn start(shared: Arc<Shared>, upkeep: Arc<Mutex<Upkeep>>) -> std::io::Result<Worker> {
+    pub fn start(shared: Arc<Shared>, tasks: Arc<Mutex<Maintenance>>) -> std::io::Result<Worker> {
         let is_ending = Arc::new(AtomicBool::new(false));
         let ends = is_ending.clone();
         let run = move || {
@@ -35,12 +35,12 @@ impl Worker {
                 let began = Instant::now();
                 let done = if marked.elapsed() >= MARK_EVERY {
                     marked = began;
-                    lock(&upkeep).mark_periodically().map(|()| Done::Step)
+                    lock(&tasks).mark_periodically().map(|()| Done::Step)
                 } else {
-                    lock(&upkeep).tidy()
+                    lock(&tasks).tidy()
                 };
                 if let Ok(Done::Step | Done::UrgentStep) = done {
-                    lock(&upkeep).note(began.elapsed());
+                    lock(&tasks).note(began.elapsed());
                 }
                 match done {
                     Ok(Done::UrgentStep) => {}
@@ -62,7 +62,7 @@ impl Worker {
                 }
             }
             // If this fails, the manifest only records an earlier frame as durable.
-            let _ = lock(&upkeep).mark();
+            let _ = lock(&tasks).mark();
         };
         let thread = thread::Builder::new().name("log upkeep".into()).spawn(run)?;
         Ok(Worker { is_ending, thread: Some(thread) })

@@ -2,9 +2,9 @@
 
 use super::Log;
 use crate::error::Error;
+use crate::maintenance::lock;
 use crate::record::Change;
 use crate::shared::{Durability, NoRoom};
-use crate::upkeep::lock;
 
 /// Writes records that become readable when the log is next opened.
 pub struct Loader(Log);
@@ -19,7 +19,7 @@ impl Loader {
 
     /// Appends changes. On a full disk, it fails without cleaning the log.
     pub fn append(&self, changes: &[Change<'_>]) -> Result<(), Error> {
-        let Log { shared, upkeep, .. } = &self.0;
+        let Log { shared, maintenance, .. } = &self.0;
         loop {
             let mut state = shared.lock();
             shared.check()?;
@@ -28,7 +28,7 @@ impl Loader {
             drop(state);
             match appended {
                 Ok(_) => return self.0.commit(&[], Durability::Later),
-                Err(NoRoom) => lock(upkeep).make_room(true)?,
+                Err(NoRoom) => lock(maintenance).make_room(true)?,
             };
         }
     }

@@ -11,7 +11,7 @@ fn reads_complete_while_a_writer_and_another_reader_hold_their_locks() {
     for (key, durability) in [(b"a", Durability::Now), (b"b", Durability::Later)] {
         log.commit(&[Change::Put { space: 0, key, value: key }], durability).unwrap();
     }
-    let _writer = (log.shared.offers.lock(), lock(&log.upkeep), log.shared.lock());
+    let _writer = (log.shared.offers.lock(), lock(&log.maintenance), log.shared.lock());
     let _reader = log.shared.readable();
     let (log, (done, is_done)) = (log.clone(), channel());
     thread::spawn(move || {

@@ -6,7 +6,7 @@ use std::vec::IntoIter;
 
 use super::policy::{Census, Pressure, Segment};
 use super::stage::{Cleaning, Stage};
-use super::{Done, PIECE_BYTES, RESERVE_BYTES, Search, Upkeep};
+use super::{Done, Maintenance, PIECE_BYTES, RESERVE_BYTES, Search};
 use crate::error::{Damage, Error};
 use crate::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
 use crate::index::{Garbage, Index, Put};
@@ -31,7 +31,7 @@ const SEGMENT_BYTES_PER_FOUND: u32 = 4 << 10;
 /// The records found are moved sooner if their keys reach this total size.
 const MAX_FOUND_KEY_BYTES: usize = 1 << 20;
 
-impl Upkeep {
+impl Maintenance {
     /// Collects the segment sizes and disk space from which the policy decides what to clean.
     pub(super) fn census(&self) -> Census {
         let (free_bytes, segment_bytes) = (self.free_bytes(), u64::from(self.shared.segment_bytes));

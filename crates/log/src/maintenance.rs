@@ -1,5 +1,5 @@
-//! Background maintenance (`Upkeep`): it preallocates space, writes index files, and cleans
-//! segments with little live data. Start reading at `Upkeep::tidy`.
+//! Background maintenance: it preallocates space, writes index files, and cleans
+//! segments with little live data. Start reading at `Maintenance::tidy`.
 //!
 //! A removed segment's file is renamed, filled with zeros and reused for a later segment.
 //! Allocating or freeing a file's space costs a commit of the file system's journal, which delays
@@ -59,7 +59,7 @@ pub const SPARE: &str = "spare";
 
 /// The state of background maintenance. Its lock must be taken before the lock on the log's state,
 /// never after.
-pub struct Upkeep {
+pub struct Maintenance {
     shared: Arc<Shared>,
     manifest: Manifest,
     manifest_file: Arc<dyn File>,
@@ -108,22 +108,22 @@ impl Done {
 }
 
 /// Does one step of one kind of work, if that is due.
-type Task = fn(&mut Upkeep) -> Result<Done, Error>;
+type Task = fn(&mut Maintenance) -> Result<Done, Error>;
 
 /// Locks the maintenance state, so that only one step runs at a time.
-pub fn lock(upkeep: &Mutex<Upkeep>) -> MutexGuard<'_, Upkeep> {
-    upkeep.lock().expect("nothing panics in the middle of a step")
+pub fn lock(maintenance: &Mutex<Maintenance>) -> MutexGuard<'_, Maintenance> {
+    maintenance.lock().expect("nothing panics in the middle of a step")
 }
 
-impl Upkeep {
+impl Maintenance {
     /// Creates the maintenance state for a log that was just opened.
     pub fn new(
         shared: Arc<Shared>,
         manifest: Manifest,
         manifest_file: Arc<dyn File>,
         deletes: BTreeMap<u32, u64>,
-    ) -> Upkeep {
-        Upkeep {
+    ) -> Maintenance {
+        Maintenance {
             shared,
             manifest,
             manifest_file,

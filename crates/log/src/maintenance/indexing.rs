@@ -4,13 +4,13 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
-use super::{Done, Indexing, PIECE_BYTES, Search, Upkeep, is_full};
+use super::{Done, Indexing, Maintenance, PIECE_BYTES, Search, is_full};
 use crate::error::Error;
 use crate::planted::Bug;
 use crate::record::Change;
 use crate::segment_index::{self, Writer};
 
-impl Upkeep {
+impl Maintenance {
     /// Continues writing an index file, or begins the next one that is due.
     pub fn make_index_file(&mut self) -> Result<Done, Error> {
         self.index_segment_with(0)

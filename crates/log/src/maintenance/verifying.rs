@@ -1,11 +1,11 @@
 //! The steps of a [scrub](crate::scrub) that check the deletes files and the manifest.
 
-use super::Upkeep;
+use super::Maintenance;
 use crate::deletes;
 use crate::error::{Damage, Error};
 use crate::manifest::{self, Manifest};
 
-impl Upkeep {
+impl Maintenance {
     /// Verifies the first deletes file from a segment on. Returns its segment and size, if any.
     pub fn verify_deletes(&self, from: u32) -> Result<Option<(u32, u64)>, Error> {
         let Some((&number, &bytes)) = self.deletes.range(from..).next() else { return Ok(None) };

@@ -8,13 +8,13 @@ use std::io;
 use std::sync::Arc;
 
 use super::stage::DeletesFile;
-use super::{PIECE_BYTES, SPARE, Spare, TEMPORARY, Upkeep, failed};
+use super::{Maintenance, PIECE_BYTES, SPARE, Spare, TEMPORARY, failed};
 use crate::error::Error;
 use crate::planted::Bug;
 use crate::segment_index::{self, Unindexed};
 use crate::{deletes, segment};
 
-impl Upkeep {
+impl Maintenance {
     pub(super) fn begin_deletes(
         &mut self,
         segment: u32,
