@@ -39,10 +39,10 @@ pub const MAX_FORM_BYTES: usize = 3 * MAX_VALUE_BYTES + 64 * 1024;
 /// The largest body of JSON with a value in it.
 pub const MAX_JSON_BYTES: usize = MAX_VALUE_BYTES + 64 * 1024;
 
-/// A body may arrive in this many pieces (HTTP chunks or reads) of any size. Further pieces must
-/// average [`PIECE_BYTES`], because each costs as much as a whole small body.
-const FREE_PIECES: usize = 1024;
-const PIECE_BYTES: usize = 32;
+/// A body may arrive in this many chunks (or reads) of any size. Further chunks must
+/// average [`CHUNK_BYTES`], because each costs as much as a whole small body.
+const FREE_CHUNKS: usize = 1024;
+const CHUNK_BYTES: usize = 32;
 
 /// Reads an operator's body of up to `limit` bytes.
 pub async fn read(payload: Payload, limit: usize) -> Result<Bytes, ApiError> {
@@ -98,25 +98,25 @@ async fn read_all(
     received: &Cell<usize>,
 ) -> Result<(Bytes, Reservation), ApiError> {
     let (mut body, mut memory) = (Blocks::default(), budget.nothing());
-    let (mut pieces, mut transfer) = (0, None);
-    while let Some(piece) = payload.next().await {
+    let (mut chunks, mut transfer) = (0, None);
+    while let Some(chunk) = payload.next().await {
         let broken = |error| ApiError::Malformed(format!("the body is broken: {error}"));
-        let piece = piece.map_err(broken)?;
-        let length = body.length + piece.len();
+        let chunk = chunk.map_err(broken)?;
+        let length = body.length + chunk.len();
         if length > limit {
             return Err(ApiError::TooLarge(format!("the body is larger than {limit} bytes")));
         }
-        pieces += 1;
-        if pieces > FREE_PIECES + length / PIECE_BYTES {
-            return Err(ApiError::TooFragmented { pieces, length });
+        chunks += 1;
+        if chunks > FREE_CHUNKS + length / CHUNK_BYTES {
+            return Err(ApiError::TooFragmented { pieces: chunks, length });
         }
         if length > SMALL_BYTES && body.length <= SMALL_BYTES {
             let bytes = OVERHEAD_BYTES + announced_length(headers).unwrap_or(limit).min(limit);
             memory = budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await?;
             transfer = Some(Transfer::begin());
         }
-        transfer.iter().for_each(|transfer| transfer.advance(piece.len()));
-        body.push(piece);
+        transfer.iter().for_each(|transfer| transfer.advance(chunk.len()));
+        body.push(chunk);
         received.set(length);
     }
     clients::note_bytes(body.length);
@@ -140,18 +140,18 @@ struct Blocks {
 impl Blocks {
     const BYTES: usize = 64 << 10;
 
-    fn push(&mut self, mut piece: Bytes) {
-        self.length += piece.len();
-        while !piece.is_empty() {
+    fn push(&mut self, mut chunk: Bytes) {
+        self.length += chunk.len();
+        while !chunk.is_empty() {
             let room = self.blocks.last().map_or(0, |last| Self::BYTES - last.len());
             if room == 0 {
-                // Most bodies are small, so the first block is only as large as the first piece.
-                let capacity = if self.blocks.is_empty() { piece.len() } else { Self::BYTES };
+                // Most bodies are small, so the first block is only as large as the first chunk.
+                let capacity = if self.blocks.is_empty() { chunk.len() } else { Self::BYTES };
                 self.blocks.push(BytesMut::with_capacity(capacity.min(Self::BYTES)));
                 continue;
             }
             let last = self.blocks.last_mut().expect("it has room");
-            last.extend_from_slice(&piece.split_to(room.min(piece.len())));
+            last.extend_from_slice(&chunk.split_to(room.min(chunk.len())));
         }
     }
 
@@ -234,14 +234,14 @@ mod tests {
     fn a_body_is_what_came() {
         for sizes in [&[][..], &[5], &[100_000], &[0, 65_536, 1, 65_535, 200_000, 3]] {
             let mut blocks = Blocks::default();
-            let pieces: Vec<Bytes> = sizes
+            let chunks: Vec<Bytes> = sizes
                 .iter()
                 .enumerate()
                 .map(|(number, size)| vec![number as u8; *size].into())
                 .collect();
-            pieces.iter().for_each(|piece| blocks.push(piece.clone()));
+            chunks.iter().for_each(|chunk| blocks.push(chunk.clone()));
             assert!(blocks.blocks.iter().all(|block| block.capacity() <= 2 * Blocks::BYTES));
-            assert_eq!(blocks.join(), pieces.concat());
+            assert_eq!(blocks.join(), chunks.concat());
         }
     }
 

@@ -217,11 +217,11 @@ impl Operator {
             let body = response.body().limit(MAX_BYTES).await.unwrap_or_default();
             return Err(self.refused(response.status().as_u16(), &body));
         }
-        while let Some(piece) =
+        while let Some(chunk) =
             tokio::time::timeout(timeout, response.next()).await.map_err(late)?
         {
-            let piece = piece.map_err(|error| silent(format!("download interrupted: {error}")))?;
-            take(&piece).map_err(|error| silent(format!("cannot save the download: {error}")))?;
+            let chunk = chunk.map_err(|error| silent(format!("download interrupted: {error}")))?;
+            take(&chunk).map_err(|error| silent(format!("cannot save the download: {error}")))?;
         }
         Ok(())
     }

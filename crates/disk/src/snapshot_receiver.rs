@@ -55,7 +55,7 @@ impl SnapshotReceiver {
         &mut self,
         name: &str,
         offset: u64,
-        piece: &[u8],
+        chunk: &[u8],
         total_bytes: u64,
     ) -> Result<Received, SnapshotError> {
         if offset == 0 && self.incoming.take().is_some() {
@@ -72,7 +72,7 @@ impl SnapshotReceiver {
                 return Ok(Received::Next(0));
             }
         };
-        let result = self.append(incoming, offset, piece);
+        let result = self.append(incoming, offset, chunk);
         if result.is_err() {
             // If this fails, the next file overwrites it, or the next startup removes it.
             let _ = fs::remove_file(self.temporary());
@@ -110,18 +110,18 @@ impl SnapshotReceiver {
         &mut self,
         mut incoming: Incoming,
         offset: u64,
-        piece: &[u8],
+        chunk: &[u8],
     ) -> Result<Received, SnapshotError> {
         incoming.last = Instant::now();
         if offset == incoming.received_bytes {
             let Incoming { total_bytes, received_bytes, .. } = incoming;
-            if piece.len() as u64 > total_bytes - received_bytes {
+            if chunk.len() as u64 > total_bytes - received_bytes {
                 let why = format!("more than its {total_bytes} bytes were sent");
                 return Err(SnapshotError::Refused { name: incoming.name, why });
             }
-            let write = incoming.file.write_all(piece);
+            let write = incoming.file.write_all(chunk);
             write.map_err(failed(&self.temporary(), "writing it"))?;
-            incoming.received_bytes += piece.len() as u64;
+            incoming.received_bytes += chunk.len() as u64;
         }
         let next = incoming.received_bytes;
         if next < incoming.total_bytes {

@@ -62,23 +62,23 @@ impl SnapshotSink {
     }
 
     /// Writes the next bytes of the snapshot.
-    pub fn write(&mut self, piece: &[u8]) -> Result<(), SnapshotError> {
+    pub fn write(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
         let left_bytes = self.total_bytes - self.received_bytes;
-        if piece.len() as u64 > left_bytes {
+        if chunk.len() as u64 > left_bytes {
             return Err(refused(format!("more than its {} bytes were sent", self.total_bytes)));
         }
         // Small rows take more space in the store than in a snapshot.
         let growth = (self.stored_bytes as f64 / (self.received_bytes + 1) as f64).max(1.0);
         let needed_bytes = (left_bytes as f64 * growth) as u64;
         check_space(&self.staged.disk, needed_bytes.saturating_add(self.unpacking_bytes()))?;
-        self.rest.extend_from_slice(piece);
+        self.rest.extend_from_slice(chunk);
         while let Some(writes) = self.take_frame().map_err(refused)? {
             self.commit(writes, Durability::Later)?;
         }
         assert!(!self.has_ended || self.rest.is_empty(), "nothing is kept after the last frame");
         let sync_bytes = self.staged.disk.ledger().buffer_bytes(SYNC_BYTES as usize) as u64;
         let before = self.received_bytes / sync_bytes;
-        self.received_bytes += piece.len() as u64;
+        self.received_bytes += chunk.len() as u64;
         let is_due = self.received_bytes / sync_bytes > before;
         self.commit(Writes::default(), if is_due { Durability::Now } else { Durability::Later })
     }

@@ -49,7 +49,7 @@ const CLEARED_BYTES: u32 = 8 << 20;
 const LARGE_FRAME_BYTES: usize = 128 << 10;
 
 /// How much of an index or deletes file is synced at once: clients wait for the disk meanwhile.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// The name of a manifest or deletes file until it is complete.
 pub const TEMPORARY: &str = "incomplete";

@@ -145,11 +145,11 @@ pub fn scan(
 /// Whether a segment holds anything but zeros.
 pub fn is_used(file: &dyn File) -> io::Result<bool> {
     let size_bytes = file.size_bytes()?;
-    let mut piece = vec![0; size_bytes.min(Reader::PIECE_BYTES as u64) as usize];
-    for begin in (0..size_bytes).step_by(Reader::PIECE_BYTES) {
-        piece.truncate((size_bytes - begin) as usize);
-        file.read_at(&mut piece, begin)?;
-        if !is_zero(&piece) {
+    let mut chunk = vec![0; size_bytes.min(Reader::CHUNK_BYTES as u64) as usize];
+    for begin in (0..size_bytes).step_by(Reader::CHUNK_BYTES) {
+        chunk.truncate((size_bytes - begin) as usize);
+        file.read_at(&mut chunk, begin)?;
+        if !is_zero(&chunk) {
             return Ok(true);
         }
     }
@@ -176,12 +176,12 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    const PIECE_BYTES: usize = 1 << 20;
+    const CHUNK_BYTES: usize = 1 << 20;
 
     fn get(&mut self, offset: usize, length: usize) -> Result<&[u8], Flaw> {
         let is_there = offset >= self.begin && offset + length <= self.begin + self.bytes.len();
         if !is_there {
-            self.bytes.resize(length.max(Self::PIECE_BYTES).min(self.size_bytes - offset), 0);
+            self.bytes.resize(length.max(Self::CHUNK_BYTES).min(self.size_bytes - offset), 0);
             self.begin = offset;
             let read = self.file.read_at(&mut self.bytes, offset as u64);
             read.map_err(|error| (offset as u32, format!("read failed: {error}")))?;
@@ -195,10 +195,10 @@ impl Reader<'_> {
         let mut used_bytes = 0;
         let mut at = from;
         while at < self.size_bytes {
-            let length = Self::PIECE_BYTES.min(self.size_bytes - at);
-            let piece = self.get(at, length)?;
-            if !is_zero(piece) {
-                for (number, sector) in piece.chunks(SECTOR).enumerate() {
+            let length = Self::CHUNK_BYTES.min(self.size_bytes - at);
+            let chunk = self.get(at, length)?;
+            if !is_zero(chunk) {
+                for (number, sector) in chunk.chunks(SECTOR).enumerate() {
                     let offset = at + number * SECTOR;
                     match FirstSector::read(sector) {
                         FirstSector::Zero => continue,

@@ -257,9 +257,9 @@ impl Writer {
 
     /// Writes this many of the unwritten bytes.
     pub fn write(&mut self, file: &dyn File, bytes: usize) -> io::Result<()> {
-        let piece = &self.records[self.written..][..bytes];
-        file.write_at(piece, self.offset)?;
-        self.sum = crc32c::crc32c_append(self.sum, piece);
+        let chunk = &self.records[self.written..][..bytes];
+        file.write_at(chunk, self.offset)?;
+        self.sum = crc32c::crc32c_append(self.sum, chunk);
         self.written += bytes;
         self.offset += bytes as u64;
         Ok(())

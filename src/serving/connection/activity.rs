@@ -216,10 +216,10 @@ impl Stream for Body {
             Poll::Pending => {
                 self.activity.enter(Stage::ReadingBody { bytes: self.missing_bytes });
             }
-            Poll::Ready(piece) => {
+            Poll::Ready(chunk) => {
                 self.activity.enter(Stage::Answering);
-                match (piece, &mut self.missing_bytes) {
-                    (Some(Ok(piece)), Some(missing)) => *missing -= piece.len().min(*missing),
+                match (chunk, &mut self.missing_bytes) {
+                    (Some(Ok(chunk)), Some(missing)) => *missing -= chunk.len().min(*missing),
                     (Some(_), _) => {}
                     (None, _) => self.activity.has_more.set(false),
                 }

@@ -6,7 +6,7 @@ use std::vec::IntoIter;
 
 use super::policy::{Census, Pressure, Segment};
 use super::stage::{Cleaning, Stage};
-use super::{Done, Maintenance, PIECE_BYTES, RESERVE_BYTES, Search};
+use super::{CHUNK_BYTES, Done, Maintenance, RESERVE_BYTES, Search};
 use crate::error::{Damage, Error};
 use crate::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
 use crate::index::{Garbage, Index, Put};
@@ -216,7 +216,7 @@ impl Maintenance {
     /// Adds the next removals of a segment to its index or deletes file.
     pub(super) fn read_removals(&self, segment: u32, writer: &mut Writer) -> Result<(), Error> {
         let file = self.shared.lock().segments[&segment].clone();
-        writer.read_removals(&*file, PIECE_BYTES).map_err(|flaw| self.fail_segment(segment, flaw))
+        writer.read_removals(&*file, CHUNK_BYTES).map_err(|flaw| self.fail_segment(segment, flaw))
     }
 
     fn fail_segment(&self, segment: u32, (offset, why): Flaw) -> Error {

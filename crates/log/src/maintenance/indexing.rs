@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
-use super::{Done, Indexing, Maintenance, PIECE_BYTES, Search, is_full};
+use super::{CHUNK_BYTES, Done, Indexing, Maintenance, Search, is_full};
 use crate::error::Error;
 use crate::planted::Bug;
 use crate::record::Change;
@@ -58,9 +58,9 @@ impl Maintenance {
             Some(indexing) => indexing,
             None => self.begin_index(segment)?,
         };
-        if writer.unwritten_bytes() >= PIECE_BYTES {
+        if writer.unwritten_bytes() >= CHUNK_BYTES {
             self.check_space()?;
-            writer.write(&*file, PIECE_BYTES)?;
+            writer.write(&*file, CHUNK_BYTES)?;
             file.sync()?;
         } else if writer.lacks_removals() {
             self.read_removals(segment, &mut writer).map_err(io::Error::other)?;
@@ -96,7 +96,7 @@ impl Maintenance {
     /// Fails if another chunk would use space that is reserved or set aside for a caller.
     fn check_space(&self) -> io::Result<()> {
         let promised_bytes = self.shared.promised_bytes.load(Ordering::Relaxed);
-        let needed_bytes = self.reserved_bytes() + PIECE_BYTES as u64;
+        let needed_bytes = self.reserved_bytes() + CHUNK_BYTES as u64;
         match self.free_bytes() < needed_bytes.saturating_add(promised_bytes) {
             true => Err(io::ErrorKind::StorageFull.into()),
             false => Ok(()),

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::stage::DeletesFile;
-use super::{Maintenance, PIECE_BYTES, SPARE, Spare, TEMPORARY, failed};
+use super::{CHUNK_BYTES, Maintenance, SPARE, Spare, TEMPORARY, failed};
 use crate::error::Error;
 use crate::planted::Bug;
 use crate::segment_index::{self, Unindexed};
@@ -35,7 +35,7 @@ impl Maintenance {
         Ok(DeletesFile { writer: deletes::writer(self.shared.log_id, segment, content), file })
     }
 
-    /// Writes the next piece. Returns `None` once the file is durable under its name.
+    /// Writes the next chunk. Returns `None` once the file is durable under its name.
     pub(super) fn save_deletes(
         &mut self,
         segment: u32,
@@ -43,8 +43,8 @@ impl Maintenance {
     ) -> Result<Option<DeletesFile>, Error> {
         let (directory, name) = (&*self.shared.directory, deletes::name(segment));
         let failed = |error| failed(directory, &name, &error);
-        if writer.unwritten_bytes() > PIECE_BYTES {
-            writer.write(&*file, PIECE_BYTES).and_then(|()| file.sync()).map_err(failed)?;
+        if writer.unwritten_bytes() > CHUNK_BYTES {
+            writer.write(&*file, CHUNK_BYTES).and_then(|()| file.sync()).map_err(failed)?;
             return Ok(Some(DeletesFile { writer, file }));
         }
         if writer.lacks_removals() {

@@ -1,7 +1,7 @@
 //! A thread that runs all blocking steps of one long job.
 //!
 //! Tokio's threads for blocking work take turns, and each keeps the memory that its steps have freed.
-//! The pieces of a snapshot would leave 20 MiB on them, enough to make a nearly full leader full.
+//! The chunks of a snapshot would leave 20 MiB on them, enough to make a nearly full leader full.
 
 use std::sync::mpsc;
 use std::{io, thread};

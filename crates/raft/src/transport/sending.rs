@@ -1,6 +1,6 @@
 //! Sends a snapshot straight from a view of the state.
 //!
-//! Several pieces are in flight while their responses are quick. After a failed call, the leader
+//! Several chunks are in flight while their responses are quick. After a failed call, the leader
 //! asks the receiver where to continue. The view keeps garbage on the leader's disk, so a transfer
 //! that makes no progress, or during which that disk fills up, is given up. So is one whose view
 //! takes too much memory. openraft then starts another.
@@ -29,14 +29,14 @@ use disk::{SnapshotSource, Space};
 use identity::ReplicaId;
 use util::{Throttle, lock};
 
-/// A simulated cluster has little data, which must take several pieces too.
-const MIN_PIECES: u64 = 4;
-/// The most pieces in flight.
+/// A simulated cluster has little data, which must take several chunks too.
+const MIN_CHUNKS: u64 = 4;
+/// The most chunks in flight.
 const MAX_WINDOW: usize = 8;
-/// The window grows while a piece takes less than this, and shrinks otherwise.
+/// The window grows while a chunk takes less than this, and shrinks otherwise.
 const QUICK: Duration = Duration::from_millis(500);
-/// How long a piece may take.
-const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a chunk may take.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last one may take, which installs the snapshot.
 const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long it retries without progress, and how often.
@@ -75,7 +75,7 @@ struct Transfer<'a> {
     was_full: bool,
 }
 
-/// Why a round of pieces ended without a result.
+/// Why a round of chunks ended without a result.
 enum Interruption {
     /// The transfer can continue.
     Lost(Failure),
@@ -94,7 +94,7 @@ pub async fn send_snapshot(
     let upto = meta.last_log_id.map_or(0, |id| id.index);
     let _sending = sender.retention.note_sending(sender.to, upto);
     // No view is taken for a member that is away.
-    (sender.call)(Call::Identify, PIECE_TIMEOUT).await?;
+    (sender.call)(Call::Identify, CHUNK_TIMEOUT).await?;
     let (meta, source, worker) =
         open(&sender, snapshot).await.map_err(|it| unreachable(&it.to_string()))?;
     let (total_bytes, source) = (source.total_bytes(), Arc::new(Mutex::new(Some(source))));
@@ -128,7 +128,7 @@ pub async fn send_snapshot(
     }
 }
 
-/// Drops the source once its view takes too much memory. A transfer that has sent its last piece
+/// Drops the source once its view takes too much memory. A transfer that has sent its last chunk
 /// still succeeds.
 async fn limit_memory(state: &State, source: Arc<Mutex<Option<SnapshotSource>>>) -> ! {
     let max_bytes = state.catch_up_limits().max_noted_bytes(state.row_count() as u64);
@@ -159,13 +159,13 @@ async fn open(
 }
 
 impl<'a> Transfer<'a> {
-    /// Asks where to continue, and sends from there until a piece is not taken.
+    /// Asks where to continue, and sends from there until a chunk is not taken.
     async fn send_rest(&mut self) -> Result<Vote, Interruption> {
-        // Earlier releases drop a piece that overtakes another.
+        // Earlier releases drop a chunk that overtakes another.
         let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };
         let window_bytes = self.sender.state.disk().ledger().buffer_bytes(max_window * CHUNK_BYTES);
-        let piece_bytes =
-            self.total_bytes.div_ceil(MIN_PIECES).min((window_bytes / max_window) as u64);
+        let chunk_bytes =
+            self.total_bytes.div_ceil(MIN_CHUNKS).min((window_bytes / max_window) as u64);
         let (mut in_flight, mut window, mut next) = (FuturesOrdered::new(), 0, None);
         in_flight.push_back(self.send(self.total_bytes, Bytes::new()));
         while let Some((end, took, reply)) = in_flight.next().await {
@@ -192,15 +192,15 @@ impl<'a> Transfer<'a> {
                 self.confirmed = (taken, Instant::now());
             }
             window = if took < QUICK { window + 1 } else { window / 2 }.clamp(1, max_window);
-            // The last piece goes alone, because it takes as long as the installation.
+            // The last chunk goes alone, because it takes as long as the installation.
             while *next < self.total_bytes
-                && in_flight.len() < if *next + piece_bytes < self.total_bytes { window } else { 1 }
+                && in_flight.len() < if *next + chunk_bytes < self.total_bytes { window } else { 1 }
             {
                 let (source, offset) = (self.source.clone(), *next);
                 let read = move || {
                     let mut source = lock(&source);
                     let source = source.as_mut().ok_or_else(|| io::Error::other(OUTGROWN))?;
-                    source.read_at(offset, piece_bytes as usize).map_err(io::Error::other)
+                    source.read_at(offset, chunk_bytes as usize).map_err(io::Error::other)
                 };
                 let data = self.worker.run(read).await;
                 let data = data.map_err(|error| Interruption::Failed(error.to_string()))?;
@@ -211,7 +211,7 @@ impl<'a> Transfer<'a> {
         Err(Interruption::Lost(unreachable("a piece of the snapshot was not taken")))
     }
 
-    /// Sends a piece. Gives its end, the time that it took, and the response.
+    /// Sends a chunk. Gives its end, the time that it took, and the response.
     fn send(
         &self,
         offset: u64,
@@ -221,7 +221,7 @@ impl<'a> Transfer<'a> {
         let (end, began) = (offset + data.len() as u64, Instant::now());
         let is_last = !data.is_empty() && end == total_bytes;
         let chunk = SnapshotChunk { vote, meta: self.meta.clone(), offset, data, total_bytes };
-        let timeout = if is_last { INSTALL_TIMEOUT } else { PIECE_TIMEOUT };
+        let timeout = if is_last { INSTALL_TIMEOUT } else { CHUNK_TIMEOUT };
         let reply = (self.sender.call)(Call::Snapshot(chunk), timeout);
         async move {
             let reply = reply.await;
