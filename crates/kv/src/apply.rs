@@ -45,10 +45,10 @@ pub fn apply(before: &Record, command: &Command, index: u64) -> Outcome {
             Outcome { verdict: Verdict::Done, before: before.clone(), after: before.clone() }
         }
         Ok(Change::To(value)) => {
-            let is_new_life = !before.is_live() || matches!(command, Command::Set(_));
+            let is_created = !before.is_live() || matches!(command, Command::Set(_));
             // A tombstone keeps the created index of the deleted key.
-            let is_new_life = is_new_life && value.is_some();
-            let created_index = if is_new_life { index } else { before.created_index };
+            let is_created = is_created && value.is_some();
+            let created_index = if is_created { index } else { before.created_index };
             let after = Record { value, created_index, modified_index: index };
             Outcome { verdict: Verdict::Done, before: before.clone(), after }
         }

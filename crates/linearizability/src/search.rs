@@ -317,11 +317,11 @@ impl<'a> SearchState<'a> {
             // have existed since its creation.
             let observation = self.candidates[first].observation.expect("it is open");
             let before = &observation.before;
-            let is_other_life = before.created_index.is_some_and(|created| {
+            let is_recreated = before.created_index.is_some_and(|created| {
                 created <= self.state.modified_index && created != self.state.created_index
             });
             let is_other = index == self.state.modified_index && !before.agrees_with(&self.state);
-            if is_other || is_other_life {
+            if is_other || is_recreated {
                 return true;
             }
         }

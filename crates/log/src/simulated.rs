@@ -18,7 +18,7 @@ pub type Dice<'a> = &'a mut dyn FnMut(usize) -> usize;
 pub struct SimulatedDirectory {
     disk: Arc<Mutex<Disk>>,
     /// The run of the simulated process that this handle belongs to.
-    life: u64,
+    run_id: u64,
     bug: Option<Bug>,
 }
 
@@ -30,7 +30,7 @@ struct Disk {
     names: BTreeMap<String, usize>,
     /// The number of each file as of the last directory sync.
     durable_names: BTreeMap<String, usize>,
-    life: u64,
+    run_id: u64,
     /// How many writes and syncs succeed before one fails.
     healthy_calls: Option<u64>,
     /// Whether a sync that fails forgets what it should have written.
@@ -64,14 +64,14 @@ impl SimulatedDirectory {
         });
         let files = files.collect();
         let disk = Disk { files, durable_names: names.clone(), names, ..Disk::default() };
-        SimulatedDirectory { disk: Arc::new(Mutex::new(disk)), life: 0, bug }
+        SimulatedDirectory { disk: Arc::new(Mutex::new(disk)), run_id: 0, bug }
     }
 
     /// Cuts the power. Each unsynced sector and name is lost or kept independently. All existing
     /// handles fail from now on. Returns the handle for the next process.
     pub fn cut_power(&self, dice: Dice<'_>) -> SimulatedDirectory {
         let mut disk = self.lock();
-        disk.life += 1;
+        disk.run_id += 1;
         (disk.healthy_calls, disk.capacity_bytes) = (None, None);
         disk.files.iter_mut().for_each(|file| file.cut_power(dice));
         let Disk { names, durable_names, .. } = &mut *disk;
@@ -86,7 +86,7 @@ impl SimulatedDirectory {
             }
         }
         *durable_names = names.clone();
-        SimulatedDirectory { disk: self.disk.clone(), life: disk.life, bug: self.bug }
+        SimulatedDirectory { disk: self.disk.clone(), run_id: disk.run_id, bug: self.bug }
     }
 
     /// As [`SimulatedDirectory::cut_power`], on a disk that destroys the 4 KiB physical sector
@@ -120,9 +120,9 @@ impl SimulatedDirectory {
     /// Ends the process without a power cut: all that was written stays.
     pub fn kill(&self) -> SimulatedDirectory {
         let mut disk = self.lock();
-        disk.life += 1;
+        disk.run_id += 1;
         (disk.healthy_calls, disk.capacity_bytes) = (None, None);
-        SimulatedDirectory { disk: self.disk.clone(), life: disk.life, bug: self.bug }
+        SimulatedDirectory { disk: self.disk.clone(), run_id: disk.run_id, bug: self.bug }
     }
 
     /// Makes all writes and syncs fail after `calls` more have succeeded. With `is_forgotten`, a
@@ -167,7 +167,7 @@ impl SimulatedDirectory {
 
     fn lock_alive(&self) -> io::Result<MutexGuard<'_, Disk>> {
         let disk = self.lock();
-        match disk.life == self.life {
+        match disk.run_id == self.run_id {
             true => Ok(disk),
             false => Err(io::Error::other("the power was cut")),
         }

@@ -27,7 +27,7 @@ const NAME: &str = "gryadka";
 /// which all other connections wait.
 const ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 /// The validity period of a new CA's certificate.
-const AUTHORITY_LIFE: Duration = Duration::from_secs(10 * 365 * 86_400);
+const CA_VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// A certificate authority (CA).
 pub struct Authority {
@@ -72,7 +72,7 @@ impl Authority {
             }
             (false, false) => {
                 let pair = KeyPair::generate_for(ALGORITHM).map_err(failed)?;
-                let made = authority(AUTHORITY_LIFE).self_signed(&pair).map_err(failed)?;
+                let made = authority(CA_VALIDITY).self_signed(&pair).map_err(failed)?;
                 write_pair((certificate, &key), &made.pem(), &pair)?;
             }
         }
@@ -84,12 +84,12 @@ impl Authority {
         Ok(Authority { issuer, certificate: own })
     }
 
-    /// Issues a certificate that is valid for `life` from now, and its key. They replace the
+    /// Issues a certificate that is valid for `validity` from now, and its key. They replace the
     /// contents of their files, unless the certificate fails verification.
     pub fn issue(
         &self,
         holder: &Holder<'_>,
-        life: Duration,
+        validity: Duration,
         (certificate, key): (&Path, &Path),
     ) -> Result<(), TlsError> {
         use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
@@ -117,7 +117,7 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages;
         params.use_authority_key_identifier_extension = true;
-        set_life(&mut params, life);
+        set_validity(&mut params, validity);
         let pair = KeyPair::generate_for(ALGORITHM).map_err(failed)?;
         let signed = params.signed_by(&pair, &self.issuer).map_err(failed)?;
         self.verify(signed.der(), purpose, &names)
@@ -146,7 +146,7 @@ impl Authority {
 /// hosts that is still valid.
 pub fn self_sign(
     hosts: &[String],
-    life: Duration,
+    validity: Duration,
     (certificate, key): (&Path, &Path),
 ) -> Result<(), TlsError> {
     let is_current = |leaf: &CertificateDer<'_>| {
@@ -165,7 +165,7 @@ pub fn self_sign(
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    set_life(&mut params, life);
+    set_validity(&mut params, validity);
     let pair = KeyPair::generate_for(ALGORITHM).map_err(failed)?;
     let signed = params.self_signed(&pair).map_err(failed)?;
     write_pair((certificate, key), &signed.pem(), &pair)
@@ -191,12 +191,12 @@ fn find_authority(
     Err(why)
 }
 
-fn authority(life: Duration) -> CertificateParams {
+fn authority(validity: Duration) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = called(NAME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    set_life(&mut params, life);
+    set_validity(&mut params, validity);
     params
 }
 
@@ -207,11 +207,11 @@ fn called(name: &str) -> DistinguishedName {
 }
 
 /// Sets the validity period. It starts a minute ago, to allow for clock skew.
-fn set_life(params: &mut CertificateParams, life: Duration) {
+fn set_validity(params: &mut CertificateParams, validity: Duration) {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let epoch = date_time_ymd(1970, 1, 1);
     params.not_before = epoch + now.saturating_sub(Duration::from_secs(60));
-    params.not_after = epoch + now + life;
+    params.not_after = epoch + now + validity;
 }
 
 fn lock(path: &Path) -> Result<File, TlsError> {

@@ -103,8 +103,8 @@ pub fn plan(
         None => {
             // etcd's own files stay untouched, so that a rollback to etcd works.
             let directory = data_dir.join("fixtures").join(format!("gryadka-{name}"));
-            let life = Duration::from_hours(years * 365 * 24);
-            ((directory.join("cert.pem"), directory.join("key.pem")), Some((hosts, life)))
+            let validity = Duration::from_hours(years * 365 * 24);
+            ((directory.join("cert.pem"), directory.join("key.pem")), Some((hosts, validity)))
         }
     };
     Ok(Some(Certificates { own, generated, authorities, policy }))
@@ -161,8 +161,8 @@ impl Certificates {
     /// Reads the certificate files, after generating the self-signed ones if auto-TLS needs them.
     pub fn load(self) -> Result<Tls, String> {
         let Certificates { own: (cert, key), generated, authorities, policy } = self;
-        if let Some((hosts, life)) = generated {
-            tls::self_sign(&hosts, life, (&cert, &key)).map_err(|error| error.to_string())?;
+        if let Some((hosts, validity)) = generated {
+            tls::self_sign(&hosts, validity, (&cert, &key)).map_err(|error| error.to_string())?;
         }
         let authorities = match authorities {
             Authorities::File(file) => file,

@@ -72,8 +72,8 @@ pub fn run(arguments: Certificates) -> ! {
     if arguments.days == Some(0) {
         fail(EXIT_BAD_CONFIG, "error: --days must be at least 1");
     }
-    let life = Duration::from_secs(86_400) * arguments.days.unwrap_or(365).into();
-    match make(&arguments, &cluster, first, life) {
+    let validity = Duration::from_secs(86_400) * arguments.days.unwrap_or(365).into();
+    match make(&arguments, &cluster, first, validity) {
         Ok(()) => runtime::end(),
         Err(error) => fail(1, error),
     }
@@ -83,13 +83,13 @@ fn make(
     arguments: &Certificates,
     cluster: &Cluster,
     first: &TlsFiles,
-    life: Duration,
+    validity: Duration,
 ) -> Result<(), TlsError> {
     let authority = Authority::open(&first.ca)?;
     if let Some(name) = &arguments.client {
         let certificate = first.ca.with_file_name(format!("{name}.pem"));
         let key = certificate.with_extension("key");
-        authority.issue(&Holder::Client { name }, life, (&certificate, &key))?;
+        authority.issue(&Holder::Client { name }, validity, (&certificate, &key))?;
         say(&certificate.display().to_string());
         return Ok(());
     }
@@ -102,7 +102,7 @@ fn make(
         if is_wanted {
             let hosts = hosts(node, cluster.options(&node.node).redis);
             let holder = Holder::Node { name: &node.node, hosts: &hosts };
-            authority.issue(&holder, life, (cert, key))?;
+            authority.issue(&holder, validity, (cert, key))?;
             say(&cert.display().to_string());
         }
     }

@@ -33,10 +33,10 @@ use identity::{ClusterId, Nonce, ReplicaId};
 /// The fewest terms that rule 2 skips, and the range of the random part.
 const SKIPPED_TERMS: u64 = 1000;
 
-/// Returns a term above `highest` that no lost history is likely to have used. `life` is the random
-/// ID of this run of the process.
-pub fn unused_term(highest: u64, life: u64) -> u64 {
-    highest.saturating_add(SKIPPED_TERMS + life % SKIPPED_TERMS)
+/// Returns a term above `highest` that no lost history is likely to have used. `run_id` is the
+/// random ID of this run of the process.
+pub fn unused_term(highest: u64, run_id: u64) -> u64 {
+    highest.saturating_add(SKIPPED_TERMS + run_id % SKIPPED_TERMS)
 }
 
 /// Whether no log can contain both entries, given that terms never decrease within a log.
