@@ -50,7 +50,7 @@ pub use error::StartError;
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
-pub use listeners::{listen_while_founding, try_endpoints};
+pub use listeners::{listen_for_bootstrap, try_endpoints};
 pub use security::{check_security, secure_connections, tls_files};
 #[doc(hidden)]
 pub use systemd::{SystemdReports, notify_systemd, systemd_listens};

@@ -131,7 +131,7 @@ pub fn start_proposer(
     // A proposer without a local acceptor picks one at random, so that proposers spread out.
     let any = || configuration.prepare.acceptors.choose(&mut rand::rng()).cloned();
     let nearest = own.as_ref().map(|(id, _)| id.clone()).or_else(any);
-    let founding_addresses = Vec::from_iter(founding.addresses.values().cloned());
+    let initial_addresses = Vec::from_iter(founding.addresses.values().cloned());
     let links = Links {
         cluster: deployment.cluster.clone(),
         node: deployment.node.clone(),
@@ -151,9 +151,9 @@ pub fn start_proposer(
     let proposers = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let cluster_id = view.cluster().clone();
     let peers = deployment.peers.values().map(|url| (&Location::Peer(url.clone())).into());
-    let deployed = peers.chain(founding_addresses).collect();
+    let deployed = peers.chain(initial_addresses).collect();
     let acceptors = AcceptorAdmin::new(proposer.id, shards, view, service.clone(), deployed)
-        .with_founders(links.founding);
+        .with_initial(links.founding);
     let own_acceptor = links.own.as_ref().map(|(id, _)| id.clone());
     let keyspace = ProposerKeyspace::start(acceptors.clone(), own_acceptor);
     let handoffs = keyspace.open_inboxes();

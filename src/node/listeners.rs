@@ -31,7 +31,7 @@ use tokio::net::{TcpListener, TcpSocket};
 
 use self::caps::{Cap, Descriptors};
 use self::dispatch::{Client, Entrance, Handler, Server};
-pub use self::front::{listen_as_etcd, listen_while_founding, try_endpoints};
+pub use self::front::{listen_as_etcd, listen_for_bootstrap, try_endpoints};
 use self::http1::{Apis, Routes, Site};
 use self::sockets::Socket;
 use super::error::StartError;

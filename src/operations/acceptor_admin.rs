@@ -49,7 +49,7 @@ pub struct AcceptorAdmin {
     deployed: Arc<[AcceptorAddress]>,
     /// The address of each initial acceptor in the deployment file. It overrides the address that
     /// the cluster's configuration has for that acceptor.
-    founders: Arc<BTreeMap<AcceptorId, AcceptorAddress>>,
+    initial: Arc<BTreeMap<AcceptorId, AcceptorAddress>>,
     /// Whether a rescan sends each value to all acceptors, even if a quorum holds it.
     rewrites: bool,
 }
@@ -144,17 +144,17 @@ impl AcceptorAdmin {
             view,
             service,
             deployed: deployed.into(),
-            founders: Arc::default(),
+            initial: Arc::default(),
             rewrites: false,
         }
     }
 
-    pub(crate) fn with_founders(self, founders: BTreeMap<AcceptorId, AcceptorAddress>) -> Self {
-        AcceptorAdmin { founders: Arc::new(founders), ..self }
+    pub(crate) fn with_initial(self, initial: BTreeMap<AcceptorId, AcceptorAddress>) -> Self {
+        AcceptorAdmin { initial: Arc::new(initial), ..self }
     }
 
     pub(crate) fn deployed_address(&self, id: &AcceptorId) -> Option<&AcceptorAddress> {
-        self.founders.get(id)
+        self.initial.get(id)
     }
 
     /// Returns a service that uses only the first shard, whose state `configuration` reports.

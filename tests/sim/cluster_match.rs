@@ -52,9 +52,9 @@ impl Case {
 
     fn raft_match(&self, testimonies: Vec<Testimony>) -> Match {
         let given = &urls(self.flags);
-        let has_same_founder_ids = urls(self.founders).keys().eq(given.keys());
+        let has_same_initial_ids = urls(self.founders).keys().eq(given.keys());
         let announced = &urls(self.members);
-        Evidence { own: 1, given, announced, has_same_founder_ids, testimonies }.classify()
+        Evidence { own: 1, given, announced, has_same_initial_ids, testimonies }.classify()
     }
 
     fn raft_joins(&self) -> bool {

@@ -177,15 +177,15 @@ impl Membership {
             MembershipRequest::Admit { fence, counter, is_founding }
             | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
                 // An initial member may already have been admitted by another proposer.
-                let is_founder = self.cluster.is_some() && *is_founding;
-                if holds_registers && !is_founder {
+                let is_initial = self.cluster.is_some() && *is_founding;
+                if holds_registers && !is_initial {
                     // The registers are from an earlier membership, and could revive deleted keys.
                     return Reply::NotEmpty;
                 }
                 if self.cluster.is_none() {
                     self.counter = self.counter.max(*counter);
                 }
-                if !is_founder {
+                if !is_initial {
                     self.admitted = fence.epoch;
                 }
                 assert!(

@@ -85,11 +85,11 @@ impl AcceptorControl {
         });
         let mut shown = join_all(each).await;
         // A cluster has no members until it is bootstrapped.
-        let is_founded = shown.iter().any(|acceptor| acceptor["status"]["isMember"] == true);
+        let has_members = shown.iter().any(|acceptor| acceptor["status"]["isMember"] == true);
         for acceptor in &mut shown {
             let is_listed = acceptor["prepares"] == true || acceptor["accepts"] == true;
             let is_nonmember = acceptor["status"]["isMember"] == false;
-            acceptor["lostMemory"] = (is_founded && is_listed && is_nonmember).into();
+            acceptor["lostMemory"] = (has_members && is_listed && is_nonmember).into();
         }
         shown
     }

@@ -283,9 +283,9 @@ impl AcceptorControl {
         let all = proposer.admin.get("/acceptors", Self::STATUS_TIMEOUT).await?;
         let all = all.as_array().map(Vec::as_slice).unwrap_or_default();
         // A cluster has no members until it is bootstrapped.
-        let is_founded = all.iter().any(|it| it["status"]["isMember"] == true);
+        let has_members = all.iter().any(|it| it["status"]["isMember"] == true);
         let is_lost = |it: &Value| it["id"] == json!(id) && it["status"]["isMember"] == false;
-        match is_founded && all.iter().any(is_lost) {
+        match has_members && all.iter().any(is_lost) {
             false => Ok(()),
             true => Err(ControlError::Refused(format!(
                 "acceptor {id} has lost its data, or belongs to another cluster; remove it \

@@ -298,14 +298,14 @@ pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<A
             None => bootstrap(Source::Recorded(record.candidate.into())),
             Some(charter) => {
                 let Candidate { id, origin, .. } = &record.candidate;
-                let is_founder = charter.founders.contains_key(id);
-                let keeps_state = is_founder && origin.has_state_of(&charter.origin);
+                let is_initial = charter.founders.contains_key(id);
+                let keeps_state = is_initial && origin.has_state_of(&charter.origin);
                 if keeps_state && origin.data.is_some() && !facts.has_store {
                     return Err(Error::ConvertedStoreGone);
                 }
                 let identity =
-                    Identity { id: *id, members: charter.urls.clone(), join: !is_founder };
-                let seed = is_founder.then(|| Action::Seed { record: record.clone(), keeps_state });
+                    Identity { id: *id, members: charter.urls.clone(), join: !is_initial };
+                let seed = is_initial.then(|| Action::Seed { record: record.clone(), keeps_state });
                 let actions = [
                     (!keeps_state).then_some(DeleteStore),
                     seed,

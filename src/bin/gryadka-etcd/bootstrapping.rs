@@ -68,7 +68,7 @@ impl Bootstrapping<'_> {
         actix::System::new().block_on(async {
             let (shown, status) = watch::channel(json(&PeerStatus::Converting));
             let (caller, calls) = mpsc::channel(QUEUED_CALLS);
-            let _listeners = node::listen_while_founding(self.front, status, caller)
+            let _listeners = node::listen_for_bootstrap(self.front, status, caller)
                 .map_err(|it| it.to_string())?;
             let mut me = spawn_blocking(prepare).await.map_err(|error| error.to_string())??;
             let outcome = self.agree(&mut me, &shown, calls).await?;

@@ -86,7 +86,7 @@ fn cluster_call(body: &Bytes) -> Option<ClusterCall> {
 /// Listens until the result is dropped, while the member has no cluster and no replica yet. Peers
 /// get the JSON in `standing`, and probes learn that the member is alive but not ready. The calls of
 /// running members are rejected, and reported to `calls`.
-pub fn listen_while_founding(
+pub fn listen_for_bootstrap(
     front: &EtcdFront,
     standing: watch::Receiver<String>,
     calls: mpsc::Sender<ClusterCall>,

@@ -17,7 +17,7 @@ fn hosts<'a>(addresses: impl Iterator<Item = &'a AcceptorAddress>) -> BTreeSet<S
 impl AcceptorAdmin {
     /// The hosts that had an acceptor, and have none in the current configuration.
     pub(crate) fn former_hosts(&self) -> BTreeSet<String> {
-        let all = hosts(self.view.addresses().iter().chain(self.founders.values()));
+        let all = hosts(self.view.addresses().iter().chain(self.initial.values()));
         let now = self.configuration();
         let addresses = |id| [self.deployed_address(id), now.addresses.get(id)];
         &all - &hosts(now.acceptors().flat_map(addresses).flatten())

@@ -85,7 +85,7 @@ impl Answers {
         if let Some((&cluster, holders)) = members.iter().find(is_quorum) {
             self.check_previous(cluster, &holders[0])?;
             self.check_configuration(cluster)?;
-            return Ok(Finding::Belongs(cluster, self.missing_founders(cluster)));
+            return Ok(Finding::Belongs(cluster, self.missing_members(cluster)));
         }
         let mut members =
             members.into_iter().map(|(cluster, holders)| (holders[0].clone(), cluster));
@@ -103,7 +103,7 @@ impl Answers {
         }
         self.check_silent()?;
         match self.previous {
-            None => Ok(Finding::Founds(self.founding_id())),
+            None => Ok(Finding::Founds(self.bootstrap_id())),
             Some(cluster) => {
                 let empty = self.newest().acceptors().cloned().collect();
                 Err(Unidentified::AllLost { cluster, empty })
@@ -124,7 +124,7 @@ impl Answers {
         self.check_silent()?;
         is_previous?;
         // Another proposer may be bootstrapping the cluster right now.
-        if self.newest().epoch == Epoch::FOUNDING && cluster == self.founding_id() {
+        if self.newest().epoch == Epoch::FOUNDING && cluster == self.bootstrap_id() {
             return Ok(Finding::Founds(cluster));
         }
         let empty = self.asked().filter(|(_, status)| status.cluster.is_none());
@@ -177,16 +177,16 @@ impl Answers {
 
     /// The initial members that still need to be admitted. It is empty if one of them has lost its
     /// data, or while one is unresponsive, because a loss cannot be ruled out then.
-    fn missing_founders(&self, cluster: ClusterId) -> Vec<AcceptorId> {
+    fn missing_members(&self, cluster: ClusterId) -> Vec<AcceptorId> {
         let is_known = self.newest().epoch == Epoch::FOUNDING
             && self.silent().is_empty()
-            && self.founding_id() == cluster;
+            && self.bootstrap_id() == cluster;
         let missing = self.asked().filter(|(_, status)| is_known && status.cluster.is_none());
         missing.map(|(id, _)| id.clone()).collect()
     }
 
     /// The cluster ID that follows from the configuration and its acceptors' nonces.
-    fn founding_id(&self) -> ClusterId {
+    fn bootstrap_id(&self) -> ClusterId {
         let mut founders: Vec<_> = self.asked().collect();
         founders.sort_unstable_by_key(|(id, _)| *id);
         let mut founding = Founding::new(self.newest().digest());

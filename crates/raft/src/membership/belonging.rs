@@ -221,9 +221,9 @@ impl Replica {
 
     /// Whether this replica bootstrapped `cluster` empty, and no restore or recovery followed.
     pub(crate) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
-        let is_founder =
+        let is_initial =
             lock(&self.log).belonging.as_ref().is_some_and(|own| !own.founders.is_empty());
-        (is_founder || self.options.empty_cluster == Some(cluster))
+        (is_initial || self.options.empty_cluster == Some(cluster))
             && self.state.restore_mark() == RestoreMark::default()
     }
 
@@ -280,7 +280,7 @@ impl Replica {
             ))),
             (Start::Join, _) => self.join().await,
             (Start::Bootstrap | Start::Wait(_), Some(why)) => Err(NoCluster::NotYet(why)),
-            (Start::Bootstrap, None) => self.confirm_founders(self.found_with(&answers)?).await,
+            (Start::Bootstrap, None) => self.confirm_members(self.found_with(&answers)?).await,
             // Prefer the error that names a missing or misconfigured member, if there is one.
             (Start::Wait(obstacle), None) => {
                 self.found_with(&answers).and(Err(NoCluster::NotYet(obstacle.to_string())))
@@ -290,7 +290,7 @@ impl Replica {
 
     /// Asks the initial members again. One round of replies does not show that all were empty at
     /// the same time: two may have bootstrapped between the replies, and one then lost its disk.
-    async fn confirm_founders(&self, found: Belonging) -> Result<Belonging, NoCluster> {
+    async fn confirm_members(&self, found: Belonging) -> Result<Belonging, NoCluster> {
         let again = self.identify(&self.settings.members).await;
         let mut clusters = again.iter().filter_map(|(_, it)| it.as_ref()?.cluster);
         if self.found_with(&again)?.cluster != found.cluster

@@ -16,7 +16,7 @@ pub struct Evidence<'a> {
     /// The members that the callers have named.
     pub announced: &'a BTreeMap<ReplicaId, String>,
     /// Whether a cluster's initial members had the IDs in the flags.
-    pub has_same_founder_ids: bool,
+    pub has_same_initial_ids: bool,
     pub testimonies: Vec<Testimony>,
 }
 
@@ -64,7 +64,7 @@ impl Evidence<'_> {
 
     /// Whether removals and moves explain all configured peers. Matching IDs alone are too common.
     fn explains_peers(&self, retired: &BTreeSet<ReplicaId>) -> bool {
-        let has_moved = |id| self.announced.contains_key(id) && !self.has_same_founder_ids;
+        let has_moved = |id| self.announced.contains_key(id) && !self.has_same_initial_ids;
         self.peers().any(|id| retired.contains(id))
             && self.peers().all(|id| retired.contains(id) || has_moved(id))
     }

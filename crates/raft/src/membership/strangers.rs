@@ -37,7 +37,7 @@ impl Replica {
             own: me,
             given,
             announced: &announced,
-            has_same_founder_ids: identities.any(|it| it.founders.keys().eq(given.keys())),
+            has_same_initial_ids: identities.any(|it| it.founders.keys().eq(given.keys())),
             testimonies: Vec::new(),
         };
         for (id, identity) in answers.iter().filter(|(id, _)| !is_given(id)) {
