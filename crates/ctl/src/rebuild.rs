@@ -64,19 +64,19 @@ type Members = BTreeMap<ReplicaId, String>;
 /// Returns the new member's ID and all members. Calling it again resumes an interrupted run.
 pub async fn replace_member(
     cluster: &Operator,
-    former: ReplicaId,
+    old_id: ReplicaId,
     known: &BTreeMap<ReplicaId, HttpUrl>,
     remove_data: impl FnOnce() -> io::Result<()>,
 ) -> Result<(ReplicaId, Members), RebuildError> {
-    RebuildPlan::new(cluster, former, known).await?.execute(cluster, remove_data).await
+    RebuildPlan::new(cluster, old_id, known).await?.execute(cluster, remove_data).await
 }
 
 /// The two phases of [`replace_member`], so that a caller can check the new member in between.
 #[doc(hidden)]
 pub struct RebuildPlan {
-    former: ReplicaId,
+    old_id: ReplicaId,
     url: String,
-    /// The members other than `former`.
+    /// The members other than `old_id`.
     members: Members,
 }
 
@@ -84,22 +84,22 @@ impl RebuildPlan {
     /// Checks that `cluster` has a quorum and is the member's cluster. Changes nothing.
     pub async fn new(
         cluster: &Operator,
-        former: ReplicaId,
+        old_id: ReplicaId,
         known: &BTreeMap<ReplicaId, HttpUrl>,
     ) -> Result<RebuildPlan, RebuildError> {
-        let url = peer_url(&known[&former].to_string());
+        let url = peer_url(&known[&old_id].to_string());
         let mut members = members(cluster).await?;
         let is_known = |(id, at): (&ReplicaId, &String)| {
             known.get(id).is_some_and(|url| peer_url(&url.to_string()) == *at)
         };
         let is_listed = members.values().any(|at| *at == url);
-        let is_removed = !members.contains_key(&former) && members.iter().any(is_known);
+        let is_removed = !members.contains_key(&old_id) && members.iter().any(is_known);
         if !is_listed && !is_removed {
             let (asked, members) = (cluster.url().into(), write_members(&members));
-            return Err(RebuildError::AnotherCluster { asked, id: former, url, members });
+            return Err(RebuildError::AnotherCluster { asked, id: old_id, url, members });
         }
-        members.remove(&former);
-        Ok(RebuildPlan { former, url, members })
+        members.remove(&old_id);
+        Ok(RebuildPlan { old_id, url, members })
     }
 
     /// The ID of the replacement member, if an earlier run has already added it.
@@ -109,7 +109,7 @@ impl RebuildPlan {
 
     /// The candidate IDs for the replacement member, which gets the first one that was never used.
     pub fn ids(&self) -> RangeInclusive<ReplicaId> {
-        let next = self.members.keys().copied().fold(self.former, ReplicaId::max).saturating_add(1);
+        let next = self.members.keys().copied().fold(self.old_id, ReplicaId::max).saturating_add(1);
         self.added().map_or(next..=next.saturating_add(MAX_IDS), |id| id..=id)
     }
 
@@ -128,7 +128,7 @@ impl RebuildPlan {
             return Ok((id, self.members.clone()));
         }
         // Even if the member is gone, this checks the permission to add one before deleting data.
-        match cluster.delete(&format!("/{}", self.former), TIMEOUT).await {
+        match cluster.delete(&format!("/{}", self.old_id), TIMEOUT).await {
             Ok(_) | Err(OperatorError::Refused { status: 404, .. }) => remove_data()?,
             Err(error) => return Err(error.into()),
         }

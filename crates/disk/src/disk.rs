@@ -49,7 +49,7 @@ impl Disk {
     pub fn open(path: &Path) -> Result<Disk, OpenError> {
         create_directory(path).map_err(|error| unusable(path, "creating it", &error))?;
         let directory = lock_directory(path)?;
-        refuse_former_store(path)?;
+        refuse_old_format(path)?;
         let opened = Log::open(directory, SEGMENT_BYTES, rand::random());
         let (log, torn) = opened.map_err(|error| not_opened(path, error))?;
         if let Some(torn) = torn {
@@ -393,7 +393,7 @@ pub(super) fn lock_directory(path: &Path) -> Result<RealDirectory, OpenError> {
 }
 
 /// Rejects a store from before format 5, which used a different storage engine.
-pub(super) fn refuse_former_store(path: &Path) -> Result<(), OpenError> {
+pub(super) fn refuse_old_format(path: &Path) -> Result<(), OpenError> {
     if !path.join("keyspaces").exists() {
         return Ok(());
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use durable_log::{Contents, RealDirectory};
 
-use super::disk::{lock_directory, not_opened, refuse_former_store};
+use super::disk::{lock_directory, not_opened, refuse_old_format};
 use super::open_error::{OpenError, failed};
 use super::writes::Space;
 
@@ -23,13 +23,13 @@ impl StoppedStore {
 
     /// Verifies every byte without changing anything. Returns `None` if there is no store.
     pub fn verify(&self) -> Result<Option<Contents>, OpenError> {
-        refuse_former_store(&self.path)?;
+        refuse_old_format(&self.path)?;
         durable_log::verify(&self.directory).map_err(|error| not_opened(&self.path, error))
     }
 
     /// Verifies the store and calls `visit` with each pair. Returns false if there is no store.
     pub fn dump(&self, mut visit: impl FnMut(Space, &[u8], &[u8])) -> Result<bool, OpenError> {
-        refuse_former_store(&self.path)?;
+        refuse_old_format(&self.path)?;
         let dumped = durable_log::dump(&self.directory, |number, key, value| {
             if let Some(space) = Space::of(number) {
                 visit(space, key, value);
@@ -40,7 +40,7 @@ impl StoppedStore {
 
     /// Permanently removes the store's files, and then the directory if it is empty.
     pub fn remove(self) -> Result<(), OpenError> {
-        refuse_former_store(&self.path)?;
+        refuse_old_format(&self.path)?;
         let destroyed = durable_log::destroy(&self.directory);
         destroyed.map_err(|error| failed(&self.path, "removing it", &error))?;
         // A mount point, a link or a directory with other files stays.

@@ -73,7 +73,7 @@ pub enum PeerStatus {
 }
 
 /// The latest response from each URL, unless a later request to it has failed.
-pub type Heard = BTreeMap<HttpUrl, PeerStatus>;
+pub type Statuses = BTreeMap<HttpUrl, PeerStatus>;
 
 /// A member's next action. Each step is made durable before its result is published.
 #[derive(Debug, PartialEq, Eq)]
@@ -101,11 +101,11 @@ impl Candidate {
     }
 
     /// Returns the next step. Until `has_waited`, it proceeds only together with all other voters.
-    pub fn next(&self, heard: &Heard, has_waited: bool) -> Step {
+    pub fn next(&self, heard: &Statuses, has_waited: bool) -> Step {
         self.next_with(heard, if has_waited { &Needs::Majority } else { &Needs::AllForNow })
     }
 
-    pub(crate) fn next_with(&self, heard: &Heard, needs: &Needs) -> Step {
+    pub(crate) fn next_with(&self, heard: &Statuses, needs: &Needs) -> Step {
         if let Some(charter) = self.chosen(heard) {
             return match charter.urls.contains_key(&self.id) {
                 true => Step::Enter(charter.clone()),
@@ -157,10 +157,10 @@ impl Candidate {
         let mut origin = self.origin.clone();
         origin.members.retain(|id, _| *id == self.id);
         (origin.voters, origin.committed_voters) = ([self.id].into(), [self.id].into());
-        Candidate { origin, ..self.clone() }.draft(&[self], &Heard::new())
+        Candidate { origin, ..self.clone() }.draft(&[self], &Statuses::new())
     }
 
-    fn chosen<'a>(&'a self, heard: &'a Heard) -> Option<&'a Charter> {
+    fn chosen<'a>(&'a self, heard: &'a Statuses) -> Option<&'a Charter> {
         let all = || candidates(heard).map(|(_, it)| it).chain([self]);
         let has_quorum = |accepted: &&(Ballot, Charter)| {
             let acceptors = all().filter(|it| it.accepted.as_ref() == Some(*accepted));
@@ -183,7 +183,7 @@ impl Candidate {
     }
 
     /// Whether this member is empty, while a running cluster knows it with other data.
-    pub fn has_lost_its_data(&self, heard: &Heard) -> bool {
+    pub fn has_lost_its_data(&self, heard: &Statuses) -> bool {
         heard.values().any(|peer| self.is_known_with_other_data(peer))
     }
 
@@ -225,7 +225,7 @@ impl Candidate {
     }
 
     /// Applies rule 4: returns `Wait` or `Exit` if a listed member has a different history.
-    fn object(&self, heard: &Heard) -> Option<Step> {
+    fn object(&self, heard: &Statuses) -> Option<Step> {
         let (mut reasons, mut possible) = (Vec::new(), self.origin.all_voters());
         for (id, urls) in &self.origin.members {
             let objection = |url| Some((url, self.objection(heard.get(url)?)?));
@@ -269,7 +269,7 @@ impl Candidate {
     }
 
     /// The next step of the voter with the most complete log. `peers` includes that voter.
-    fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Heard, needs: &Needs) -> Step {
+    fn lead(&self, peers: &[&Candidate], highest: Ballot, heard: &Statuses, needs: &Needs) -> Step {
         let (last, commit) = (self.origin.position().1, |it: &Data| it.commit_index);
         if let Some(ahead) =
             peers.iter().find(|it| it.origin.data.as_ref().map(commit) > Some(last))
@@ -300,7 +300,7 @@ impl Candidate {
         Step::Accept(highest, earlier.map_or_else(|| self.draft(&voters, heard), |it| it.1.clone()))
     }
 
-    fn draft(&self, voters: &[&Candidate], heard: &Heard) -> Charter {
+    fn draft(&self, voters: &[&Candidate], heard: &Statuses) -> Charter {
         let voters = voters.iter().filter(|it| self.origin.voters.contains(&it.id));
         let founders = BTreeMap::from_iter(voters.map(|it| (it.id, it.nonce)));
         let mut founding = Founding::new(self.id);
@@ -340,7 +340,7 @@ impl Candidate {
     }
 }
 
-pub fn candidates(heard: &Heard) -> impl Iterator<Item = (&HttpUrl, &Candidate)> {
+pub fn candidates(heard: &Statuses) -> impl Iterator<Item = (&HttpUrl, &Candidate)> {
     heard.iter().filter_map(|(url, status)| match status {
         PeerStatus::Candidate(candidate) => Some((url, &**candidate)),
         _ => None,

@@ -12,7 +12,7 @@ use identity::signs::{Observation, Signs};
 use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, Nonce, ReplicaId};
 
-use crate::agreement::{Candidate, Heard, Needs, PeerStatus, Step};
+use crate::agreement::{Candidate, Needs, PeerStatus, Statuses, Step};
 use crate::cluster_match::{InitialCluster, Match};
 
 /// How long a majority waits for a member that is still converting etcd's files. A member that is
@@ -47,7 +47,7 @@ pub struct ClusterCall {
 
 #[derive(Default)]
 pub struct Lookout {
-    pub heard: Heard,
+    pub heard: Statuses,
     /// The URLs that have been polled at least once.
     pub tried: BTreeSet<HttpUrl>,
     /// The flags of an empty member. Without them, every cluster that calls counts as its own.

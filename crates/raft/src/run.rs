@@ -287,9 +287,9 @@ impl Replica {
     /// Asks all known and configured members whether this replica is still a member.
     async fn greet(&self) {
         let members = self.state.members();
-        let heard_of = members.membership.nodes().map(|(id, member)| (*id, &member.peer_url));
+        let known_urls = members.membership.nodes().map(|(id, member)| (*id, &member.peer_url));
         let given = self.settings.members.iter().map(|(id, url)| (*id, url));
-        let mut known: BTreeMap<ReplicaId, &String> = given.chain(heard_of).collect();
+        let mut known: BTreeMap<ReplicaId, &String> = given.chain(known_urls).collect();
         known.remove(&self.settings.id);
         for (id, url) in known {
             // Any call from a removed replica gets `Reply::Removed`.

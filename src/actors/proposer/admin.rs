@@ -69,12 +69,12 @@ impl Proposer {
     }
 
     pub(super) fn not_identified(&mut self, why: Unidentified) {
-        let complaints = self.unidentified.take().map(|(_, complaints)| complaints);
-        let mut complaints = complaints.unwrap_or_default();
+        let warnings = self.unidentified.take().map(|(_, warnings)| warnings);
+        let mut warnings = warnings.unwrap_or_default();
         if self.keeper.is_some() {
-            complaints.say(&format_args!("no cluster yet: {}", self.explain_unidentified(&why)));
+            warnings.say(&format_args!("no cluster yet: {}", self.explain_unidentified(&why)));
         }
-        self.unidentified = Some((why, complaints));
+        self.unidentified = Some((why, warnings));
     }
 
     /// Warns about an acceptor whose store is a stale copy.
@@ -90,7 +90,7 @@ impl Proposer {
             "If you have newer data of it, start it on that. Otherwise, {ADVICE} {acceptor}, then wipe \
              its data and grow {acceptor}"
         );
-        self.complain(acceptor, &why, Some(remedy));
+        self.warn_about(acceptor, &why, Some(remedy));
     }
 
     /// Warns if the reply shows that an acceptor no longer serves this proposer.
@@ -114,11 +114,11 @@ impl Proposer {
             }
             _ => return,
         };
-        self.complain(id, &why, remedy);
+        self.warn_about(id, &why, remedy);
     }
 
     /// Logs a warning. The `remedy` needs a quorum, so it is included only if rounds still succeed.
-    fn complain(&mut self, id: &AcceptorId, why: &str, remedy: Option<String>) {
+    fn warn_about(&mut self, id: &AcceptorId, why: &str, remedy: Option<String>) {
         if !self.is_member(id) {
             return;
         }

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
-use etcd_bootstrap::agreement::{Candidate, Charter, Heard, PeerStatus, Step, candidates};
+use etcd_bootstrap::agreement::{Candidate, Charter, PeerStatus, Statuses, Step, candidates};
 use etcd_bootstrap::cluster_match::InitialCluster;
 use etcd_bootstrap::directory::Identity;
 use etcd_bootstrap::lookout::{ClusterCall, Lookout, MAX_URLS};
@@ -199,7 +199,7 @@ impl Bootstrapping<'_> {
 
     /// The peer URLs to poll. A member that lagged in etcd learns of newer members from the others.
     /// A member with several URLs also polls itself, to find out which of them work.
-    fn urls(&self, me: &Candidate, heard: &Heard) -> Vec<HttpUrl> {
+    fn urls(&self, me: &Candidate, heard: &Statuses) -> Vec<HttpUrl> {
         let cluster = |it: &Candidate| it.origin.data.as_ref().map(|data| data.cluster);
         let others = candidates(heard).map(|(_, it)| it);
         let others = others.filter(|it| cluster(me).is_some() && cluster(it) == cluster(me));

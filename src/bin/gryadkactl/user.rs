@@ -58,23 +58,23 @@ pub fn run(Arguments { name, file, role, keys, keep_token, remove }: Arguments) 
         false => Users::default(),
     };
     let shown = file.display();
-    let former = users.0.remove(&name);
-    if former.is_none() && (remove || keep_token) {
+    let old = users.0.remove(&name);
+    if old.is_none() && (remove || keep_token) {
         fail(EXIT_BAD_CONFIG, format!("{shown}: there is no user {name:?}"));
     }
     let token = if remove {
         None
     } else {
-        let role = role.or(former.as_ref().map(|former| former.role));
+        let role = role.or(old.as_ref().map(|old| old.role));
         let role = role.unwrap_or_else(|| {
             fail(
                 EXIT_BAD_CONFIG,
                 "a new user needs a --role; for etcd's users, use `etcdctl user` instead",
             )
         });
-        let kept = former.as_ref().and_then(|former| former.token.clone());
-        let former = former.and_then(|former| former.keys).filter(|_| role != Role::Admin);
-        let keys = keys.or(former).filter(|keys| !keys.is_empty());
+        let kept = old.as_ref().and_then(|old| old.token.clone());
+        let old = old.and_then(|old| old.keys).filter(|_| role != Role::Admin);
+        let keys = keys.or(old).filter(|keys| !keys.is_empty());
         let new = (!keep_token).then(|| URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()));
         users.0.insert(name, User { role, keys, token: new.as_deref().map(Token::of).or(kept) });
         new

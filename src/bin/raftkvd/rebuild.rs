@@ -19,23 +19,23 @@ use gryadka::tls::Tls;
 /// Replaces this member, and returns the new one's deployment. `cluster` is a peer's client URL.
 pub async fn run(
     mut line: CommandLine,
-    former: &Deployment,
+    old: &Deployment,
     cluster: &HttpUrl,
 ) -> Result<Deployment, Box<dyn Error>> {
-    let tls = secure_connections(former)?;
+    let tls = secure_connections(old)?;
     // The old member must not be running, on this data directory or another.
-    try_addresses(former)?;
-    check_directories(former)?;
-    let raft = former.actors.raft.as_ref().expect("raftkvd runs a replica");
+    try_addresses(old)?;
+    check_directories(old)?;
+    let raft = old.actors.raft.as_ref().expect("raftkvd runs a replica");
     let cluster = Operator::new(&cluster.to_string());
     let plan = RebuildPlan::new(&cluster, line.id, &raft.members).await?;
-    let name = successor_name(&line, former, &plan, tls.as_ref());
-    check_security(former, name.as_ref().unwrap_or(&former.node))?;
+    let name = successor_name(&line, old, &plan, tls.as_ref());
+    check_security(old, name.as_ref().unwrap_or(&old.node))?;
 
     let mut options = name.as_ref().map_or(String::new(), |name| format!(" --name {name}"));
-    if line.data_dir.is_none() && is_volume(&former.data_dir) {
-        options += &format!(" --data-dir {}", former.data_dir.display());
-        line.data_dir = Some(former.data_dir.clone());
+    if line.data_dir.is_none() && is_volume(&old.data_dir) {
+        options += &format!(" --data-dir {}", old.data_dir.display());
+        line.data_dir = Some(old.data_dir.clone());
     }
     let successor = |id| {
         let cluster = write_members(&plan.members_with(id));
@@ -43,13 +43,13 @@ pub async fn run(
     };
     let expected = successor(*plan.ids().start())?;
     check_directories(&expected)?;
-    if expected.data_dir != former.data_dir {
+    if expected.data_dir != old.data_dir {
         lock_own_store(&expected)?;
     }
-    let store = if plan.added().is_some() { None } else { lock_own_store(former)? };
+    let store = if plan.added().is_some() { None } else { lock_own_store(old)? };
     // Takes the directory's lock and drops unfinished transfers, as any start does.
     let _snapshots =
-        Snapshots::open(&snapshot_dir(former, raft), OwnCluster::new(None), Blocking::OnThreads)?;
+        Snapshots::open(&snapshot_dir(old, raft), OwnCluster::new(None), Blocking::OnThreads)?;
 
     let remove_data = || store.map_or(Ok(()), StoppedStore::remove).map_err(io::Error::other);
     let (id, members) = plan.execute(&cluster, remove_data).await?;
@@ -68,13 +68,13 @@ pub async fn run(
 /// name unless the certificate was issued for a new id. `None` means the new id's default name.
 fn successor_name(
     line: &CommandLine,
-    former: &Deployment,
+    old: &Deployment,
     plan: &RebuildPlan,
     tls: Option<&Tls>,
 ) -> Option<String> {
     let default = |id: ReplicaId| format!("{}-{id}", line.program);
-    if former.node != default(line.id) {
-        return Some(former.node.clone());
+    if old.node != default(line.id) {
+        return Some(old.node.clone());
     }
     let tls = tls?;
     [line.id].into_iter().chain(plan.ids()).map(default).find(|name| tls.has_name(name))

@@ -21,7 +21,7 @@ use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long a corrupt acceptor waits for another acceptor's status.
-const SPARING_TIMEOUT: Duration = Duration::from_millis(300);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 /// The takeover timeout: how long another proposer may take per step, and per key of a rescan.
 const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(2);
 const TIME_PER_KEY: Duration = Duration::from_millis(1);
@@ -128,7 +128,7 @@ impl AcceptorAdmin {
     async fn can_spare(&self, now: &Configuration, id: &AcceptorId) -> bool {
         let Some(ours) = self.view.cluster().get() else { return false };
         let asked = now.acceptors().filter(|other| *other != id).map(async |other| {
-            let status = timeout(SPARING_TIMEOUT, self.status(other.clone(), None)).await;
+            let status = timeout(STATUS_TIMEOUT, self.status(other.clone(), None)).await;
             Some((other.clone(), status.ok()??))
         });
         let others = Statuses::from_iter(join_all(asked).await.into_iter().flatten());

@@ -66,7 +66,7 @@ impl World {
         if self.ends[at].is_some() {
             return;
         }
-        let mut heard = Heard::new();
+        let mut heard = Statuses::new();
         for (other, all) in self.statuses.iter().enumerate().filter(|(other, _)| *other != at) {
             let has_exited = matches!(self.ends[other], Some(Step::Exit(_)));
             if let Some(seen) = sees(other, all.len()).filter(|_| !has_exited) {

@@ -22,7 +22,7 @@ use linearizability::{End, IndexOrder, Observation};
 pub(super) const MAX_ATTEMPTS: u32 = 10;
 
 /// A client stops after this many consecutive requests in which no attempt reached a node.
-const MAX_UNHEARD: u32 = 3;
+const MAX_UNREACHED: u32 = 3;
 
 /// The state that all clients of a suite share.
 pub(super) struct Shared {
@@ -50,7 +50,7 @@ pub(super) struct SuiteClient {
     /// The indices of the keys that this client has written.
     written: BTreeSet<usize>,
     /// The number of consecutive requests that reached no node.
-    unheard: u32,
+    unreached: u32,
 }
 
 /// The outcome of a request, or of one attempt.
@@ -74,7 +74,7 @@ impl SuiteClient {
         let connections = shared.urls.iter().map(connection).collect();
         let random = SmallRng::seed_from_u64(seed.wrapping_add(number));
         let written = BTreeSet::new();
-        SuiteClient { number, shared, connections, random, values: 0, written, unheard: 0 }
+        SuiteClient { number, shared, connections, random, values: 0, written, unreached: 0 }
     }
 
     /// Whether any node responds to a get of the first key. The request is not counted.
@@ -134,9 +134,9 @@ impl SuiteClient {
         }
     }
 
-    /// Whether this client should stop, because its last `MAX_UNHEARD` requests reached no node.
+    /// Whether this client should stop, because its last `MAX_UNREACHED` requests reached no node.
     pub(super) fn is_alone(&self) -> bool {
-        self.unheard >= MAX_UNHEARD
+        self.unreached >= MAX_UNREACHED
     }
 
     fn any_place(&mut self) -> usize {
@@ -173,7 +173,7 @@ impl SuiteClient {
         let entry = shared.recorder.borrow_mut().call(self.number, key, command.clone());
         let answer = self.ask(key, &command).await;
         let ending = answer.ending();
-        self.unheard = if ending == Ending::ConnectionError { self.unheard + 1 } else { 0 };
+        self.unreached = if ending == Ending::ConnectionError { self.unreached + 1 } else { 0 };
         let mut recorder = shared.recorder.borrow_mut();
         let end = answer.end(recorder.now());
         recorder.close(&entry, end);

@@ -68,8 +68,8 @@ impl<'a> RequestTables<'a> {
         is_live: impl FnOnce(&Key) -> Result<bool, StoreError>,
     ) -> Result<usize, StoreError> {
         let Some(mut stored) = self.find(key)? else { return Ok(0) };
-        if let Some(former) = stored.slot_number {
-            self.ring.insert(former % self.ring_length, None);
+        if let Some(old) = stored.slot_number {
+            self.ring.insert(old % self.ring_length, None);
         }
         let slot_number = self.next_slot_number()?;
         let slot = slot_number % self.ring_length;

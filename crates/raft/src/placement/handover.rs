@@ -79,8 +79,8 @@ impl Handover {
                 () = self.consensus.until_metrics(|it| !it.state.is_leader() || it.vote != vote) => {}
                 () = self.attempt(vote, to, round, deadline) => return,
             }
-            let former = vote.leader_id.voted_for;
-            let is_decided = |leader| leader == to || leader != former;
+            let old = vote.leader_id.voted_for;
+            let is_decided = |leader| leader == to || leader != old;
             self.consensus.until_elected(|leader| leader.is_some_and(is_decided)).await;
         };
         let _ = timeout_at(deadline, transfer).await;

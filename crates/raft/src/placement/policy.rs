@@ -179,11 +179,11 @@ impl Policy {
     /// Records the current leader. Every member counts how often each has lost the leadership,
     /// because any of them may lead next.
     pub fn note_leader(&mut self, now: Instant, leader: ReplicaId) {
-        if let Some(former) = self.leader.replace(leader).filter(|former| *former != leader)
+        if let Some(old) = self.leader.replace(leader).filter(|old| *old != leader)
             && !ShortcutBug::ForgetsFailures.is_planted()
         {
             self.losses.retain(|_, losses| losses.count(now) > 0);
-            self.losses.entry(former).or_default().add(now);
+            self.losses.entry(old).or_default().add(now);
         }
     }
 

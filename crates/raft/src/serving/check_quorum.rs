@@ -86,7 +86,7 @@ impl Replica {
                 looks.probed = Some((now, metrics.last_log_index));
                 self.probe(now, &voters);
             }
-            self.check_heard(now, &metrics, &mut looks);
+            self.check_responses(now, &metrics, &mut looks);
             self.check_callable(now, &metrics, &mut looks).await;
         }
     }
@@ -134,7 +134,7 @@ impl Replica {
     }
 
     /// Checks that a quorum responds to this leader, and that its disk completes writes.
-    fn check_heard(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
+    fn check_responses(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
             return;
         }
