@@ -32,7 +32,7 @@ use crate::store::encode_behind;
 /// The version of the format.
 pub const WIRE_VERSION: u8 = 15;
 
-/// The version of the release before, which is read too.
+/// The wire version of the previous release, which this release also reads.
 pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;
 
 /// The oldest version that is read: that of feature level 1.

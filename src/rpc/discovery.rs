@@ -21,7 +21,7 @@ use crate::raft::ReplicaId;
 
 /// Where a peer listener lists the members: an object of peer URLs by ID.
 pub const MEMBERS_PATH: &str = "/peer/v1/members";
-/// Where it says whether it has a cluster, or how far it is in founding one.
+/// Where a peer listener reports whether it has a cluster, or its progress in bootstrapping one.
 pub const FOUNDING_PATH: &str = "/peer/v1/founding";
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
