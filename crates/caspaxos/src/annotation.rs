@@ -1,4 +1,6 @@
-//! Annotations: the action and the TTL of a value's last change, stored from feature level 2 on.
+//! A key's `Annotation` (the kind of its last change, and its TTL or `Lease`), and how commands
+//! change it (`Version::apply`). Annotations are stored from feature level 2 on. The *feature
+//! level* is a cluster-wide number that enables the formats which older releases cannot read.
 
 use std::num::NonZeroU64;
 use std::time::Duration;

@@ -1,4 +1,8 @@
 //! An acceptor's membership in its cluster, and the checks that it applies to every call.
+//!
+//! The *fence* holds the lowest epoch (configuration version) and age (garbage collection number)
+//! that the acceptor serves. A *store version* is the epoch in which a store was admitted, with its
+//! generation. Acceptors record each other's versions, to detect a restart on a stale copy.
 
 use std::collections::BTreeMap;
 
@@ -107,6 +111,8 @@ impl Membership {
     /// has missed a step, because it may have been removed and replaced under the same name.
     pub fn check(&self, call: &Call) -> Option<Reply> {
         use MembershipRequest::{Admit, AdmitStore, Confirm, Mark, Note, RaiseFence, Wipe};
+        // Whether an acceptor without a cluster serves the request, and whether an unconfirmed one
+        // does.
         let (is_for_nonmembers, is_for_unconfirmed) = match &call.request {
             Request::Status => return None,
             Request::Membership(Admit { .. } | AdmitStore { .. } | Wipe) => (true, true),

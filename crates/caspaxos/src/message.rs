@@ -1,4 +1,8 @@
 //! Proposers' requests to acceptors, and the acceptors' replies.
+//!
+//! An *epoch* is the version of a configuration, and an *age* is the number of a garbage
+//! collection. An acceptor's *fence* is the lowest epoch and age that it serves. A *store version*
+//! shows whether an acceptor runs on a stale copy of its data (`proposer/confirmation.rs`).
 
 use std::collections::BTreeMap;
 

@@ -15,6 +15,9 @@
 //! From the first step to the last, the configuration names the acceptor under repair (the
 //! [`RepairTarget`]). So any proposer can finish the repair, and no second one begins. Any other
 //! change of the acceptor lists ends the repair.
+//!
+//! If half or more of the acceptors are stale copies, no quorum is left to repair them.
+//! `Repairer::next` then restarts the cluster from the copies (`resumption.rs`), or halts.
 
 use std::collections::BTreeMap;
 
@@ -119,6 +122,8 @@ impl Repairer {
         Some(Next::Halt(operator_decides(&refuted_by([status], copies), running)))
     }
 
+    /// Continues the repair that the configuration names, or begins one for the first acceptor that
+    /// is empty or stale. It waits unless the other acceptors are an intact quorum.
     fn repair_one(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Next {
         let statuses = &self.previous;
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
@@ -149,6 +154,7 @@ impl Repairer {
         }
         let is_member = now.acceptors().any(|member| member == id);
         let (prepare, accept) = (&now.prepare, &now.accept);
+        // The first arm and the last three are steps 1 to 4 in the module's list.
         let (prepare, accept, is_rescanned) = match statuses.get(id) {
             _ if damaged.contains(&id) => (without(prepare, id), without(accept, id), false),
             None => return Next::Wait(format!("acceptor {id} does not respond; start it")),

@@ -1,5 +1,6 @@
 //! The proposer's cluster-wide work: it learns from replies, adopts newer fences, and routes
-//! replies and timers to its background tasks.
+//! replies and timers to its background tasks. A *fence* holds the lowest epoch (configuration
+//! version) and age (garbage collection number) that an acceptor serves.
 
 use super::super::planted::Bug;
 use super::super::{
@@ -103,6 +104,7 @@ impl Proposer {
         let context = &mut self.context;
         let is_newer = |epoch| epoch > context.configuration.epoch;
         let configuration = fence.configuration.as_ref().filter(|known| is_newer(known.epoch));
+        // Whether the fence has a higher age, so that a garbage collection has happened since.
         let is_older = fence.age > context.age;
         if configuration.is_none() && !is_older {
             return false;
@@ -113,7 +115,9 @@ impl Proposer {
         context.has_written |=
             configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {
-            // Removed registers have no lineage, so writes tried on them fail as unknown.
+            // Removed registers have no lineage, so writes tried on them fail as unknown. The fence
+            // names the keys of the latest collection only. So if the proposer has missed an
+            // earlier one (not `is_next`), any key may have been removed.
             let is_next =
                 fence.age.0 == context.age.0 + 1 || fence.collected.are_next_after(context.age);
             let works = self.works.iter_mut();

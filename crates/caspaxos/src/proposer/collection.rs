@@ -14,6 +14,9 @@
 //! an older value. An acceptor that missed the second could serve a late message for a register
 //! that the others have removed. So collection fails while an acceptor is down, and the tombstones
 //! stay. The third step may fail anywhere, because a tombstone is equivalent to an absent register.
+//!
+//! The *age* numbers the collections, and every call carries it. The *floor* is an upper bound on
+//! the ballot counters and indices of all removed registers.
 
 use std::collections::BTreeMap;
 
@@ -75,7 +78,6 @@ pub enum CollectionProgress {
     /// All acceptors have this fence. The proposer must adopt it too, and then call
     /// [`Collection::remove`].
     Aged(Fence),
-    /// The collection has ended.
     Ended(Collected),
 }
 
@@ -128,7 +130,6 @@ impl Collection {
         self.round == token.round
     }
 
-    /// Handles a reply.
     pub fn on_reply(
         &mut self,
         key: &Key,

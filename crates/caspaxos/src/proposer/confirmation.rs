@@ -186,6 +186,7 @@ impl Confirmation {
     pub fn on_timer(&mut self, context: &mut Context) -> bool {
         self.retries += 1;
         self.lost.clear();
+        // Give up if the acceptor stays unconfirmed, or if another's record shows it to be stale.
         let is_vain = !self.is_confirmed && self.retries > Self::MOST_RETRIES;
         let is_done = self.refuted.is_some() && self.retries >= Self::RETRIES_BEFORE_LEAVING_OUT;
         let is_over = is_vain || is_done || self.is_over(&context.configuration);
@@ -210,7 +211,10 @@ impl Confirmation {
         !is_member || (self.is_confirmed && has_all)
     }
 
-    /// Confirms the acceptor if enough others have recorded its store version.
+    /// Confirms the acceptor if enough others have recorded its store version. That takes a
+    /// majority of the acceptor itself and its *witnesses*: those that recorded it and are not
+    /// known to be stale. A store that has never served needs no majority if all others have
+    /// recorded it.
     fn confirm(&self, context: &mut Context) {
         let others = self.others(&context.configuration);
         let count = |list: &[AcceptorId]| others.iter().filter(|id| list.contains(id)).count();

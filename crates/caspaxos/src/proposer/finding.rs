@@ -25,7 +25,6 @@ pub enum Finding {
 }
 
 impl Answers {
-    /// Starts with no statuses.
     pub fn new(given: Configuration, previous: Option<ClusterId>) -> Self {
         Answers { given, previous, by_acceptor: BTreeMap::new() }
     }

@@ -5,10 +5,11 @@
 //!                                        └▶ learning ─▶ quorum read ─▶ mirror ─▶ watching
 //! ```
 //!
-//! Every chosen value is in the feed or the registers of some acceptor of each prepare quorum,
-//! so following a prepare quorum misses none. Hints only cause work: keys are deleted by
-//! ordinary rounds, and watchers see only values that a round found chosen.
-//! Start reading at `observer/following.rs`.
+//! A *feed* lists an acceptor's recent accepts as *hints*, and the *mirror* is the proposer's copy
+//! of the watched keys. Every chosen value is in the feed or the registers of some acceptor of each
+//! prepare quorum, so following a prepare quorum misses none. Hints only cause work: keys are
+//! deleted by ordinary rounds, and watchers see only values that a round found chosen. Start
+//! reading at `observer/following.rs`.
 
 mod bookmarks;
 mod commands;

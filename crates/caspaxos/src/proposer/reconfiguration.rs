@@ -221,7 +221,6 @@ impl Reconfiguration {
         }
     }
 
-    /// Handles a reply.
     pub fn on_reply(
         &mut self,
         from: AcceptorId,
@@ -294,6 +293,9 @@ impl Reconfiguration {
         }
         match self.stage {
             Stage::Admitting => {
+                // Report the first cause that applies: the old configuration has no quorum, a new
+                // acceptor knows a newer epoch or age, an earlier step cannot be finished, a new
+                // acceptor does not respond, or the remaining acceptors are too few.
                 let is_silent = |id: &&AcceptorId| !self.done.contains(id);
                 let awaited = self.awaited_newcomer();
                 let missing = awaited.or_else(|| self.newcomers().find(is_silent)).cloned();

@@ -33,7 +33,9 @@ impl Round<'_> {
             self.work.waiting.refuse_changes(self.context);
         }
         self.work.waiting.sweep(self.context);
-        // After waiting for a rival, read again: its write may have made the acceptors agree.
+        // A read is tried only before the first failure, with two exceptions. Full acceptors reject
+        // a write-back. And the write of a rival proposer that this one waited for may have made
+        // the acceptors agree.
         let may_read = self.work.failures == 0 || is_full || self.work.yielding_since.is_some();
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;
@@ -233,6 +235,10 @@ impl Round<'_> {
         }
     }
 
+    /// Handles a reply to a read. Once a prepare quorum has replied, the read succeeds if an accept
+    /// quorum holds the newest value. Otherwise it waits briefly for more holders, or writes back.
+    /// A probe of the links (`asking` is 0) and a test for absence (`needs_absence`) end
+    /// differently.
     fn on_was_read(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
         let Round { key, work, context } = self;
         let Phase::Reading(reading) = &mut work.phase else { return };
@@ -338,6 +344,8 @@ impl Round<'_> {
                 context.note_round_trip(asked_at);
             }
             let ballot = *ballot;
+            // After all acceptors were restored from copies, a value that only older copies hold
+            // may belong to a key that was deleted and collected since. It then counts as absent.
             let is_ignored = context.resumption.as_ref().is_some_and(|it| {
                 it.ignores(&context.configuration, holders)
                     && !is_planted!(context.planted, RevivesCollectedKeys)

@@ -1,7 +1,8 @@
 //! Removes tombstones in bulk, with no state per tombstone and no new age per batch.
 //!
-//! A [collection](super::collection) raises the age for each batch, which restarts every round in
-//! the cluster. Here one age covers all tombstones that exist when it is raised:
+//! A [collection](super::collection) raises the *age*, a number that every call must have reached,
+//! for each batch, which restarts every round in the cluster. It also raises the *floor*, a bound
+//! on removed ballots and indices. Here one age covers all tombstones that exist when it is raised:
 //!
 //! 1. A **watermark** is an age that names no keys, with a floor above the ballots in use. Once all
 //!    acceptors have raised it, none accepts or promises a ballot below that floor again. So a

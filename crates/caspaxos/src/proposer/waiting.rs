@@ -240,7 +240,6 @@ impl Pending {
 pub struct Waiting(VecDeque<Pending>);
 
 impl Waiting {
-    /// Appends a command to the queue.
     pub fn push(&mut self, pending: Pending) {
         if self.0.is_empty() {
             // Most queues never hold a second command.
@@ -249,12 +248,10 @@ impl Waiting {
         self.0.push_back(pending);
     }
 
-    /// The number of waiting commands.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether no command is waiting.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -264,7 +261,6 @@ impl Waiting {
         self.0.iter().map(Pending::size_bytes).sum()
     }
 
-    /// Whether all commands are reads.
     pub fn are_reads(&self) -> bool {
         self.0.iter().all(|pending| pending.submission.is_read())
     }

@@ -36,13 +36,12 @@ pub use countdowns::Countdown;
 /// The most deletes in flight, plus one for each other key that the proposer works on. So expiry
 /// gets at least the writers' share of the acceptors.
 const MAX_RUNNING: usize = 256;
-/// Bounds the congestion window. Without one, deletes that time out and are sent again can keep
-/// slow acceptors from ever answering in time.
+/// The bounds of `Expiry::window`, which limits the deletes in flight. Without that limit, deletes
+/// that time out and are sent again can keep slow acceptors from ever answering in time.
 const WINDOW: RangeInclusive<usize> = 16..=8192;
 /// When deletes queue up, leases that other proposers wrote rank as if they were due this much
 /// later. Otherwise all proposers would compete for the same keys.
 const OWN_LEAD: Duration = Duration::from_secs(2);
-/// The most versions tracked per key.
 const MAX_CANDIDATES: usize = 8;
 const ENDED_BYTES: usize = 2 << 20;
 
@@ -355,6 +354,7 @@ impl Expiry {
         pending(id, crate::repair::rewrite(), Intent::Expire(Box::new(lease)), deadline)
     }
 
+    /// Handles the end of a delete. `has_changed` is `None` if it failed, and it is then retried.
     pub fn on_ended(&mut self, id: u64, has_changed: Option<bool>, now: Instant) {
         let Some((key, lease)) = self.running.remove(&id) else { return };
         self.expired += u64::from(has_changed == Some(true));

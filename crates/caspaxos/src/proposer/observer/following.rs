@@ -1,5 +1,8 @@
 //! Polls the change feeds of all acceptors, and scans their registers for changes that a feed has
-//! dropped. A `Follower` reads one feed of one acceptor, and `Following` drives them all.
+//! dropped. A `Follower` reads one feed of one acceptor, and `Following` drives them all. Each
+//! acceptor has a feed for keys with a TTL and one for all keys. Their entries are *hints*:
+//! accepted versions, which may not be chosen. A *round* here is the rising number that each call
+//! gets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

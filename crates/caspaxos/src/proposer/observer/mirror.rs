@@ -1,5 +1,6 @@
 //! The *mirror*: an in-memory copy of the chosen versions of all watched keys, with the recent
 //! changes of watched directories. Watchers read their events from it.
+//! A `View` is the state of one watched scope, and a *fingerprint* is a hash of one key's version.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -231,7 +232,8 @@ impl Mirror {
     }
 }
 
-/// The entry that replaces `known`; `None` if nothing is new.
+/// The entry that replaces `known`; `None` if nothing is new. A live key that is found absent was
+/// deleted and collected. A TTL refresh keeps the written index, and only updates `after`.
 fn change_from(known: Option<&Change>, key: Key, after: Version) -> Option<Change> {
     let before = match known {
         None => None,

@@ -1,7 +1,13 @@
 //! Decides where a watch starts, from the index or cursor that its client has last seen.
 //!
-//! Indices are per key, so a directory's index is looked up in `Bookmarks` to find the state that
-//! the client knows. If the changes since that state cannot be derived, the client must list again.
+//! Indices are per key, so one index can stand for many states of a directory. A *bookmark* records
+//! the state for which this node sent an index (`bookmarks.rs`). The watch then gets the changes
+//! from that state to the current one in the *mirror*, the proposer's copy of the watched keys. If
+//! those changes cannot be derived, the client must list again.
+//!
+//! A *fingerprint* is a hash of one version of a key. A directory's *digest* is the sum of its
+//! keys' fingerprints, with a partial sum for each *bucket* of keys (`cursor.rs`). A key's *written
+//! index* is the index of its last change other than a TTL refresh, or 0 if none is recorded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,6 +42,7 @@ pub struct Resuming<'a> {
     pub scope: &'a Scope,
     /// Whether the mirror has everything that was chosen before the watch arrived.
     pub is_current: bool,
+    /// The sequence number of the latest garbage collection that the proposer knows of.
     pub age: Age,
     /// The tombstones of this age and later ones still exist.
     pub kept_since: Age,
@@ -51,6 +58,12 @@ impl Resuming<'_> {
         }
     }
 
+    /// Starts a watch of one key. If the client waits for an index above the written index:
+    /// - If it got that index from a known listing of a parent directory, it has missed a change
+    ///   exactly when the key's fingerprint differs from the listed one.
+    /// - If the index may come from an unknown or another client's listing, and the key has a
+    ///   written index, the position is `Uncertain`.
+    /// - Otherwise it has missed nothing, unless the key's tombstone may have been collected.
     fn start_at_key(&mut self, key: &Key) -> Option<Start> {
         let known = self.mirror.keys.get(key)?.clone();
         let (index, written) = (known.after.record.modified_index, known.after.written_index());
@@ -64,6 +77,8 @@ impl Resuming<'_> {
         // An index beyond the key's next one must come from a listing of a parent directory.
         let is_foreign = wait_index > index + 1;
         let listing = self.listing_above(key, wait_index, is_foreign);
+        // A listing at this index that shows another version, and that some client has yet to
+        // resume from. That may be this client, on a new connection.
         let possible =
             self.listing_above(key, wait_index, true).filter(|(name, bookmark, listed)| {
                 let is_awaited = self.bookmarks.is_awaited(name, bookmark, self.now);
@@ -94,7 +109,9 @@ impl Resuming<'_> {
         })
     }
 
-    /// The listing to which `wait_index` refers, and the key's fingerprint in it.
+    /// Finds the listing of a parent directory to which `wait_index` refers. Returns the directory,
+    /// its bookmark, and the key's listed fingerprint (0 if absent). Listings that were sent on
+    /// other connections count only with `any_client`.
     fn listing_above<'k>(
         &self,
         key: &'k Key,
@@ -199,8 +216,9 @@ impl Resuming<'_> {
         changes
     }
 
-    /// The keys and tombstones that may differ from a state that only another node has seen.
-    /// Their old fingerprints are unknown, so a bucket keeps differing until the last change.
+    /// The keys and tombstones that may differ from a state that only another node has seen: those
+    /// in the buckets whose sums differ. Their old fingerprints are unknown, so each gets a made-up
+    /// one, which keeps its bucket differing until the last change.
     fn possible_changes(&self, from: &Digest, current: &Digest) -> Vec<(u64, Arc<Change>)> {
         let known = self.scope.select(&self.mirror.keys).filter(|(_, it)| it.after.index() > 0);
         let suspects = known.filter(|(key, _)| from.may_differ_in(current, key));

@@ -1,5 +1,7 @@
 //! Starts, advances and drops watchers. Each holds only a position, and pulls its events from the
-//! in-memory copy of the watched keys (`mirror.rs`), so a slow watcher costs no memory.
+//! in-memory copy of the watched keys (`mirror.rs`), so a slow watcher costs no memory. A *hint* is
+//! an acceptor's report that a key may have changed, which `learning.rs` checks with a quorum read.
+//! `resuming.rs` decides where a watch starts, and explains bookmarks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -221,6 +223,8 @@ impl Watching {
         }
     }
 
+    /// Whether the mirror has caught up with a barrier: a prepare quorum has reported its hints for
+    /// the watch's scope, and the hinted keys have been read. The scope then counts as loaded.
     fn pass(
         &mut self,
         id: WatcherId,
@@ -245,6 +249,7 @@ impl Watching {
         true
     }
 
+    /// Wakes the watchers that have long been `Position::Uncertain`, to report the current version.
     fn report_uncertain(&mut self, now: Instant) {
         for (id, watcher) in &mut self.watchers {
             if let Some(Position::Uncertain(_, since)) = watcher.position
