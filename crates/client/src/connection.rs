@@ -46,7 +46,6 @@ pub struct Connection {
     /// The index of the URL in use.
     current: usize,
     request_timeout: Duration,
-    /// The deadline for all requests.
     deadline: Option<Instant>,
     /// Whether reads are linearizable.
     reads_ask_quorum: bool,

@@ -1,4 +1,6 @@
-//! Sending a request: its deadline, its retries, and the move to another node after an error.
+//! Sending a request: its deadline, its retries, and the move to another node after an error. A
+//! request's *name* is its `Idempotency-Key`, which makes a retry safe. The *pin* is the expected
+//! cluster ID, and a node is *verified* once it has reported that ID.
 
 use std::time::Duration;
 

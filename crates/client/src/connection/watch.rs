@@ -194,6 +194,8 @@ impl Watcher {
             Err(ErrorKind::Timeout(_)) => None,
             Err(kind) => return Err(self.connection.error(&Method::GET, kind)),
         };
+        // The watch is in doubt if opening it timed out, or if it resumes at a node whose index is
+        // below the watcher's position. The node may be partitioned, or the cluster restored.
         let is_behind = |at: &Position| self.position.as_ref().is_some_and(|own| at.precedes(own));
         let is_doubtful = events.as_ref().is_none_or(|events| {
             self.is_resuming && events.began_at.as_ref().is_some_and(is_behind)
