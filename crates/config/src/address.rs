@@ -164,7 +164,6 @@ fn parse_url(text: &str) -> Option<HttpUrl> {
 }
 
 impl HttpUrl {
-    /// Builds the URL for a host and a port.
     pub(super) fn new(is_tls: bool, host: String, port: u16) -> HttpUrl {
         HttpUrl { is_tls, is_unix: false, host, port }
     }
@@ -202,7 +201,6 @@ impl HttpUrl {
         self.port
     }
 
-    /// The same URL with another port.
     pub(super) fn with_port(&self, port: u16) -> HttpUrl {
         HttpUrl { port, ..self.clone() }
     }
