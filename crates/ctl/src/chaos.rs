@@ -27,7 +27,6 @@ pub struct ChaosControl {
 }
 
 impl ChaosControl {
-    /// How long a node may take to respond.
     const TIMEOUT: Duration = Duration::from_secs(3);
     /// The maximum attempts for a change that conflicts with concurrent changes.
     const TRIES: usize = 5;

@@ -1,5 +1,7 @@
 //! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal. Start at
-//! `contend`. `guard`, `launcher` and `witness` are helper processes that supervise the command.
+//! `contend`. Three helper processes supervise the command. The *guard* stops it when the lease
+//! ends, the *launcher* becomes the command, and the *witness* shows whether a signal went to the
+//! whole process group, so that it need not be forwarded.
 
 mod contender;
 mod guard;

@@ -1,4 +1,6 @@
-//! Runs acceptor membership changes: single configuration steps, and whole operations.
+//! Runs acceptor membership changes: single configuration steps, and whole operations. A *step*
+//! changes the prepare list or the accept list of acceptors, or both. An *operation* (grow, shrink
+//! or replace) is a series of steps. A `Survey` asks every proposer for its current lists.
 
 use std::time::{Duration, Instant};
 
@@ -67,13 +69,10 @@ pub struct AcceptorControl {
 }
 
 impl AcceptorControl {
-    /// How long a node may take for a step.
     const STEP_TIMEOUT: Duration = Duration::from_secs(10);
     /// How long a node may take to query an acceptor.
     pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
-    /// How long a node may take to wipe an acceptor.
     const WIPE_TIMEOUT: Duration = Duration::from_secs(65);
-    /// The pause before a retry.
     pub(super) const RETRY_AFTER: Duration = Duration::from_millis(300);
 
     /// Creates a controller for the cluster in `layout`. Temporary failures, such as an

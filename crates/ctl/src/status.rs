@@ -89,6 +89,9 @@ pub async fn show_status_at(
     show(async || join_all(endpoints.iter().map(at)).await, options).await
 }
 
+/// Polls until the nodes are ready and no repair or other problem is pending, or `within` has
+/// passed. It also waits briefly while the summary still counts a crashed node as serving. It then
+/// prints the reports, and either repeats (`watch`) or returns the first reason to fail.
 async fn show(
     survey: impl AsyncFn() -> Vec<Report>,
     StatusOptions { within, watch, format, has_summary, .. }: StatusOptions,
@@ -175,6 +178,7 @@ struct Acceptor {
     status: Option<Standing>,
 }
 
+/// Whether an acceptor belongs to the cluster, and whether its store is known not to be stale.
 #[derive(serde::Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Standing {
@@ -220,7 +224,6 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Report], timeout:
     }
 }
 
-/// Collects one node's report.
 async fn status(node: &Deployment, timeout: Duration) -> Report {
     let client = node.client_url().map(|url| url.to_string());
     let admin = node.admin_url().map(|url| url.to_string());

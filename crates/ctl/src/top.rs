@@ -11,7 +11,6 @@ use super::metrics::Metrics;
 use super::output::{is_output_closed, redraw};
 use config::Cluster;
 
-/// How long a node may take to return metrics.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The metrics of one node.

@@ -50,8 +50,8 @@ impl Archive {
     pub fn open(path: &Path) -> Result<Archive, ControlError> {
         let directory = Directory::open(path)?;
         let mut files = directory.list()?;
-        // Ignore idle files dated in the future. They come from a wrong clock, and would hide
-        // where the archive ends.
+        // An idle file records that nothing had changed by its time. Ignore those dated in the
+        // future: they come from a wrong clock, and would hide where the archive ends.
         let future = Time::now().plus(CLOCK_SKEW);
         files.retain(|file| file.kind != Kind::Idle || file.time <= future);
         Ok(Archive { chains: Chain::split(&files), files, directory })
@@ -151,6 +151,7 @@ impl Archive {
         Ok(())
     }
 
+    /// Shows the operator the changes on both sides of the chosen revision.
     fn preview(&self, choice: &Choice) {
         for revision in choice.revision.max(2)..=choice.chain.last().min(choice.revision + 1) {
             let names = choice.chain.between(revision - 1, revision);

@@ -1,4 +1,5 @@
-//! Restores in batches, each of which costs a Raft cluster one log entry.
+//! Restores in batches, each of which costs a Raft cluster one log entry. `Loader::write` sends the
+//! users, the directories, the keys without a lease, and then the leases with their keys.
 
 use super::input::Input;
 use super::plan::Plan;
@@ -12,6 +13,7 @@ use kv::Key;
 /// Sends entries in order, one batch at a time.
 pub struct Loader<'a> {
     run: &'a mut Run,
+    /// Whether keys that exist in the cluster are kept rather than overwritten.
     keep: bool,
     /// The advice on how to resume, which is appended to error messages.
     pub how_to_go_on: &'static str,

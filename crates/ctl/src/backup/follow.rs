@@ -1,4 +1,9 @@
-//! `gryadkactl backup --follow`: keeps an archive up to date.
+//! `gryadkactl backup --follow`: keeps an *archive* up to date, which is a directory of full
+//! backups and of *segments* (files with the v3 changes between them).
+//!
+//! A *timeline* is one unbroken history of the cluster, which messages call a period. If the next
+//! changes cannot be read, as after a compaction or a restore, a new one starts with a full backup.
+//! A *chain* is a sequence of a timeline's files without a gap (`archive/catalog.rs`).
 //!
 //! A *session* follows one node until something fails. Each session finds its position in the
 //! archive's files, so a lost connection and a crash of this process are the same case. Start at
@@ -66,8 +71,9 @@ struct Follower<'a> {
     directory: Directory,
     retention: Retention,
     health: &'a ArchiveHealth,
-    /// When the last full backup began or failed; `None` if it succeeded. It outlives a connection
-    /// to a node, because that backup may have caused the reconnect by filling the disk.
+    /// When the last full backup began or failed; `None` if it succeeded. It delays the next
+    /// attempt. It is kept across sessions, because a backup that fills the disk also ends its
+    /// session, and would otherwise be repeated immediately.
     attempted: Cell<Option<Instant>>,
     /// When writes to the disk began to fail; `None` while they succeed.
     stuck: Cell<Option<Instant>>,
@@ -106,6 +112,8 @@ pub async fn follow(
     let mut warned = None::<Instant>;
     let mut first_failure = None;
     let mut failures = 0;
+    // Each pass runs one session. If its timeline cannot be continued, the next session starts a
+    // new one. Other failures are retried at the next node, unless they end the command.
     let (mut server, mut is_broken, mut pause) = (None, false, Duration::ZERO);
     loop {
         let started = Instant::now();
@@ -151,7 +159,9 @@ pub async fn follow(
 
 impl Follower<'_> {
     /// Follows one node. Returns `Ok` if the next session should start immediately. `is_broken`
-    /// means that the archive's last timeline cannot be continued.
+    /// means that the archive's last timeline cannot be continued. `server` caches the kind of
+    /// server between sessions. Without a v3 keyspace, a session only takes or awaits a full
+    /// backup.
     async fn session(
         &self,
         nodes: &mut Nodes,
@@ -223,7 +233,8 @@ impl Follower<'_> {
 
     /// Returns the position from which a chain continues, or `None` if it cannot be continued.
     async fn resume(&self, chain: &Chain) -> Option<Position> {
-        // A missing full backup is a loss only if the timeline ever had one.
+        // Start over if the chain has lost all its full backups, since nothing could be restored
+        // from it. A timeline that is still waiting for its first full backup can be continued.
         let has_lost_full =
             chain.start().is_none() && chain.tip().link.is_none_or(|_| chain.link().fulls() > 0);
         if has_lost_full || chain.last() == 0 || chain.overlap().is_some() {

@@ -1,7 +1,8 @@
 //! The *hold*: an empty cluster rejects client requests while a backup is restored into it.
 //!
 //! The hold's ID is derived from the backup's digest. So a repeated restore of the same backup
-//! recognizes the hold and resumes, and a restore of any other backup is rejected.
+//! recognizes the hold and resumes, and a restore of any other backup is rejected. `Status` is the
+//! cluster's report on its hold and on the kinds of restore that it supports.
 
 use std::num::NonZeroU32;
 

@@ -51,6 +51,8 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Summarizes the entries of the backup that match `prefixes`. A second pass drops the
+    /// permanent directories that have contents, because restoring those contents creates them.
     pub fn read(input: &mut Input, prefixes: &[String]) -> Result<Plan, ControlError> {
         let mut plan = Plan { prefixes: prefixes.to_vec(), ..Plan::default() };
         let mut entries = input.entries()?;

@@ -143,6 +143,8 @@ struct Restore<'a> {
 }
 
 impl Restore<'_> {
+    /// Whether existing keys with a TTL or a lease, which may be locks, are spared from
+    /// overwriting.
     fn keeps_expiring(&self) -> bool {
         !self.method.holds_clients()
             && self.options.merge != Some(Merge::Keep)
@@ -223,7 +225,8 @@ impl Restore<'_> {
     }
 
     /// Saves the last values of deleted v3 keys to a file, because only the history has them. A
-    /// failure ends the restore, unless the whole history stays.
+    /// failure ends the restore, unless the whole history stays. Returns the saved keys only if the
+    /// restore compacts the history, so that later deletions can be added.
     async fn save_deleted(&self, extent: Extent) -> Result<Option<DeletedKeys>, ControlError> {
         let digest = self.plan.origin.digest;
         let compacts = self.history == History::Goes && self.plan.revision > 0;
@@ -255,6 +258,9 @@ impl Restore<'_> {
         Ok(None)
     }
 
+    /// Raises the v2 index and the v3 revision above the backup's, writes the keys, and reports
+    /// those that were not written. A dry run only prints a preview. `merges_v3` means that the v3
+    /// keys get new revisions, and `is_same` that the backup counts as one of this cluster.
     async fn run(mut self, input: &mut Input, extent: Extent) -> Result<u64, ControlError> {
         let RestoreOptions { merge, bump, .. } = self.options;
         let origin = &self.plan.origin;

@@ -58,7 +58,8 @@ impl Draft {
     }
 
     pub fn push(&mut self, pair: KeyValue) -> io::Result<()> {
-        // The format requires the key's lease. Its TTL is unused: reverts and merges skip the key.
+        // The format requires a line for each lease before its keys. The TTL in that line is a
+        // placeholder, because reverts and merges skip all keys that have a lease.
         if self.leases.insert(pair.lease) {
             self.part.push(Entry::Lease { id: pair.lease, ttl_seconds: 1 });
         }

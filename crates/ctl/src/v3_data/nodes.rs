@@ -118,7 +118,6 @@ impl Nodes {
         Nodes { client: None, ..self.clone() }.client().await
     }
 
-    /// The URL of the node in use.
     pub fn url(&self) -> &str {
         self.cluster.nodes()[self.index].url()
     }

@@ -1,4 +1,9 @@
 //! `gryadkactl v3 history`: the past changes of keys, with their times.
+//!
+//! It reads an archive's segments (`of_archive`), or watches a cluster from a past revision
+//! (`of_cluster`). A watch has no end, so the list ends once an event or a progress notification
+//! reaches the last wanted revision. etcd's notifications may be premature, so there the watch
+//! covers all keys if the user may read them: every revision then has an event.
 
 use std::path::Path;
 use std::time::Duration;
@@ -140,6 +145,7 @@ impl HistoryQuery {
         }
     }
 
+    /// Turns the query's bounds into revisions, and finds out how the end of the list will show.
     async fn start(&self, nodes: &mut Nodes) -> Result<Cursor, KeyError> {
         let (key, _) = prefix_range(&self.key);
         let current = nodes.revision(&key).await?;

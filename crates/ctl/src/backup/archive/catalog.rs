@@ -3,9 +3,11 @@
 //! A *timeline* is one unbroken history. The *follower* (`backup --follow`) starts a new one when
 //! it cannot read the next changes: they were compacted, or the cluster was replaced or restored.
 //!
-//! Each file name has a *link*, the IDs of the file's predecessors, and only linked files form a
-//! *chain*. So a directory may hold several archives, or the branches that a rollback has made,
-//! each as a chain of its own. The module does no I/O.
+//! A file is a full backup, a *segment* of changes, or an empty *idle file*, which records that
+//! nothing had changed by its time. Except in the older format 1, each file name has a *link*, the
+//! IDs of the file's predecessors, and only linked files form a *chain*. So a directory may hold
+//! several archives, or the branches that a rollback has made, each as a chain of its own. The
+//! module does no I/O.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
@@ -95,6 +97,7 @@ impl Chain {
         Link { full, ..self.tip().link() }
     }
 
+    /// The random ID of the archive that the chain belongs to; 0 if that began in format 1.
     pub fn history(&self) -> u64 {
         self.first().link().history
     }
@@ -169,7 +172,9 @@ fn unlinked_chains(files: &[FileName]) -> Vec<Chain> {
     chains
 }
 
-/// Follows the links back from each segment that has no successor.
+/// Builds a chain by following the links back from each segment that has no successor. Full backups
+/// and idle files join the chains of the segment that they follow, or else form chains of their
+/// own.
 fn linked_chains(files: &[FileName]) -> Vec<Chain> {
     let linked = || files.iter().filter(|file| file.link.is_some());
     let segments = || linked().filter(|file| file.kind == Kind::Segment);

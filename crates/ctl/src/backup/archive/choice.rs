@@ -1,6 +1,7 @@
-//! Chooses the files and the revision to restore for a given time or revision. The *base* is the
-//! full backup to which segments are applied. If several histories match, the choice fails rather
-//! than guess. The module does no I/O.
+//! Chooses the files and the revision to restore for a given time or revision. A *chain* is an
+//! unbroken sequence of archive files (`catalog.rs`), and the *base* is the full backup to which
+//! its segments of changes are applied. If several chains match and disagree, the choice fails
+//! rather than guess. The module does no I/O.
 
 #[cfg(test)]
 mod tests;
@@ -128,6 +129,8 @@ impl<'a> Chooser<'a, '_> {
         if others.iter().any(is_hidden) { Err(NoChoice::Replaced) } else { Ok(choice) }
     }
 
+    /// Chooses among the chains that span `time`, or else takes the last to end before it. Only the
+    /// newest chain may end too early: after any other, the time falls into a gap.
     fn at_time(&self, time: Time) -> Result<Choice<'a>, NoChoice> {
         let begun =
             || self.chains.iter().filter(|it| it.fulls.iter().any(|full| full.time <= time));
@@ -159,6 +162,9 @@ impl<'a> Chooser<'a, '_> {
         }
     }
 
+    /// Finds the chain's revision at `time`, and its last full backup before then. That base is
+    /// uncertain if the backups' times are ambiguous, or if the next full backup is missing and no
+    /// file shows that the base was still the newest at `time`.
     fn in_chain(&self, chain: &'a Chain, time: Time) -> Result<Choice<'a>, NoChoice> {
         let Place { mut revision, after, .. } = self.place(chain, time)?;
         if after.is_some_and(|mark| mark.time_ms <= time.plus(MAX_LAG).0) {

@@ -1,5 +1,6 @@
 //! Takes an archive's full backups: at the start of a timeline, at regular intervals, and in place
-//! of a backlog of changes that does not fit on the disk.
+//! of a backlog of changes that does not fit on the disk. A *timeline* is one unbroken history in
+//! the archive. It is *restorable* once it has a full backup.
 
 use std::convert::Infallible;
 use std::fs::{self, File};

@@ -1,5 +1,8 @@
 //! Watches all v3 keys at one node, and writes the changes into the archive's segment files.
 //! Nothing is appended until the cluster is confirmed to have the last archived revision.
+//!
+//! `record` writes the segments. `check` runs alongside it, and writes *idle files*: empty files
+//! which record that nothing had changed by their time. A *timeline* is one unbroken history.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -149,6 +152,8 @@ impl<'a> Recording<'a> {
             };
             let mut draft = Draft::new(self.directory, &self.client, template);
             let mut deadline = None;
+            // A revision may be split over several responses, and a segment must not end inside
+            // one.
             let mut is_split = false;
             while is_split
                 || draft.bytes < SEGMENT_BYTES && deadline.is_none_or(|it| Instant::now() < it)
@@ -197,7 +202,10 @@ impl<'a> Recording<'a> {
         }
     }
 
-    /// Measures the lag, and detects a node that hangs or is partitioned.
+    /// Measures the lag, and detects a node that hangs or is partitioned. `goal` is a revision that
+    /// the cluster had at some time. Once the archive has it, the archive is complete up to that
+    /// time. If neither the goal nor more data arrives for `EVENT_TIMEOUT`, the watch has stalled.
+    /// While the archive has caught up, this writes idle files at growing intervals.
     pub async fn check(&self, health: &ArchiveHealth) -> Result<Infallible, Stop> {
         let mut goal = None;
         let mut progressed = Instant::now();

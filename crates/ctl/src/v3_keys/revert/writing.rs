@@ -1,6 +1,8 @@
 //! Carries out the steps of a revert, each as a conditional write.
 //!
-//! Each key gets a revision of its own, because Kubernetes assumes one change per revision.
+//! A *step* is a `KeyValue` with the value to write, or with version 0 for a delete. It applies
+//! only if the key still has the step's `mod_revision`. Each key gets a revision of its own,
+//! because Kubernetes assumes one change per revision.
 
 use std::cell::{Cell, RefCell};
 
